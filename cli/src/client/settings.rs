@@ -67,6 +67,20 @@ impl Settings {
     /// # Errors
     /// A usage error that names the invalid setting.
     pub fn resolve(args: &ConnectArgs, timeout: Option<Duration>, profiles: &Profiles) -> Result<Self, Failure> {
+        Self::resolve_with(args, &[], timeout, profiles)
+    }
+
+    /// Like [`Settings::resolve`], with the names and values that were passed to one of Kafka's scripts. They override
+    /// the file. As in Kafka, an unknown name among them is not an error.
+    ///
+    /// # Errors
+    /// A usage error that names the invalid setting.
+    pub fn resolve_with(
+        args: &ConnectArgs,
+        properties: &[(&str, &str)],
+        timeout: Option<Duration>,
+        profiles: &Profiles,
+    ) -> Result<Self, Failure> {
         let mut all: BTreeMap<String, Origin> = BTreeMap::new();
         // A cluster named for this command takes precedence over the environment.
         let mut is_named = false;
@@ -110,6 +124,10 @@ impl Settings {
         }
         if let Some(servers) = env("KQ_BOOTSTRAP_SERVER").filter(|_| !is_named) {
             set("bootstrap.servers", &servers, "env KQ_BOOTSTRAP_SERVER");
+        }
+        for &(name, value) in properties {
+            warnings.extend(client::warning(name).filter(|_| !client::is_known(name)));
+            set(name, value, "command line");
         }
         for text in &args.settings {
             let (name, value) = key_value("-X", text)?;
@@ -155,6 +173,11 @@ impl Settings {
     /// Returns a setting by its Kafka name, if it was set explicitly.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.all.get(name).map(|origin| origin.value.as_str())
+    }
+
+    /// Sets a value unless the user has set one.
+    pub fn set_default(&mut self, name: &str, value: &str) {
+        self.all.entry(name.into()).or_insert_with(|| Origin { value: value.into(), from: "default".into() });
     }
 
     /// Returns `client.id`.

@@ -39,6 +39,20 @@ impl Properties {
         Ok(properties)
     }
 
+    /// Like [`Properties::load`], but with the rules of Kafka's scripts: a backslash in a flag is not an escape, and a
+    /// flag without `=` has an empty value.
+    ///
+    /// # Errors
+    /// Returns a usage error for an unreadable file.
+    pub fn load_literal(file: Option<&Path>, flags: &[String]) -> Result<Self, Failure> {
+        let mut properties = Properties::load(file, "", &[])?;
+        for (name, value) in flags.iter().map(String::as_str).map(name_and_value) {
+            properties.unescaped.insert(name.to_string(), value.as_bytes().to_vec());
+            properties.by_name.insert(name.to_string(), value.to_string());
+        }
+        Ok(properties)
+    }
+
     /// A property as text.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.by_name.get(name).map(String::as_str)
@@ -53,6 +67,11 @@ impl Properties {
     pub fn flag(&self, name: &str, default: &str) -> bool {
         self.get(name).unwrap_or(default).trim().eq_ignore_ascii_case("true")
     }
+}
+
+/// Splits `NAME=VALUE` as Kafka's scripts do. The value is optional.
+pub fn name_and_value(text: &str) -> (&str, &str) {
+    text.split_once('=').unwrap_or((text, ""))
 }
 
 #[cfg(test)]

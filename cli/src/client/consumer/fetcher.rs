@@ -1,5 +1,6 @@
 //! Fetches from all partition leaders, prefetches while records are printed, and follows leader changes.
 
+use super::limits::{Limits, OutOfRange};
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::{Point, Range};
 use crate::client::{FETCH_VERSION_MAX, Kafka, Link};
@@ -14,25 +15,12 @@ use std::time::{Duration, Instant};
 
 /// Metadata refresh interval while a partition has no leader.
 const LEADERLESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// Pause after a failure when retries have no time limit.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// Minimum interval between warnings about those retries.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
-
-/// Fetch settings.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// `fetch.max.wait.ms`
-    pub max_wait_ms: i32,
-    /// `fetch.min.bytes`
-    pub min_bytes: i32,
-    /// `fetch.max.bytes`
-    pub max_bytes: i32,
-    /// `max.partition.fetch.bytes`
-    pub partition_max_bytes: i32,
-    /// 0 for `read_uncommitted`, 1 for `read_committed`.
-    pub isolation_level: i8,
-    /// Whether an unreadable batch is skipped with a warning.
-    pub skip_unreadable: bool,
-}
 
 /// The fetch state of one partition.
 #[derive(Clone, Debug)]
@@ -86,6 +74,7 @@ pub struct Fetcher {
     retry: Option<Retry>,
     /// When metadata was last refreshed for a leaderless partition.
     refreshed_at: Instant,
+    warned_at: Option<Instant>,
 }
 
 impl Fetcher {
@@ -128,6 +117,7 @@ impl Fetcher {
             in_flight: BTreeSet::new(),
             retry: None,
             refreshed_at: Instant::now(),
+            warned_at: None,
         }
     }
 
@@ -182,7 +172,7 @@ impl Fetcher {
                 Ok(answer) => answers.push(answer),
                 Err(failure) => {
                     self.links.remove(&leader);
-                    self.recover(kafka, failure)?;
+                    self.recover(kafka, ui, failure)?;
                 }
             }
         }
@@ -312,7 +302,7 @@ impl Fetcher {
         }
         for (leader, failure) in broken {
             self.links.remove(&leader);
-            self.recover(kafka, failure)?;
+            self.recover(kafka, ui, failure)?;
         }
         match leaderless {
             // Keep reading the other partitions in the meantime.
@@ -343,15 +333,26 @@ impl Fetcher {
         match verdict(code) {
             Verdict::Done => Ok(()),
             Verdict::Fail => Err(failure),
-            Verdict::Again | Verdict::Elsewhere => self.recover(kafka, failure),
+            Verdict::Again | Verdict::Elsewhere => self.recover(kafka, ui, failure),
         }
     }
 
-    /// Handles an out-of-range offset (after retention or DeleteRecords) by moving to the nearest valid offset.
+    /// Handles an out-of-range offset (after retention or DeleteRecords).
     fn reset(&mut self, kafka: &mut Kafka, ui: &Ui, place: &TopicPartition) -> Result<(), Failure> {
         let Some(reading) = self.states.get_mut(place) else { return Ok(()) };
-        let mut places = OffsetResolver::new(kafka, self.limits.isolation_level);
-        let offsets = places.offsets(std::slice::from_ref(place), Point::At(reading.position))?;
+        let point = match self.limits.out_of_range {
+            OutOfRange::Nearest => Point::At(reading.position),
+            OutOfRange::Reset(point) => point,
+            OutOfRange::Fail => {
+                let what = format!("{}-{} at offset {}", place.0, place.1, reading.position);
+                return Err(Failure::from_error_code(ErrorCode::OffsetOutOfRange, what, None));
+            }
+        };
+        let found = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(std::slice::from_ref(place), point);
+        let offsets = match found {
+            Err(failure) if self.limits.retry_forever => return self.recover(kafka, ui, failure),
+            found => found?,
+        };
         let position = offsets.get(place).copied().unwrap_or(0);
         ui.warn(format!(
             "{}-{}: offset {} is out of range; continuing at {position}",
@@ -363,13 +364,24 @@ impl Fetcher {
     }
 
     /// Backs off and refreshes metadata before a retry. Returns `failure` once the retries time out.
-    fn recover(&mut self, kafka: &mut Kafka, failure: Failure) -> Result<(), Failure> {
+    fn recover(&mut self, kafka: &mut Kafka, ui: &Ui, failure: Failure) -> Result<(), Failure> {
         if self.retry.is_none() {
             tracing::debug!("{}; retrying", failure.message);
         }
-        let mut retry = self.retry.take().unwrap_or_else(|| kafka.retry());
         let topics: Vec<String> =
             self.states.keys().map(|place| place.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+        if self.limits.retry_forever {
+            if self.warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
+                self.warned_at = Some(Instant::now());
+                ui.warn(format!("{failure}; retrying"));
+            }
+            // One attempt per poll, so that the caller can stop while the cluster is down.
+            std::thread::sleep(RETRY_BACKOFF);
+            kafka.reset_deadline();
+            let _ = kafka.refresh(&topics);
+            return Ok(());
+        }
+        let mut retry = self.retry.take().unwrap_or_else(|| kafka.retry());
         loop {
             if !kafka.pause(&mut retry) {
                 return Err(failure);

@@ -46,6 +46,14 @@ impl Condition {
     }
 }
 
+/// Compiles a regular expression that must match the entire name.
+///
+/// # Errors
+/// The expression is invalid.
+pub fn whole_name(pattern: &str) -> Result<Regex, String> {
+    Regex::new(&format!("^(?:{pattern})$")).map_err(|error| error.to_string())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

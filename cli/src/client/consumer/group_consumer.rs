@@ -2,10 +2,12 @@
 //!
 //! Offsets of printed records are committed every `auto.commit.interval.ms`, before a rebalance, and on exit.
 
-use super::fetcher::{Fetched, Fetcher, Limits, Next};
+use super::fetcher::{Fetched, Fetcher, Next};
+use super::limits::Limits;
 use super::member::{GroupTimeouts, Member, MemberStatus};
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::Range;
+use crate::client::console::transient::is_transient;
 use crate::client::groups::{Committed, Offsets};
 use crate::client::{Kafka, Settings};
 use crate::output::Ui;
@@ -17,6 +19,8 @@ use std::time::{Duration, Instant};
 
 /// Sleep interval while no partitions are assigned.
 const IDLE_SLEEP: Duration = Duration::from_millis(100);
+/// Pause after a failed attempt to join.
+const JOIN_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Settings of a group consumer.
 #[derive(Clone, Copy, Debug)]
@@ -131,13 +135,27 @@ impl GroupConsumer {
                 self.rejoin(kafka)?;
             }
         }
-        let Some(fetcher) = &mut self.fetcher else { return self.join(kafka) };
+        let Some(fetcher) = &mut self.fetcher else {
+            return match self.join(kafka) {
+                Err(failure) if self.limits.retry_forever && is_transient(&failure) => {
+                    ui.warn(format!("{failure}; retrying"));
+                    std::thread::sleep(JOIN_BACKOFF);
+                    Ok(Next::More)
+                }
+                result => result,
+            };
+        };
         if !fetcher.is_empty() {
             return fetcher.poll(kafka, ui, show);
         }
         std::thread::sleep(IDLE_SLEEP);
         // With a bounded range, an empty assignment means that there is nothing left to read.
         Ok(if self.range.to.is_some() { Next::Done } else { Next::More })
+    }
+
+    /// Whether the consumer has joined the group and knows its positions.
+    pub fn has_joined(&self) -> bool {
+        self.fetcher.is_some()
     }
 
     fn join(&mut self, kafka: &mut Kafka) -> Result<Next, Failure> {

@@ -1,11 +1,14 @@
-//! The consumer behind `kq console-consumer`.
+//! The consumer behind `kq console-consumer` and `kafka-console-consumer.sh`.
 
 pub mod assignor;
 pub mod fetcher;
 pub mod filter;
 pub mod group_consumer;
+pub mod limits;
 pub mod member;
+pub mod offset_commits;
 pub mod offset_resolver;
 pub mod output;
 pub mod range;
 pub mod standalone;
+pub mod stdout;

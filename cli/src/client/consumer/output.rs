@@ -1,5 +1,7 @@
 //! Record output formats: Kafka's text format, JSON, hex, raw bytes, a template, or metadata only.
 
+use super::fetcher::Fetched;
+use super::offset_commits::{self, CommitFormat};
 use crate::client::console::decoder::Decoder;
 use crate::client::console::template::{Field, Piece};
 use crate::client::console::{Properties, Template, base64};
@@ -15,6 +17,13 @@ pub struct OutputRecord<'a> {
     pub leader_epoch: i32,
     pub timestamp_type: TimestampType,
     pub record: &'a Record<'a>,
+}
+
+impl<'a> From<&Fetched<'a>> for OutputRecord<'a> {
+    fn from(fetched: &Fetched<'a>) -> Self {
+        let Fetched { topic, partition, leader_epoch, timestamp_type, record } = *fetched;
+        OutputRecord { topic, partition, leader_epoch, timestamp_type, record }
+    }
 }
 
 /// An output format for records.
@@ -34,6 +43,8 @@ pub enum Output {
     Template(Template),
     /// Record metadata without the contents of the key, value and headers.
     Meta,
+    /// The offset commits among the records of `__consumer_offsets`.
+    OffsetCommits(CommitFormat),
     /// No output.
     Silent,
 }
@@ -47,6 +58,7 @@ impl Output {
         let record = shown.record;
         match self {
             Output::Text(text) => return text.write(shown, out),
+            Output::OffsetCommits(format) => return offset_commits::write(*format, record.key, record.value, out),
             Output::Json => json(shown, out, ("", "", "")),
             Output::Pretty => json(shown, out, ("\n  ", "\n", " ")),
             Output::Hex => hex(shown, out),
@@ -85,6 +97,7 @@ pub struct Text {
     pub print_key: bool,
     pub print_offset: bool,
     pub print_partition: bool,
+    pub print_delivery: bool,
     pub print_epoch: bool,
     pub print_headers: bool,
     pub print_value: bool,
@@ -96,6 +109,9 @@ pub struct Text {
     pub key: Decoder,
     pub value: Decoder,
     pub headers: Decoder,
+    /// Whether to reproduce these details of Kafka 4.3: the leader epoch is never present, a timestamp of -1 is printed
+    /// as a number, and the null literal is passed to the deserializer.
+    exact: bool,
 }
 
 impl Text {
@@ -113,6 +129,7 @@ impl Text {
             print_key: properties.flag("print.key", "false"),
             print_offset: properties.flag("print.offset", "false"),
             print_partition: properties.flag("print.partition", "false"),
+            print_delivery: false,
             print_epoch: properties.flag("print.epoch", "false"),
             print_headers: properties.flag("print.headers", "false"),
             print_value: properties.flag("print.value", "true"),
@@ -124,6 +141,33 @@ impl Text {
             key: decoder(key, "key.deserializer")?,
             value: decoder(value, "value.deserializer")?,
             headers: decoder(None, "headers.deserializer")?,
+            exact: false,
+        })
+    }
+
+    /// Builds a formatter whose output is the same as that of `kafka-console-consumer.sh`.
+    ///
+    /// # Errors
+    /// Returns a usage error for an unsupported class or encoding.
+    pub fn exact(properties: &Properties) -> Result<Text, Failure> {
+        let decoder = |name: &str| -> Result<Decoder, Failure> {
+            let Some(class) = properties.get(name) else { return Ok(Decoder::Bytes) };
+            for property in [format!("{name}.deserializer.encoding"), format!("{name}.{name}.encoding")] {
+                let encoding = properties.get(&property).unwrap_or("UTF8");
+                if !encoding.replace('-', "").eq_ignore_ascii_case("UTF8") {
+                    return Err(Failure::usage(format!("{property}={encoding}: only UTF-8 is supported"))
+                        .hint("omit the deserializer and pipe the output through iconv"));
+                }
+            }
+            Decoder::exact(class)
+        };
+        Ok(Text {
+            print_delivery: properties.flag("print.delivery", "false"),
+            key: decoder("key.deserializer")?,
+            value: decoder("value.deserializer")?,
+            headers: decoder("headers.deserializer")?,
+            exact: true,
+            ..Text::new(properties, None, None)?
         })
     }
 
@@ -163,6 +207,7 @@ impl Text {
             self.print_topic,
             self.print_partition,
             self.print_offset,
+            self.print_delivery,
             self.print_epoch,
             self.print_headers,
             self.print_key,
@@ -177,7 +222,7 @@ impl Text {
         };
         if self.print_timestamp {
             match record.timestamp {
-                -1 => out.extend_from_slice(b"NO_TIMESTAMP"),
+                -1 if !self.exact => out.extend_from_slice(b"NO_TIMESTAMP"),
                 timestamp => put(out, format_args!("{}:{timestamp}", shown.timestamp_type.name())),
             }
             part(out);
@@ -194,8 +239,17 @@ impl Text {
             put(out, format_args!("Offset:{}", record.offset));
             part(out);
         }
+        if self.print_delivery {
+            // Only share groups count deliveries.
+            out.extend_from_slice(b"Delivery:NOT_PRESENT");
+            part(out);
+        }
         if self.print_epoch {
-            put(out, format_args!("Epoch:{}", shown.leader_epoch));
+            if self.exact {
+                out.extend_from_slice(b"Epoch:NOT_PRESENT");
+            } else {
+                put(out, format_args!("Epoch:{}", shown.leader_epoch));
+            }
             part(out);
         }
         if self.print_headers {
@@ -226,6 +280,7 @@ impl Text {
     fn decode(&self, decoder: Decoder, bytes: Option<&[u8]>, out: &mut Vec<u8>) -> Result<(), String> {
         match bytes {
             Some(bytes) => decoder.write(bytes, out),
+            None if self.exact => decoder.write(&self.null_literal, out),
             None => {
                 out.extend_from_slice(&self.null_literal);
                 Ok(())

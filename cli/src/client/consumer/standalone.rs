@@ -1,6 +1,7 @@
 //! Consumes without a group. Also picks up partitions that are added later or have no leader at first.
 
-use super::fetcher::{Fetched, Fetcher, Limits, Next};
+use super::fetcher::{Fetched, Fetcher, Next};
+use super::limits::Limits;
 use super::offset_resolver::TopicPartition;
 use super::range::{Point, Range};
 use crate::client::Kafka;

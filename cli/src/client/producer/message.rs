@@ -5,6 +5,7 @@ use crate::client::console::{Properties, Template};
 use crate::time::parse_date;
 use kq::config::excerpt;
 use kq::record::builder::HeaderRef;
+use regex_lite::Regex;
 use std::borrow::Cow;
 
 /// Maximum number of headers per record.
@@ -56,6 +57,8 @@ pub struct LineReader {
     key_separator: Vec<u8>,
     headers_delimiter: Vec<u8>,
     headers_separator: Vec<u8>,
+    /// Replaces `headers_separator`, which Kafka treats as a regular expression.
+    headers_pattern: Option<Regex>,
     headers_key_separator: Vec<u8>,
     null_marker: Option<Vec<u8>>,
 }
@@ -70,9 +73,36 @@ impl LineReader {
             key_separator: properties.bytes("key.separator", "\t"),
             headers_delimiter: properties.bytes("headers.delimiter", "\t"),
             headers_separator: properties.bytes("headers.separator", ","),
+            headers_pattern: None,
             headers_key_separator: properties.bytes("headers.key.separator", ":"),
             null_marker: properties.get("null.marker").map(|_| properties.bytes("null.marker", "")),
         }
+    }
+
+    /// Builds a reader with the rules of `kafka-console-producer.sh`.
+    ///
+    /// # Errors
+    /// Fails if two separators or markers are equal, or `headers.separator` is not a regular expression.
+    pub fn exact(properties: &Properties) -> Result<LineReader, String> {
+        let reader = LineReader::new(properties);
+        let separators = [
+            ("headers.delimiter", &reader.headers_delimiter),
+            ("headers.separator", &reader.headers_separator),
+            ("headers.key.separator", &reader.headers_key_separator),
+        ];
+        for (index, (name, separator)) in separators.iter().enumerate() {
+            if let Some((other, _)) = separators[index + 1..].iter().find(|(_, other)| other == separator) {
+                return Err(format!("{name} and {other} must differ"));
+            }
+        }
+        for (name, separator) in separators.into_iter().chain([("key.separator", &reader.key_separator)]) {
+            if reader.is_null(separator) {
+                return Err(format!("null.marker and {name} must differ"));
+            }
+        }
+        let pattern = properties.get("headers.separator").unwrap_or(",");
+        let pattern = Regex::new(pattern).map_err(|error| format!("headers.separator={pattern}: {error}"))?;
+        Ok(LineReader { headers_pattern: Some(pattern), ..reader })
     }
 
     /// Parses one line.
@@ -108,24 +138,30 @@ impl LineReader {
     }
 
     fn headers<'a>(&self, text: &'a [u8], message: &mut Message<'a>) -> Result<(), String> {
-        let mut rest = Some(text);
-        while let Some(text) = rest {
-            let (pair, tail) = match split_once(text, &self.headers_separator) {
-                Some((pair, tail)) => (pair, Some(tail)),
-                None => (text, None),
-            };
-            rest = tail;
-            let shown = || quoted(pair);
-            match split_once(pair, &self.headers_key_separator) {
-                Some((key, _)) if self.is_null(key) => {
-                    return Err(format!("a header's key cannot be null: '{}'", shown()));
-                }
-                Some((key, value)) => message.push_header(key.into(), self.nullable(value))?,
-                None if self.ignore_error => message.push_header(pair.into(), None)?,
-                None => return Err(format!("no header key separator found in pair '{}'", shown())),
+        if let Some(pattern) = &self.headers_pattern {
+            let text = std::str::from_utf8(text).map_err(|_| format!("headers are not UTF-8: '{}'", quoted(text)))?;
+            let mut pairs: Vec<&str> = pattern.split(text).take(HEADERS_MAX + 1).collect();
+            // Java's `split` drops trailing empty strings, unless the whole text is empty.
+            while !text.is_empty() && pairs.len() <= HEADERS_MAX && pairs.last().is_some_and(|pair| pair.is_empty()) {
+                pairs.pop();
             }
+            return pairs.into_iter().try_for_each(|pair| self.header(pair.as_bytes(), message));
         }
-        Ok(())
+        let mut rest = text;
+        while let Some((pair, tail)) = split_once(rest, &self.headers_separator) {
+            self.header(pair, message)?;
+            rest = tail;
+        }
+        self.header(rest, message)
+    }
+
+    fn header<'a>(&self, pair: &'a [u8], message: &mut Message<'a>) -> Result<(), String> {
+        match split_once(pair, &self.headers_key_separator) {
+            Some((key, _)) if self.is_null(key) => Err(format!("a header's key cannot be null: '{}'", quoted(pair))),
+            Some((key, value)) => message.push_header(key.into(), self.nullable(value)),
+            None if self.ignore_error => message.push_header(pair.into(), None),
+            None => Err(format!("no header key separator found in pair '{}'", quoted(pair))),
+        }
     }
 
     fn is_null(&self, bytes: &[u8]) -> bool {

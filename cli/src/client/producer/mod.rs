@@ -1,6 +1,7 @@
 //! The producer behind `kq console-producer`.
 
 pub mod csv;
+pub mod idle;
 pub mod json;
 pub mod message;
 pub mod partitioner;

@@ -24,6 +24,8 @@ const TEXT_BYTES_MAX: usize = 64 << 20;
 pub enum Delimiter {
     /// By LF or CRLF.
     Line,
+    /// By LF, CR or CRLF, as in Java's `BufferedReader`.
+    JavaLine,
     /// By these bytes.
     Bytes(Vec<u8>),
     /// By LF, CR or CRLF, in text that may start with a byte order mark.
@@ -53,6 +55,8 @@ pub struct Source {
     end: usize,
     searched: usize,
     ended: bool,
+    /// The last line ended with a CR, so an LF that follows belongs to it, even if it arrives in a later read.
+    after_cr: bool,
     /// Bytes read so far.
     pub read_bytes: u64,
 }
@@ -73,7 +77,7 @@ impl Source {
         };
         let (encoding, bytes_max) = match cut {
             Delimiter::TextLine | Delimiter::CsvRow(_) => (Encoding::Unknown, TEXT_BYTES_MAX),
-            Delimiter::Line | Delimiter::Bytes(_) => (Encoding::Bytes, RECORD_BYTES_MAX),
+            Delimiter::Line | Delimiter::JavaLine | Delimiter::Bytes(_) => (Encoding::Bytes, RECORD_BYTES_MAX),
         };
         Ok(Source {
             file,
@@ -85,6 +89,7 @@ impl Source {
             end: 0,
             searched: 0,
             ended: false,
+            after_cr: false,
             read_bytes: 0,
         })
     }
@@ -101,12 +106,21 @@ impl Source {
 
     /// The buffer range of the next complete record, if there is one. Read it with [`Source::bytes`].
     pub fn next(&mut self) -> Option<Range<usize>> {
+        if self.start < self.end && std::mem::take(&mut self.after_cr) && self.buffer[self.start] == b'\n' {
+            self.start += 1;
+        }
         let held = &self.buffer[self.start..self.end];
         let found = match &mut self.delimiter {
             _ if matches!(self.encoding, Encoding::Unknown) => return None,
             Delimiter::TextLine => {
                 let at = held[self.searched..].iter().position(|byte| matches!(byte, b'\n' | b'\r'));
                 at.map(|at| self.searched + at).map(|at| (at, if held[at..].starts_with(b"\r\n") { 2 } else { 1 }))
+            }
+            Delimiter::JavaLine => {
+                let at = held[self.searched..].iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+                let at = at.map(|at| self.searched + at);
+                self.after_cr |= at.is_some_and(|at| held[at] == b'\r');
+                at.map(|at| (at, 1))
             }
             Delimiter::Line => find(&held[self.searched..], b"\n").map(|at| (self.searched + at, 1)),
             Delimiter::Bytes(end) => {
@@ -269,6 +283,14 @@ mod tests {
                 && records(utf16, Delimiter::TextLine) == ["a", "b", &long]
         );
         assert_eq!(records("a", Delimiter::TextLine), ["a"]);
+    }
+
+    #[test]
+    fn a_crlf_across_two_reads_ends_one_java_line() {
+        let long = "x".repeat(READ_BYTES - 1);
+        let found = records(format!("{long}\r\na\rb\r\n\nc\r\n"), Delimiter::JavaLine);
+        assert_eq!(found[0].len(), long.len());
+        assert_eq!(found[1..], ["a", "b", "", "c"]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use crate::args::{ConnectArgs, VerbosityArgs};
 use crate::client::console::{Properties, Template};
-use crate::client::consumer::filter::Condition;
+use crate::client::consumer::filter::{Condition, whole_name};
 use crate::client::consumer::output::{Output, Text};
 use crate::client::consumer::range::{Point, Range};
 use crate::output::failure::Failure;
@@ -47,7 +47,7 @@ pub struct ConsumerArgs {
     #[arg(short = 't', long, value_name = "TOPIC", conflicts_with = "include", required_unless_present = "include")]
     pub topic: Option<String>,
     /// Read every topic whose entire name matches this regular expression
-    #[arg(long, value_name = "REGEX", value_parser = whole)]
+    #[arg(long, value_name = "REGEX", value_parser = whole_name)]
     pub include: Option<Regex>,
     /// Read only these partitions
     #[arg(short = 'p', long, value_name = "N", value_delimiter = ',')]
@@ -235,9 +235,4 @@ impl ConsumerArgs {
     pub fn idle_timeout(&self) -> Option<Duration> {
         self.timeout_ms.map(Duration::from_millis)
     }
-}
-
-/// Compiles a regular expression that must match the entire name.
-fn whole(pattern: &str) -> Result<Regex, String> {
-    Regex::new(&format!("^(?:{pattern})$")).map_err(|error| error.to_string())
 }

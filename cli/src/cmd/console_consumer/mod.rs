@@ -8,23 +8,22 @@ mod args;
 pub use args::ConsumerArgs;
 
 use crate::client::Kafka;
-use crate::client::consumer::fetcher::{Fetched, Limits, Next};
+use crate::client::consumer::fetcher::{Fetched, Next};
 use crate::client::consumer::group_consumer::GroupConsumer;
+use crate::client::consumer::limits::Limits;
 use crate::client::consumer::offset_resolver::TopicPartition;
 use crate::client::consumer::output::OutputRecord;
 use crate::client::consumer::standalone::StandaloneConsumer;
+use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::cmd::{Ctx, stop_flag};
 use crate::output::failure::Failure;
 use crate::output::{Ui, no_reader};
 use args::Isolation;
 use kq::client::{Verdict, verdict};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Size at which buffered output is written to stdout.
-const OUT_BYTES: usize = 64 << 10;
 /// How long to wait for a missing topic without `--wait-topic`.
 const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(1);
 
@@ -71,13 +70,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
                 if !args.grep.iter().all(|condition| condition.holds(fetched.record)) {
                     return Ok(Next::More);
                 }
-                let record = OutputRecord {
-                    topic: fetched.topic,
-                    partition: fetched.partition,
-                    leader_epoch: fetched.leader_epoch,
-                    timestamp_type: fetched.timestamp_type,
-                    record: fetched.record,
-                };
+                let record = OutputRecord::from(&fetched);
                 let length = out.len();
                 if let Err(why) = output.write(&record, &mut out) {
                     out.truncate(length);
@@ -145,55 +138,14 @@ fn partition_counts(places: &[TopicPartition]) -> BTreeMap<String, usize> {
     counts
 }
 
-/// Writes directly to stdout, bypassing the `Ui` buffer so that records appear immediately. A closed pipe ends the
-/// command quietly.
-fn write_out(out: &mut Vec<u8>) -> Result<(), Failure> {
-    use std::io::Write;
-    let mut stdout = std::io::stdout().lock();
-    match stdout.write_all(out).and_then(|()| stdout.flush()) {
-        Ok(()) => {
-            out.clear();
-            Ok(())
-        }
-        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Err(no_reader()),
-        Err(error) => Err(Failure::new("STDOUT", "cannot write to standard output").because(error)),
-    }
-}
-
-/// Whether the read end of stdout is closed (`kq … | head`). This detects it while there are no records to write.
-fn is_stdout_closed() -> bool {
-    let stdout = std::io::stdout();
-    let mut fds = [PollFd::new(&stdout, PollFlags::empty())];
-    poll(&mut fds, Some(&Timespec::default())).is_ok() && fds[0].revents().contains(PollFlags::ERR)
-}
-
 fn limits(args: &ConsumerArgs, kafka: &Kafka) -> Result<Limits, Failure> {
-    let settings = kafka.settings();
-    let number = |name: &str, default: i32| -> Result<i32, Failure> {
-        Ok(settings.number(name)?.map_or(default, |n| i32::try_from(n).unwrap_or(i32::MAX)))
+    let limits = Limits::from_settings(kafka.settings(), args.idle_timeout())?;
+    let isolation_level = match args.isolation_level {
+        Some(Isolation::ReadUncommitted) => 0,
+        Some(Isolation::ReadCommitted) => 1,
+        None => limits.isolation_level,
     };
-    let isolation = match (args.isolation_level, settings.get("isolation.level")) {
-        (Some(isolation), _) => isolation,
-        (None, Some("read_committed")) => Isolation::ReadCommitted,
-        (None, None | Some("read_uncommitted")) => Isolation::ReadUncommitted,
-        (None, Some(other)) => {
-            return Err(Failure::usage(format!(
-                "isolation.level={other}: expected read_committed or read_uncommitted"
-            )));
-        }
-    };
-    let idle_ms = args.idle_timeout().map_or(i32::MAX, |idle| i32::try_from(idle.as_millis()).unwrap_or(i32::MAX));
-    Ok(Limits {
-        max_wait_ms: number("fetch.max.wait.ms", 500)?.min(idle_ms.max(1)),
-        min_bytes: number("fetch.min.bytes", 1)?,
-        max_bytes: number("fetch.max.bytes", 50 << 20)?,
-        partition_max_bytes: number("max.partition.fetch.bytes", 4 << 20)?,
-        skip_unreadable: args.skip_message_on_error,
-        isolation_level: match isolation {
-            Isolation::ReadUncommitted => 0,
-            Isolation::ReadCommitted => 1,
-        },
-    })
+    Ok(Limits { isolation_level, skip_unreadable: args.skip_message_on_error, ..limits })
 }
 
 /// The partitions to read.

@@ -90,7 +90,7 @@ fn acks(text: &str) -> Result<i16, String> {
 ///
 /// By default, reads one record per line from standard input. Accepts both the current and the deprecated flags of
 /// Kafka's kafka-console-producer.sh. Exits with code 1 if any record could not be sent.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub struct ProducerArgs {
     /// Topic to write to
     #[arg(short = 't', long, value_name = "TOPIC")]

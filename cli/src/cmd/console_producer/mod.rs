@@ -13,6 +13,7 @@ pub use args::ProducerArgs;
 use crate::client::Kafka;
 use crate::client::console::escape::unescape;
 use crate::client::console::template::Piece;
+use crate::client::producer::idle::flush_until_input;
 use crate::client::producer::message::{LineReader, Message};
 use crate::client::producer::sender::Sender;
 use crate::client::producer::source::{Delimiter, Source};
@@ -129,15 +130,7 @@ impl Job<'_> {
             sender.send_lingered(kafka, ui)?;
             progress.iter().for_each(|progress| progress.at(source.read_bytes));
             if !source.is_ready(Some(Duration::ZERO)) {
-                if !sender.is_idle() && !source.is_ready(Some(self.linger)) {
-                    // Stop flushing when new input arrives, so that it is not blocked by an undeliverable batch.
-                    while !sender.is_idle()
-                        && !source.is_ready(Some(Duration::ZERO))
-                        && !self.interrupted.load(Ordering::Relaxed)
-                    {
-                        sender.flush_some(kafka, ui)?;
-                    }
-                }
+                flush_until_input(sender, kafka, ui, source, self.linger, &self.interrupted)?;
                 if prompts && !source.is_ready(Some(Duration::ZERO)) {
                     eprint!("> ");
                 }

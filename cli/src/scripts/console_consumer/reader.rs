@@ -1,0 +1,131 @@
+//! Finds the topics of `kafka-console-consumer.sh`, and reads one partition or a group's assignment.
+
+use super::options::Options;
+use crate::client::Kafka;
+use crate::client::consumer::fetcher::{Fetched, Fetcher, Next};
+use crate::client::consumer::group_consumer::GroupConsumer;
+use crate::client::consumer::limits::{Limits, OutOfRange};
+use crate::client::consumer::offset_resolver::OffsetResolver;
+use crate::client::consumer::range::{Point, Range};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use kq::error::ErrorCode;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+/// The source of records.
+pub enum Reader {
+    /// The partition of `--partition`.
+    Partition(Box<Fetcher>),
+    /// A group member, and the last known partition count of each subscribed topic.
+    Group(Box<GroupConsumer>, BTreeMap<String, usize>),
+}
+
+impl Reader {
+    /// Looks up the topics. A group member joins during its first poll.
+    ///
+    /// # Errors
+    /// A transient failure if a broker, the topic or the partition is missing.
+    pub fn open(
+        kafka: &mut Kafka,
+        options: &Options,
+        limits: Limits,
+        stop: &Arc<AtomicBool>,
+    ) -> Result<Reader, Failure> {
+        kafka.reset_deadline();
+        let topics = partition_counts(kafka, options)?;
+        if let (Some(topic), Some(index)) = (&options.topic, options.partition) {
+            if let Err(code) = kafka.cluster.leader(topic, index) {
+                return Err(Failure::from_error_code(code, format!("{topic}-{index}"), None));
+            }
+            let partition = (topic.clone(), index);
+            let from = match options.partition_start() {
+                // An offset outside the log is left to `auto.offset.reset`.
+                Point::At(offset) => BTreeMap::from([(partition, offset)]),
+                point => OffsetResolver::new(kafka, limits.isolation_level).offsets(&[partition], point)?,
+            };
+            return Ok(Reader::Partition(Box::new(Fetcher::at(from, None, limits))));
+        }
+        let from = match limits.out_of_range {
+            OutOfRange::Reset(point) => point,
+            OutOfRange::Nearest | OutOfRange::Fail => Point::End,
+        };
+        let settings = kafka.settings();
+        let group = settings.get("group.id").unwrap_or_default();
+        let member = GroupConsumer::new(group, settings, limits, Range { from, to: None }, topics.clone(), stop)?;
+        Ok(Reader::Group(Box::new(member), topics))
+    }
+
+    /// Whether the next poll can fetch records, rather than join the group.
+    pub fn is_fetching(&self) -> bool {
+        match self {
+            Reader::Partition(_) => true,
+            Reader::Group(member, _) => member.has_joined(),
+        }
+    }
+
+    /// See [`Fetcher::poll`].
+    ///
+    /// # Errors
+    /// A failure that retries cannot resolve.
+    pub fn poll(
+        &mut self,
+        kafka: &mut Kafka,
+        ui: &Ui,
+        options: &Options,
+        show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
+    ) -> Result<Next, Failure> {
+        match self {
+            Reader::Partition(fetcher) => fetcher.poll(kafka, ui, show),
+            Reader::Group(member, topics) => {
+                // The subscription stays the same while the lookup fails.
+                let mut lookup = |kafka: &mut Kafka| -> Result<BTreeMap<String, usize>, Failure> {
+                    if let Ok(current) = partition_counts(kafka, options) {
+                        *topics = current;
+                    }
+                    Ok(topics.clone())
+                };
+                member.poll(kafka, ui, &mut lookup, show)
+            }
+        }
+    }
+
+    /// See [`GroupConsumer::close`].
+    ///
+    /// # Errors
+    /// The final commit failed.
+    pub fn close(&mut self, kafka: &mut Kafka, written: bool) -> Result<(), Failure> {
+        match self {
+            Reader::Partition(_) => Ok(()),
+            Reader::Group(member, _) => member.close(kafka, written),
+        }
+    }
+}
+
+/// The number of partitions of each topic to read. The broker may create the topic that `--topic` names.
+fn partition_counts(kafka: &mut Kafka, options: &Options) -> Result<BTreeMap<String, usize>, Failure> {
+    let is_disabled = |name: &str| kafka.settings().get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"));
+    let (creates, reads_internal) = (!is_disabled("allow.auto.create.topics"), is_disabled("exclude.internal.topics"));
+    if let Some(name) = &options.topic {
+        if creates {
+            kafka.refresh_creating(&[name])?;
+        } else {
+            kafka.refresh(&[name])?;
+        }
+        return Ok(BTreeMap::from([(name.clone(), kafka.topic(name)?.partitions.len())]));
+    }
+    kafka.refresh_all()?;
+    let counts: BTreeMap<String, usize> = kafka
+        .cluster
+        .topics
+        .values()
+        .filter(|topic| topic.error.is_none() && (reads_internal || !topic.internal))
+        .filter(|topic| options.include.as_ref().is_some_and(|pattern| pattern.is_match(&topic.name)))
+        .map(|topic| (topic.name.clone(), topic.partitions.len()))
+        .collect();
+    if counts.is_empty() {
+        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), "no topic matches --include"));
+    }
+    Ok(counts)
+}

@@ -1,0 +1,146 @@
+//! The parts that the console producer and consumer scripts share: client settings, signals and retries.
+
+use super::options::ClusterOptions;
+use crate::client::Settings;
+use crate::client::console::properties::name_and_value;
+use crate::client::console::transient::is_transient;
+use crate::client::profile::Profiles;
+use crate::cmd::{graceful_stop_flag_on, stop_flag};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use clap::Args;
+use signal_hook::consts::SIGTERM;
+use std::net::ToSocketAddrs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// Pause between attempts to reach a broker or find a topic.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// The JVM's exit code after SIGINT.
+const INTERRUPTED: u8 = 130;
+/// The JVM's exit code after SIGTERM.
+const TERMINATED: u8 = 143;
+
+/// Settings that only the consumer script implements, so kq's table of client settings does not list them.
+const SCRIPT_SETTINGS: [&str; 2] = ["allow.auto.create.topics", "exclude.internal.topics"];
+
+/// The options that configure the client.
+#[derive(Args, Debug)]
+pub struct ClientOptions {
+    #[command(flatten)]
+    cluster: ClusterOptions,
+    /// A client setting, which overrides the file; may be repeated
+    #[arg(long, value_name = "K=V")]
+    command_property: Vec<String>,
+    /// Kafka's tools ignore words that belong to no option
+    #[arg(hide = true)]
+    operands: Vec<String>,
+}
+
+impl ClientOptions {
+    /// Resolves the client settings. `old_config` is the file under the option's old name, and `overrides` are
+    /// `NAME=VALUE` pairs from other options.
+    ///
+    /// # Errors
+    /// A setting is invalid, or no bootstrap server has an address.
+    pub fn settings(&self, ui: &Ui, old_config: Option<&Path>, overrides: &[String]) -> Result<Settings, Failure> {
+        let mut connect = self.cluster.connect_args()?;
+        connect.command_config = connect.command_config.or_else(|| old_config.map(Path::to_path_buf));
+        let properties: Vec<(&str, &str)> =
+            self.command_property.iter().chain(overrides).map(String::as_str).map(name_and_value).collect();
+        let settings = Settings::resolve_with(&connect, &properties, None, &Profiles::default())?;
+        for warning in &settings.warnings {
+            if !SCRIPT_SETTINGS.into_iter().any(|name| warning.contains(name)) {
+                ui.warn(warning);
+            }
+        }
+        refuse_setting(&settings, "interceptor.classes", "kq cannot load Java classes", str::is_empty)?;
+        // Kafka's clients wait for a broker that is down, but not for a hostname that does not resolve.
+        if !settings.seeds.iter().any(|(host, port)| (host.as_str(), *port).to_socket_addrs().is_ok()) {
+            let servers = connect.bootstrap_server.unwrap_or_default();
+            return Err(Failure::usage(format!("--bootstrap-server {servers}: cannot resolve any of the hostnames")));
+        }
+        Ok(settings)
+    }
+}
+
+/// Refuses a setting that would change the result and that kq does not implement.
+///
+/// # Errors
+/// The setting is present, and `is_supported` rejects its value.
+pub fn refuse_setting(
+    settings: &Settings,
+    name: &str,
+    reason: &str,
+    is_supported: impl Fn(&str) -> bool,
+) -> Result<(), Failure> {
+    match settings.get(name) {
+        Some(value) if !is_supported(value) => {
+            Err(Failure::usage(format!("{name}={value}: {reason}")).hint("remove the setting"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Records SIGINT and SIGTERM, so that a script can flush or commit before it exits.
+pub struct Signals {
+    /// Set by either signal.
+    pub stop: Arc<AtomicBool>,
+    terminated: Arc<AtomicBool>,
+}
+
+impl Signals {
+    /// Installs the handlers. A second Ctrl-C exits immediately.
+    ///
+    /// # Errors
+    /// The handlers cannot be installed.
+    pub fn install() -> Result<Signals, Failure> {
+        let terminated = graceful_stop_flag_on(&[SIGTERM])?;
+        Ok(Signals { stop: stop_flag()?, terminated })
+    }
+
+    /// Whether a signal has arrived.
+    pub fn received(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
+    /// The exit code for the signal that has arrived, or `otherwise` if none has.
+    pub fn exit_code(&self, otherwise: u8) -> u8 {
+        if self.terminated.load(Ordering::Relaxed) {
+            TERMINATED
+        } else if self.received() {
+            INTERRUPTED
+        } else {
+            otherwise
+        }
+    }
+}
+
+/// Repeats `attempt` after transient failures, until the deadline passes or a signal arrives.
+///
+/// # Errors
+/// The failure of the last attempt.
+pub fn retry<T>(
+    ui: &Ui,
+    signals: &Signals,
+    deadline: Option<Instant>,
+    mut attempt: impl FnMut() -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let mut reported = String::new();
+    loop {
+        let failure = match attempt() {
+            Err(failure) if is_transient(&failure) => failure,
+            result => return result,
+        };
+        if failure.message != reported {
+            ui.warn(format!("{failure}; retrying"));
+            reported.clone_from(&failure.message);
+        }
+        std::thread::sleep(RETRY_BACKOFF);
+        if signals.received() || deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Err(failure);
+        }
+    }
+}
