@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time allowed for the new replica set to appear in broker metadata after a reassignment ends.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of partitions listed in a message.
+const LISTED_PARTITIONS_MAX: usize = 5;
 
 /// A partition with its current and target replicas.
 pub struct Row {
@@ -35,6 +37,15 @@ pub const COLUMNS: &[Column<Row>] = &[
         |r| json!(r.result),
     ),
 ];
+
+/// Names the first few partitions, for a message.
+pub fn format_partitions(partitions: &[TopicPartition]) -> String {
+    let names: Vec<String> =
+        partitions.iter().take(LISTED_PARTITIONS_MAX).map(|(topic, index)| format!("{topic}-{index}")).collect();
+    let more = partitions.len().saturating_sub(LISTED_PARTITIONS_MAX);
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    format!("{}{more}", names.join(", "))
+}
 
 /// Returns the live brokers.
 pub fn live_brokers(kafka: &Kafka) -> Vec<CandidateBroker> {

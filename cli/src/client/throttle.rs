@@ -7,10 +7,10 @@ use crate::client::placement::Assignments;
 use crate::output::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 
-const LEADER_RATE: &str = "leader.replication.throttled.rate";
-const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
-const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+pub(super) const LEADER_RATE: &str = "leader.replication.throttled.rate";
+pub(super) const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+pub(super) const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
+pub(super) const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 
 /// The brokers and topics that have a throttle set.
 pub struct Throttle {
@@ -19,7 +19,7 @@ pub struct Throttle {
 }
 
 /// Returns each topic's leader-side and follower-side throttled replicas, as `partition:broker` pairs.
-fn replicas(before: &Assignments, after: &Assignments) -> BTreeMap<String, [Vec<String>; 2]> {
+pub(super) fn replicas(before: &Assignments, after: &Assignments) -> BTreeMap<String, [Vec<String>; 2]> {
     let mut topics: BTreeMap<String, [Vec<String>; 2]> = BTreeMap::new();
     for (place, target) in after {
         let (topic, partition) = place;

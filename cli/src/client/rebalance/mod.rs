@@ -7,6 +7,8 @@ mod planner;
 mod snapshot;
 mod throttle;
 
+pub use snapshot::broker_down;
+
 use super::Kafka;
 use super::offsets::TopicPartition;
 use super::placement::Assignments;
@@ -78,6 +80,11 @@ impl PartitionChange {
         self.target.iter().copied().filter(|id| !self.origin.contains(id))
     }
 
+    /// Whether a reassignment was in progress when the plan was made.
+    fn was_moving(&self) -> bool {
+        self.origin != self.basis
+    }
+
     /// Returns the number of bytes to copy.
     fn bytes(&self) -> u64 {
         self.size_bytes.saturating_mul(self.adding().count() as u64)
@@ -126,8 +133,7 @@ impl RebalancePlan {
 pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
     let snapshot = Snapshot::fetch(kafka, &goal.drain)?;
     let targets = planner::balance(&snapshot.assignments, &snapshot.sizes, &snapshot.brokers);
-    kafka.reset_deadline();
-    let throttles = throttle::inspect(kafka)?;
+    let throttles = throttle::inspect(kafka, &goal.drain)?;
     let mut plan = RebalancePlan {
         brokers: Vec::new(),
         partitions: BTreeMap::new(),

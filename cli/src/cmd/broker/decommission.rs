@@ -5,7 +5,7 @@ use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::{Assignments, drain};
 use crate::client::reassignment;
-use crate::client::reassignment::{COLUMNS, Row};
+use crate::client::reassignment::{COLUMNS, Row, format_partitions};
 use crate::client::{Kafka, brokers, quorum, unknown_broker};
 use crate::cmd::Ctx;
 use crate::output::Ui;
@@ -18,8 +18,6 @@ use std::time::{Duration, Instant};
 const LEADER_WAIT: Duration = Duration::from_secs(5);
 /// Poll interval during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Maximum number of partitions listed in a message.
-const LISTED_PARTITIONS_MAX: usize = 5;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]
@@ -114,14 +112,6 @@ fn plan_remaining(kafka: &Kafka, standing: &DecommissionState, id: i32) -> Resul
                  NAME -p 0:1,2",
         )
     })
-}
-
-fn format_partitions(places: &[TopicPartition]) -> String {
-    let names: Vec<String> =
-        places.iter().take(LISTED_PARTITIONS_MAX).map(|(topic, index)| format!("{topic}-{index}")).collect();
-    let more = places.len().saturating_sub(LISTED_PARTITIONS_MAX);
-    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    format!("{}{more}", names.join(", "))
 }
 
 fn fetch_state(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Failure> {

@@ -1,0 +1,94 @@
+//! `kq cluster rebalance`, on a playground with three brokers and on the suite's single brokers.
+
+use crate::broker::brokers;
+use crate::playground::{eventually, interrupt, partitions, produce, replicas, run, run_unchecked, start_several};
+use crate::transcript::{kq, scratch};
+use serde_json::Value;
+use std::process::Stdio;
+
+const LEADER_RATE: &str = "leader.replication.throttled.rate";
+const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
+
+fn rebalance(home: &str, flags: &str) -> Value {
+    let output: Value = serde_json::from_str(&run(home, &format!("cluster rebalance {flags} -o json"))).unwrap();
+    output["data"].clone()
+}
+
+fn column(data: &Value, name: &str) -> Vec<u64> {
+    data["brokers"].as_array().unwrap().iter().map(|broker| broker[name].as_u64().unwrap()).collect()
+}
+
+/// The throttle settings of all brokers and of the test's topics.
+fn throttles(home: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for entity in ["broker 1", "broker 2", "broker 3", "topic orders", "topic single"] {
+        let settings = run(home, &format!("config get {entity} -o tsv"));
+        found.extend(
+            settings.lines().filter(|line| line.contains(".throttled.")).map(|line| format!("{entity}: {line}")),
+        );
+    }
+    found
+}
+
+#[test]
+fn an_interrupted_rebalance_is_finished_by_the_next_run() {
+    let home = "rebalance";
+    let playground = start_several(home, "3");
+    run(home, "topic delete demo -y");
+    run(home, "topic create orders --replica-assignment 1:2,1:2,1:2,1:2,1:2,1:2 --wait");
+    run(home, "topic create single --replica-assignment 1,1,1 --wait");
+    produce(home, "orders", 0..100_000);
+    run(home, &format!("config set broker 2 {LEADER_RATE}=900000000"));
+    run(home, &format!("config set topic orders {LEADER_REPLICAS}=0:2"));
+    eventually("the user's throttle is visible", || throttles(home).len() == 2);
+    let users_throttles = throttles(home);
+
+    // Neither a dry run nor a missing confirmation changes anything.
+    let export = scratch(home).join("before.json").display().to_string();
+    let plan = rebalance(home, &format!("--dry-run --export {export}"));
+    assert_eq!((column(&plan, "replicas"), column(&plan, "replicas_after")), (vec![9, 6, 0], vec![5; 3]), "{plan}");
+    assert_eq!((column(&plan, "leaders"), column(&plan, "leaders_after")), (vec![9, 0, 0], vec![3; 3]), "{plan}");
+    assert!(plan["summary"][0]["result"] == "planned" && plan["summary"][0]["replica_moves"] == 5, "{plan}");
+    let (code, table, messages) = run_unchecked(home, "cluster rebalance");
+    assert!(code == Some(2) && table.starts_with("BROKER") && messages.contains("add -y"), "{table}{messages}");
+    assert!(messages.contains("broker 2 keeps the throttle rate"), "{messages}");
+    assert_eq!(replicas(home, "orders"), [(1, 6), (2, 6)]);
+
+    // At this rate the first batch that is copied delays all others for minutes.
+    let mut slow = kq(home);
+    slow.args("cluster rebalance --throttle 1 -y".split(' ')).stdout(Stdio::null()).stderr(Stdio::piped());
+    let slow = slow.spawn().unwrap();
+    eventually("a reassignment is in progress", || !run(home, "topic move --status -o tsv").is_empty());
+    let (code, messages) = interrupt(slow);
+    assert!(code == Some(130) && messages.contains("run `kq cluster rebalance` again"), "{messages}");
+    assert_ne!(throttles(home), users_throttles);
+
+    assert_eq!(rebalance(home, "-y --timeout 60s")["summary"][0]["result"], "rebalanced");
+    assert_eq!(throttles(home), users_throttles);
+    assert_eq!(replicas(home, "orders").len(), 3);
+    assert!(partitions(home, "orders").iter().all(|row| row["leader"] == row["replicas"][0]));
+    let again = rebalance(home, "");
+    assert_eq!(again["summary"][0]["result"], "balanced");
+    assert_eq!((column(&again, "replicas"), column(&again, "leaders")), (vec![5; 3], vec![3; 3]), "{again}");
+
+    run(home, &format!("topic move --plan {export} -y --wait --timeout 60s"));
+    assert_eq!(replicas(home, "orders"), [(1, 6), (2, 6)]);
+    let read = run(home, "console-consumer --topic orders --from-beginning --max-messages 100000 -q");
+    assert_eq!(read.lines().count(), 100_000);
+
+    run(home, "playground kill 3");
+    eventually("broker 3 is fenced", || run(home, "broker list -o tsv").contains("\tfenced\t"));
+    let (code, _, messages) = run_unchecked(home, "cluster rebalance -y");
+    assert!(code == Some(1) && messages.contains("broker 3 is down"), "{messages}");
+    assert_eq!(replicas(home, "orders"), [(1, 6), (2, 6)]);
+    assert_eq!(interrupt(playground).0, Some(0));
+}
+
+#[test]
+fn a_single_broker_is_balanced() {
+    for broker in brokers() {
+        let data = rebalance("none", &format!("--dry-run -b {}", broker.address));
+        assert_eq!(data["summary"][0]["replica_moves"], 0, "{}: {data}", broker.name);
+        assert_eq!(column(&data, "replicas"), column(&data, "replicas_after"), "{}: {data}", broker.name);
+    }
+}
