@@ -1,6 +1,7 @@
 //! `cluster.toml`: the nodes of a cluster and their shared settings. It is the source of truth from which host
 //! configurations are generated. A node's own settings override `[server]`, which overrides kqd's defaults.
 
+mod edit;
 mod import;
 mod read;
 mod render;
@@ -9,6 +10,7 @@ mod starter;
 #[cfg(test)]
 mod tests;
 
+pub use edit::{Edit, NewNode, check_writable};
 pub use import::import;
 pub use render::cluster_of;
 pub use select::{HostArgs, Target};
@@ -172,6 +174,21 @@ impl Topology {
             Failure::usage(format!("{host} is not a host of cluster {}", self.name))
                 .hint(format!("its hosts are listed in {}", self.path.display()))
         })
+    }
+
+    /// Saves a profile named after the cluster, so that `-C NAME` works.
+    ///
+    /// # Errors
+    /// If the profiles file cannot be read or written.
+    pub fn save_profile(&self) -> Result<(), Failure> {
+        let mut profiles = crate::client::profile::Profiles::load()?;
+        let profile = profiles.profiles.entry(self.name.clone()).or_default();
+        let (bootstrap, path) = (Some(self.bootstrap()), std::path::absolute(&self.path).ok());
+        if profile.bootstrap_server == bootstrap && profile.topology == path {
+            return Ok(());
+        }
+        (profile.bootstrap_server, profile.topology) = (bootstrap, path);
+        profiles.save()
     }
 
     /// The bootstrap servers: the advertised addresses of all brokers.

@@ -1,0 +1,130 @@
+//! `kq cluster scale-out` and `scale-in`.
+
+use super::fleet::{FleetArgs, WaitArgs};
+use crate::client::rebalance::THROTTLE_DEFAULT;
+use crate::cmd::Ctx;
+use crate::fleet::scale::{self, Leaving, NewHosts, ScaleOptions};
+use crate::fleet::topology::{HostArgs, Role};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+
+/// Add hosts to the running cluster and move replicas onto them. No other broker restarts
+#[derive(clap::Args, Debug)]
+#[command(after_help = "Adds the hosts to cluster.toml, deploys the release that the others run, starts kqd, adds \
+         voters and rebalances. For other node settings, add the node to cluster.toml first. `kq resume` continues \
+         after an interruption.\n\nExamples:\n  kq cluster scale-out kq4\n  kq cluster scale-out 'kq[4-6]' --rack \
+         a,b,c --roles broker")]
+pub struct OutArgs {
+    /// The new hosts: `kq4`, `kq4,kq5`, `kq[4-6]`
+    #[arg(value_name = "HOST", required = true)]
+    hosts: Vec<String>,
+    /// Node ids, one per host [default: the next free ones]
+    #[arg(long, value_name = "IDS", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
+    id: Vec<i32>,
+    /// The names under which nodes and clients reach the hosts, one per host [default: the hosts' names]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    address: Vec<String>,
+    /// One rack for all hosts, or one per host
+    #[arg(long, value_name = "RACKS", value_delimiter = ',')]
+    rack: Vec<String>,
+    /// Roles of the new nodes [default: broker, and controller too until a cluster without dedicated controllers has
+    /// five]
+    #[arg(long, value_name = "ROLES", value_delimiter = ',', value_enum)]
+    roles: Vec<Role>,
+    /// Do not move existing replicas
+    #[arg(long)]
+    no_rebalance: bool,
+    #[command(flatten)]
+    pub scale: ScaleArgs,
+}
+
+/// Move all replicas off hosts and remove them from the running cluster. No other broker restarts
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "Drains the brokers, removes voters, stops and unregisters the nodes, deletes kqd and its data \
+         from the hosts, and removes them from cluster.toml. `kq resume` continues after an \
+         interruption.\n\nExamples:\n  kq cluster scale-in kq4 --dry-run\n  kq cluster scale-in kq4 -y\n  kq cluster \
+         scale-in id=2 --dead"
+)]
+pub struct InArgs {
+    /// The hosts or node ids to remove: `kq4`, `kq[4-6]`, `id=4`
+    #[arg(value_name = "HOST", required = true)]
+    hosts: Vec<String>,
+    /// The hosts are gone for good: copy their replicas from other brokers, and do not connect to them
+    #[arg(long)]
+    dead: bool,
+    /// Keep the data directories and server.log on the hosts
+    #[arg(long)]
+    keep_data: bool,
+    #[command(flatten)]
+    pub scale: ScaleArgs,
+}
+
+/// Flags of both commands.
+#[derive(clap::Args, Debug)]
+pub struct ScaleArgs {
+    /// Limit the moves to this many bytes per second for each broker; 0 for no limit
+    #[arg(long, value_name = "BYTES", default_value_t = THROTTLE_DEFAULT)]
+    throttle: u64,
+    /// Do not ask for confirmation. Only scale-in asks
+    #[arg(short = 'y', long)]
+    yes: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
+}
+
+impl ScaleArgs {
+    fn options(&self, ctx: &Ctx) -> Result<ScaleOptions<'_>, Failure> {
+        let hosts = &self.fleet.hosts;
+        if !hosts.nodes.is_empty() || !hosts.exclude.is_empty() || hosts.role.is_some() {
+            return Err(
+                Failure::usage("-N, -R and -x do not apply to this command").hint("name the hosts as arguments")
+            );
+        }
+        let throttle = Some(self.throttle).filter(|rate| *rate > 0);
+        Ok(ScaleOptions { hosts, throttle, within: self.wait.within, resumed: ctx.resumes.is_some() })
+    }
+}
+
+fn selection(hosts: &[String]) -> HostArgs {
+    HostArgs { nodes: hosts.to_vec(), ..HostArgs::default() }
+}
+
+pub fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> {
+    let (options, fleet) = (args.scale.options(ctx)?, &args.scale.fleet);
+    let hosts: Vec<String> = selection(&args.hosts).choose(None)?.into_iter().map(|target| target.host).collect();
+    let racks = if let [rack] = args.rack.as_slice() { vec![rack.clone(); hosts.len()] } else { args.rack.clone() };
+    for (flag, count) in [("--id", args.id.len()), ("--address", args.address.len()), ("--rack", racks.len())] {
+        if count != 0 && count != hosts.len() {
+            return Err(Failure::usage(format!("{flag} needs one value per host: {}, not {count}", hosts.len())));
+        }
+    }
+    let (ids, addresses, roles) = (args.id.clone(), args.address.clone(), args.roles.clone());
+    let new = NewHosts { hosts, ids, addresses, racks, roles, rebalance: !args.no_rebalance };
+    let plan = scale::scale_out(ui, &fleet.hosts.topology()?, &new, &options)?;
+    fleet.execute(ui, ctx, &plan)
+}
+
+pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
+    let (options, fleet) = (args.scale.options(ctx)?, &args.scale.fleet);
+    let topology = fleet.hosts.topology()?;
+    let nodes = match selection(&args.hosts).nodes(&topology) {
+        // The interrupted run had already removed the hosts from the file.
+        Err(_) if options.resumed => Vec::new(),
+        nodes => nodes?,
+    };
+    let hosts = nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ");
+    let leaving = Leaving { nodes, dead: args.dead, keep_data: args.keep_data };
+    let plan = scale::scale_in(ui, &topology, &leaving, &options)?;
+    if !(args.scale.yes || fleet.dry_run || options.resumed || ui.wants_schema()) {
+        let cleanup = match (args.dead, args.keep_data) {
+            (true, _) => "",
+            (_, true) => ", and remove kqd from there",
+            _ => ", and delete kqd and its data there",
+        };
+        ui.confirm(&format!("move all replicas off {hosts}{cleanup}?"))?;
+    }
+    fleet.execute(ui, ctx, &plan)
+}

@@ -1,0 +1,85 @@
+//! Adds a node to the running cluster or removes it. These requests run on a host, because the operator's machine may
+//! not reach the brokers.
+
+use super::{AgentRequest, Link};
+use crate::client::quorum::{self, OBSERVER};
+use crate::client::{Kafka, brokers, voters};
+use crate::output::failure::{Failure, Kind};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Request: change one node's membership.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ChangeMembership {
+    pub bootstrap: String,
+    pub node_id: i32,
+    pub change: MembershipChange,
+    /// Only report whether the change is needed.
+    pub dry_run: bool,
+    pub within: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MembershipChange {
+    AddVoter,
+    RemoveVoter,
+    /// Unregister a broker that is down and has no replicas.
+    Unregister,
+}
+
+impl AgentRequest for ChangeMembership {
+    const NAME: &'static str = "membership";
+    /// Whether the change was needed.
+    type Response = bool;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within
+    }
+
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
+        let kafka = &mut Kafka::with_bootstrap(&self.bootstrap, self.within)?;
+        if self.change == MembershipChange::Unregister {
+            return self.unregister(kafka);
+        }
+        let (_, members) = quorum::describe(kafka)?;
+        let voter = members.iter().find(|member| member.id == self.node_id && member.role != OBSERVER);
+        match (self.change, voter) {
+            (MembershipChange::AddVoter, None) if self.dry_run => {}
+            (MembershipChange::AddVoter, None) => {
+                voters::candidate(kafka, self.node_id)?.map_or(Ok(()), |candidate| voters::add(kafka, candidate))?;
+            }
+            (MembershipChange::RemoveVoter, Some(_)) if self.dry_run => {}
+            (MembershipChange::RemoveVoter, Some(voter)) => voters::remove(kafka, voter)?,
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+}
+
+impl ChangeMembership {
+    fn unregister(&self, kafka: &mut Kafka) -> Result<bool, Failure> {
+        let (id, mut retry) = (self.node_id, kafka.retry());
+        loop {
+            let broker = brokers::rows(kafka)?.into_iter().find(|row| row.broker.id == id);
+            let mut partitions = kafka.cluster.topics.values().flat_map(|topic| &topic.partitions);
+            let has_replicas = partitions.any(|partition| partition.replicas.contains(&id));
+            if self.dry_run {
+                return Ok(broker.is_some() || has_replicas);
+            }
+            // The next step deletes the broker's data.
+            if has_replicas {
+                return Err(Failure::new("REPLICAS", format!("broker {id} was assigned new replicas after its drain"))
+                    .hint(format!("start it with `kq cluster start -N id={id}`, so that they can be moved")));
+            }
+            match broker {
+                None => return Ok(false),
+                Some(broker) if broker.fenced => return kafka.unregister(id).map(|()| true),
+                Some(_) if kafka.pause(&mut retry) => {}
+                Some(_) => {
+                    let failure = Failure::new("RUNNING", format!("broker {id} is still running"));
+                    return Err(Failure { kind: Kind::TimedOut, ..failure }.hint("stop it"));
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Plans that add hosts to a running cluster or remove them, without restarting the others. Each checks its input
+//! before any host changes. A resumed run skips the checks that its own earlier steps would fail.
+
+mod grow;
+mod shrink;
+
+pub use grow::{NewHosts, scale_out};
+pub use shrink::{Leaving, scale_in};
+
+use super::agent::health::{Health, HealthReport};
+use super::host::{Agent, connect};
+use super::topology::{HostArgs, Node, Role, Topology};
+use crate::output::failure::{Failure, Kind};
+use std::time::Duration;
+
+/// The options that both directions share.
+pub struct ScaleOptions<'a> {
+    pub hosts: &'a HostArgs,
+    /// Replication limit in bytes per second for each broker.
+    pub throttle: Option<u64>,
+    /// Timeout of each step that waits, except for the replica moves.
+    pub within: Duration,
+    pub resumed: bool,
+}
+
+/// Connects to a member of the cluster and reads the cluster's state from there.
+fn inspect(topology: &Topology, member: &Node, options: &ScaleOptions<'_>) -> Result<(Agent, HealthReport), Failure> {
+    let mut agent = Agent::start(&connect(&member.host, options.hosts.connect_options())?)?;
+    let report = agent.call(&Health { bootstrap: topology.bootstrap(), brokers: Vec::new(), within: Duration::ZERO });
+    let report = report.map_err(|failure| {
+        refusal("NOT_RUNNING", format!("cluster {} is not running", topology.name))
+            .because(failure)
+            .hint("start it with `kq cluster start`; before the first start, edit the topology file instead")
+    })?;
+    Ok((agent, report))
+}
+
+/// Refuses a cluster that has no controller, or in which a broker other than `excused` is down.
+fn require_running(topology: &Topology, report: &HealthReport, excused: &[i32]) -> Result<(), Failure> {
+    let is_down = |id: &i32| report.health.fenced.contains(id) && !excused.contains(id);
+    if report.health.controller.is_some() && !report.health.fenced.iter().any(is_down) {
+        return Ok(());
+    }
+    Err(refusal("UNHEALTHY", format!("cluster {} is not healthy; nothing was changed", topology.name))
+        .because(report.reasons.join("; "))
+        .hint("run `kq cluster start`, or remove a host that is gone for good with `kq cluster scale-in --dead HOST`"))
+}
+
+fn refusal(code: &str, message: String) -> Failure {
+    Failure { kind: Kind::Preflight, ..Failure::new(code, message) }
+}
+
+fn ids(nodes: &[&Node]) -> Vec<i32> {
+    nodes.iter().map(|node| node.id).collect()
+}
+
+fn host_list(nodes: &[&Node]) -> String {
+    nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+fn voters(topology: &Topology) -> usize {
+    topology.nodes.iter().filter(|node| node.is(Role::Controller)).count()
+}
+
+/// Whether the other nodes' `server.properties` depend on these nodes, as the list of voters does.
+fn affects_others(topology: &Topology, ids: &[i32]) -> bool {
+    let mut without = topology.clone();
+    without.nodes.retain(|node| !ids.contains(&node.id));
+    without.nodes.iter().any(|node| without.server_properties(node) != topology.server_properties(node))
+}

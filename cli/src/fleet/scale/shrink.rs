@@ -1,0 +1,93 @@
+//! The plan of `kq cluster scale-in`.
+
+use super::{ScaleOptions, affects_others, host_list, ids, inspect, refusal, require_running, voters};
+use crate::client::rebalance::Goal;
+use crate::fleet::agent::health::HealthReport;
+use crate::fleet::agent::membership::MembershipChange;
+use crate::fleet::agent::rebalance::Rebalance;
+use crate::fleet::plan::Plan;
+use crate::fleet::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
+use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+
+/// The smallest quorum that survives the loss of a voter.
+const TOLERANT_VOTERS_MIN: usize = 3;
+
+/// The nodes to remove.
+pub struct Leaving<'a> {
+    pub nodes: Vec<&'a Node>,
+    /// The hosts are gone for good, so nothing runs on them.
+    pub dead: bool,
+    pub keep_data: bool,
+}
+
+/// Checks that the cluster can do without the nodes, and returns the plan that removes them. The topology file changes
+/// last, so that a resumed run still finds them in it.
+///
+/// # Errors
+/// The cluster is not healthy, or would be too small.
+pub fn scale_in(
+    ui: &Ui,
+    before: &Topology,
+    leaving: &Leaving<'_>,
+    options: &ScaleOptions<'_>,
+) -> Result<Plan, Failure> {
+    let (leaving_ids, hosts, within) = (ids(&leaving.nodes), host_list(&leaving.nodes), options.within);
+    if leaving_ids.len() == before.nodes.len() {
+        return Err(Failure::usage(format!("cannot remove every host of cluster {}", before.name))
+            .hint("to remove the cluster, run `kq cluster destroy`"));
+    }
+    let edit = Edit::Remove(leaving.nodes.iter().map(|node| node.host.clone()).collect());
+    let after = edit.preview(&before.path).map_err(|mut failure| {
+        failure.causes.insert(0, failure.message);
+        Failure { message: format!("cluster {} cannot do without {hosts}", before.name), ..failure }
+    })?;
+    check_writable(&before.path)?;
+    let staying: Vec<&Node> = after.nodes.iter().collect();
+    let member = staying[0];
+    let with_role = |role| leaving.nodes.iter().filter(move |node| node.is(role)).map(|node| node.id);
+    let goal = Goal { drain: with_role(Role::Broker).collect(), throttle: options.throttle };
+    if !options.resumed {
+        let (mut agent, report) = inspect(&after, member, options)?;
+        require_running(before, &report, &leaving_ids)?;
+        require_down(leaving, &report)?;
+        let trial = Rebalance { bootstrap: after.bootstrap(), goal: goal.clone(), dry_run: true, within };
+        trial.call(&mut agent, |_| true).map_err(|failure| Failure {
+            hint: failure.hint.clone(),
+            ..refusal(&failure.code, format!("cannot drain {hosts}; nothing was changed")).because(&failure)
+        })?;
+    }
+    if voters(&after) < TOLERANT_VOTERS_MIN && voters(before) >= TOLERANT_VOTERS_MIN {
+        ui.warn(format!("with {} voters left, losing one stops the metadata quorum", voters(&after)));
+    }
+
+    let reachable: &[&Node] = if leaving.dead { &[] } else { &leaving.nodes };
+    let title = format!("remove {hosts} from cluster {}", before.name);
+    let mut plan = Plan::new(title, &after, &[&staying, reachable].concat());
+    if !goal.drain.is_empty() {
+        plan = plan.one(member.id, MoveReplicas { goal, within });
+    }
+    for node_id in with_role(Role::Controller) {
+        plan = plan.one(member.id, Membership { node_id, change: MembershipChange::RemoveVoter, within });
+    }
+    plan = plan.on(&ids(reachable), Stop { within, force: false, unless: None });
+    for node_id in with_role(Role::Broker) {
+        plan = plan.one(member.id, Membership { node_id, change: MembershipChange::Unregister, within });
+    }
+    plan = plan.on(&ids(reachable), Remove { keep_data: leaving.keep_data, keep_logs: leaving.keep_data });
+    if affects_others(before, &leaving_ids) {
+        plan = plan.on(&ids(&staying), UpdateConfig);
+    }
+    Ok(plan.one(member.id, Healthy { within }).one(member.id, SaveTopology(edit)))
+}
+
+/// A running broker cannot be unregistered, and `--dead` does not stop it.
+fn require_down(leaving: &Leaving<'_>, report: &HealthReport) -> Result<(), Failure> {
+    let is_up = |id: i32| report.load.iter().any(|(other, ..)| *other == id) && !report.health.fenced.contains(&id);
+    match leaving.nodes.iter().find(|node| leaving.dead && is_up(node.id)) {
+        None => Ok(()),
+        Some(node) => Err(refusal("RUNNING", format!("broker {} on {} is running", node.id, node.host))
+            .hint("run the command without --dead")),
+    }
+}

@@ -1,0 +1,39 @@
+//! Step: add a voter, remove a voter, or unregister a broker.
+
+use crate::fleet::agent::membership::{ChangeMembership, MembershipChange};
+use crate::fleet::plan::{HostContext, Step};
+use crate::output::failure::Failure;
+use std::time::Duration;
+
+/// Changes one node's membership. Runs on any host of the cluster.
+pub struct Membership {
+    pub node_id: i32,
+    pub change: MembershipChange,
+    pub within: Duration,
+}
+
+impl Membership {
+    fn call(&self, host: &mut HostContext<'_>, dry_run: bool) -> Result<bool, Failure> {
+        let Membership { node_id, change, within } = *self;
+        host.agent.call(&ChangeMembership { bootstrap: host.cluster.bootstrap(), node_id, change, dry_run, within })
+    }
+}
+
+impl Step for Membership {
+    fn title(&self) -> String {
+        let id = self.node_id;
+        match self.change {
+            MembershipChange::AddVoter => format!("Add node {id} to the voters"),
+            MembershipChange::RemoveVoter => format!("Remove node {id} from the voters"),
+            MembershipChange::Unregister => format!("Unregister broker {id}"),
+        }
+    }
+
+    fn done(&self, host: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        Ok((!self.call(host, true)?).then(|| "already done".to_owned()))
+    }
+
+    fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
+        self.call(host, false).map(|_| String::new())
+    }
+}

@@ -1,0 +1,24 @@
+//! Step: add nodes to the topology file or remove them, on the operator's machine.
+
+use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::topology::Edit;
+use crate::output::failure::Failure;
+
+/// Edits the topology file and updates the cluster's profile. It is a step so that it happens under the hosts' locks.
+pub struct SaveTopology(pub Edit);
+
+impl Step for SaveTopology {
+    fn title(&self) -> String {
+        "Update the topology file and the profile".to_owned()
+    }
+
+    fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+
+    fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
+        let topology = self.0.save(&host.cluster.path)?;
+        topology.save_profile()?;
+        Ok(format!("{} on this machine lists {} nodes", topology.path.display(), topology.nodes.len()))
+    }
+}

@@ -1,0 +1,210 @@
+//! Adds nodes to a topology file and removes them, keeping its comments and layout.
+
+use super::{Role, Topology};
+use crate::output::failure::Failure;
+use std::fs;
+use std::io::{self, Write};
+use std::path::Path;
+use toml_edit::{Array, DocumentMut, Item, RawString, Table, TableLike, value};
+
+/// A node to add. Fields that are `None` keep the topology's defaults.
+#[derive(Clone, Debug, Default)]
+pub struct NewNode {
+    pub id: i32,
+    pub host: String,
+    pub address: Option<String>,
+    pub rack: Option<String>,
+    pub roles: Option<Vec<Role>>,
+}
+
+/// A change to the list of nodes. Making it a second time has no effect.
+#[derive(Clone, Debug)]
+pub enum Edit {
+    Add(Vec<NewNode>),
+    /// Removes the nodes on these hosts.
+    Remove(Vec<String>),
+}
+
+impl Edit {
+    /// The topology that the file at `path` would hold after the change.
+    ///
+    /// # Errors
+    /// The file cannot be read, or the result is not a valid topology.
+    pub fn preview(&self, path: &Path) -> Result<Topology, Failure> {
+        Topology::read(path, &self.edited(path, &read(path)?)?)
+    }
+
+    /// Changes the file atomically. It is read again, so edits that were made since [`Edit::preview`] are kept.
+    ///
+    /// # Errors
+    /// As for [`Edit::preview`], or the file cannot be written.
+    pub fn save(&self, path: &Path) -> Result<Topology, Failure> {
+        let before = read(path)?;
+        let after = self.edited(path, &before)?;
+        let topology = Topology::read(path, &after)?;
+        if after != before {
+            replace(path, &after).map_err(|error| unwritable(path, &error))?;
+        }
+        Ok(topology)
+    }
+
+    fn edited(&self, path: &Path, text: &str) -> Result<String, Failure> {
+        // Reports mistakes in the file with their lines, before the edit shifts them.
+        let current = Topology::read(path, text)?;
+        let mut document: DocumentMut =
+            text.parse().map_err(|error| Failure::usage(format!("cannot edit {}", path.display())).because(error))?;
+        match self {
+            Edit::Add(nodes) => {
+                for node in nodes.iter().filter(|node| current.node(&node.host).is_none()) {
+                    add(&mut document, node);
+                }
+            }
+            Edit::Remove(hosts) => hosts.iter().for_each(|host| remove(&mut document, host)),
+        }
+        let edited = document.to_string();
+        Ok(if text.contains("\r\n") { edited.replace("\r\n", "\n").replace('\n', "\r\n") } else { edited })
+    }
+}
+
+/// Checks that [`Edit::save`] will be able to replace the file.
+///
+/// # Errors
+/// The file or its directory is read-only.
+pub fn check_writable(path: &Path) -> Result<(), Failure> {
+    let probe = || {
+        fs::File::options().write(true).open(path)?;
+        tempfile::tempfile_in(fs::canonicalize(path)?.with_file_name("")).map(drop)
+    };
+    probe().map_err(|error| unwritable(path, &error))
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> Failure {
+    Failure::new("TOPOLOGY", format!("cannot write {}", path.display()))
+        .because(error)
+        .hint("make the file and its directory writable")
+}
+
+fn read(path: &Path) -> Result<String, Failure> {
+    kqd::input::read_config(path)
+        .map_err(|error| Failure::usage(format!("cannot read {}", path.display())).because(error))
+}
+
+/// Replaces the file that `path` names or links to, keeping its permissions.
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let path = fs::canonicalize(path)?;
+    let directory = path.with_file_name("");
+    let mut file = tempfile::NamedTempFile::new_in(&directory)?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().set_permissions(fs::metadata(&path)?.permissions())?;
+    file.as_file().sync_all()?;
+    file.persist(&path)?;
+    fs::File::open(directory)?.sync_all()
+}
+
+fn add(document: &mut DocumentMut, node: &NewNode) {
+    let mut table = Table::new();
+    table["id"] = value(i64::from(node.id));
+    table["host"] = value(&node.host);
+    for (key, text) in [("address", &node.address), ("rack", &node.rack)] {
+        if let Some(text) = text {
+            table[key] = value(text);
+        }
+    }
+    if let Some(roles) = &node.roles {
+        let name = |role: &Role| if *role == Role::Broker { "broker" } else { "controller" };
+        table["roles"] = value(roles.iter().map(name).collect::<Array>());
+    }
+    match &mut document["nodes"] {
+        Item::ArrayOfTables(nodes) => nodes.push(table),
+        other => other.as_array_mut().expect("a valid topology lists its nodes").push(table.into_inline_table()),
+    }
+}
+
+fn remove(document: &mut DocumentMut, host: &str) {
+    let is_on_host = |node: &dyn TableLike| node.get("host").and_then(Item::as_str) == Some(host);
+    let Some(nodes) = document["nodes"].as_array_of_tables_mut() else {
+        let nodes = document["nodes"].as_array_mut().expect("a valid topology lists its nodes");
+        return nodes.retain(|node| !node.as_inline_table().is_some_and(|node| is_on_host(node)));
+    };
+    let Some(index) = nodes.iter().position(|node| is_on_host(node)) else { return };
+    let above = nodes.get(index).map(|node| text_of(node.decor().prefix())).unwrap_or_default();
+    // A comment directly above a node describes that node, except that the first one may describe the whole list.
+    let kept = if index == 0 { above.as_str() } else { above.rfind("\n\n").map_or("", |end| &above[..=end]) };
+    nodes.remove(index);
+    if kept.trim().is_empty() {
+        return;
+    }
+    match nodes.get_mut(index) {
+        Some(next) => {
+            let own = text_of(next.decor().prefix());
+            next.decor_mut().set_prefix(format!("{kept}{}", if index == 0 { own.trim_start() } else { &own }));
+        }
+        None => {
+            let trailing = format!("{kept}{}", text_of(Some(document.trailing())));
+            document.set_trailing(trailing);
+        }
+    }
+}
+
+fn text_of(raw: Option<&RawString>) -> String {
+    raw.and_then(RawString::as_str).unwrap_or_default().replace("\r\n", "\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    const FILE: &str = "# Production.\n[cluster]\nname = \"prod\" # typed to destroy\n\n# The nodes.\n[[nodes]]\n\
+        id = 1\nhost = \"a\"\n\n# Second room.\n\n# Has a slow disk.\n[[nodes]]\nid = 2\nhost = \"b\"\n\n\
+        [server]\n# Three days.\n\"log.retention.hours\" = 72\n";
+
+    fn add_c() -> Edit {
+        Edit::Add(vec![NewNode { id: 3, host: "c".into(), roles: Some(vec![Role::Broker]), ..NewNode::default() }])
+    }
+
+    fn edited(edit: &Edit, text: &str) -> String {
+        let once = edit.edited(Path::new("cluster.toml"), text).unwrap();
+        assert_eq!(edit.edited(Path::new("cluster.toml"), &once).unwrap(), once);
+        once
+    }
+
+    #[test]
+    fn adding_and_removing_a_node_restores_the_file() {
+        for text in [FILE.to_owned(), FILE.replace('\n', "\r\n")] {
+            let added = edited(&add_c(), &text);
+            let node = "host = \"b\"\n\n[[nodes]]\nid = 3\nhost = \"c\"\nroles = [\"broker\"]\n\n[server]";
+            assert!(added.replace('\r', "").contains(node), "{added}");
+            assert_eq!(edited(&Edit::Remove(vec!["c".into()]), &added), text);
+        }
+    }
+
+    #[test]
+    fn only_the_removed_nodes_own_comment_goes() {
+        let without_b = edited(&Edit::Remove(vec!["b".into()]), FILE);
+        assert!(without_b.contains("# Second room.") && !without_b.contains("slow disk"), "{without_b}");
+        let without_a = edited(&Edit::Remove(vec!["a".into()]), FILE);
+        assert_eq!(without_a.matches('#').count(), FILE.matches('#').count(), "{without_a}");
+    }
+
+    #[test]
+    fn nodes_may_be_an_inline_array() {
+        let text = "nodes = [{ id = 1, host = \"a\" }, { id = 2, host = \"b\" }]\n[cluster]\nname = \"prod\"\n";
+        let text = edited(&Edit::Remove(vec!["b".into()]), &edited(&add_c(), text));
+        let topology = Topology::read(Path::new("cluster.toml"), &text).unwrap();
+        assert_eq!(topology.nodes.iter().map(|node| node.id).collect::<Vec<_>>(), [1, 3]);
+    }
+
+    #[test]
+    fn saving_follows_a_link_and_keeps_the_mode() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, link) = (dir.path().join("prod.toml"), dir.path().join("cluster.toml"));
+        fs::write(&file, FILE).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        check_writable(&link).unwrap();
+        assert_eq!(add_c().save(&link).unwrap().nodes.len(), 3);
+        assert!(link.is_symlink() && fs::read_to_string(&file).unwrap().contains("host = \"c\""));
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
+    }
+}
