@@ -29,7 +29,7 @@ mod startup;
 mod zookeeper;
 
 pub use admin::metrics;
-pub use disk::format;
+pub use disk::{format, refuse_foreign};
 #[deprecated(note = "renamed to `logging`")]
 pub use logging as note;
 

@@ -18,6 +18,8 @@ mod generated;
 mod group;
 mod group_live;
 mod playground;
+mod rebalance;
+mod server_scripts;
 mod topic;
 mod topology;
 mod transcript;

@@ -23,7 +23,7 @@ fn start(home: &str, args: &[&str]) -> (Child, Vec<String>) {
     (child, lines)
 }
 
-fn start_several(home: &str, brokers: &str) -> Child {
+pub fn start_several(home: &str, brokers: &str) -> Child {
     let _ = std::fs::remove_dir_all(scratch(home));
     let (child, lines) = start(home, &["-n", brokers]);
     assert!(lines[0].starts_with(&format!("{brokers} brokers are ready on 127.0.0.1:")), "{lines:?}");
@@ -31,7 +31,7 @@ fn start_several(home: &str, brokers: &str) -> Child {
 }
 
 /// Waits until `holds` returns true, and panics with `what` on timeout.
-fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while !holds() {
         assert!(Instant::now() < deadline, "timed out after 30 s waiting until {what}");
@@ -39,7 +39,7 @@ fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-fn interrupt(mut child: Child) -> (Option<i32>, String) {
+pub fn interrupt(mut child: Child) -> (Option<i32>, String) {
     assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
     let mut story = String::new();
     child.stderr.take().unwrap().read_to_string(&mut story).unwrap();
@@ -113,27 +113,27 @@ fn a_broker_that_dies_is_told() {
     assert!(is_empty(&scratch(home).join("tmp")), "the data was not removed");
 }
 
-fn run(home: &str, line: &str) -> String {
+pub fn run(home: &str, line: &str) -> String {
     let output = kq(home).args(line.split_whitespace()).output().unwrap();
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// Runs a command and returns its exit code, stdout and stderr.
-fn run_unchecked(home: &str, line: &str) -> (Option<i32>, String, String) {
+pub fn run_unchecked(home: &str, line: &str) -> (Option<i32>, String, String) {
     let output = kq(home).args(line.split_whitespace()).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code(), text(output.stdout), text(output.stderr))
 }
 
-fn partitions(home: &str, topic: &str) -> Vec<serde_json::Value> {
+pub fn partitions(home: &str, topic: &str) -> Vec<serde_json::Value> {
     let all = run(home, &format!("topic describe {topic} --section partitions -o json"));
     let all: serde_json::Value = serde_json::from_str(&all).unwrap();
     all["data"]["partitions"].as_array().unwrap().clone()
 }
 
 /// The number of the topic's replicas on each broker, by broker ID.
-fn replicas(home: &str, topic: &str) -> Vec<(i64, usize)> {
+pub fn replicas(home: &str, topic: &str) -> Vec<(i64, usize)> {
     let mut counts = std::collections::BTreeMap::new();
     for row in partitions(home, topic) {
         for id in row["replicas"].as_array().unwrap() {
@@ -143,7 +143,7 @@ fn replicas(home: &str, topic: &str) -> Vec<(i64, usize)> {
     counts.into_iter().collect()
 }
 
-fn produce(home: &str, topic: &str, records: std::ops::Range<u32>) {
+pub fn produce(home: &str, topic: &str, records: std::ops::Range<u32>) {
     let mut command = kq(home);
     command.args(["console-producer", "--topic", topic, "-q"]).stdin(Stdio::piped());
     let mut child = command.spawn().unwrap();

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from broker import Broker
-from jvm import Jvm
+from scripts import shared_jvm
 
 KIND = os.environ.get("KQ_BROKER", "kqd")
 _numbers = itertools.count()
@@ -50,10 +50,8 @@ def own_broker(tmp_path):
 
 
 @pytest.fixture(scope="session")
-def jvm(tmp_path_factory):
-    j = Jvm(tmp_path_factory.mktemp("jvm"))
-    yield j
-    j.close()
+def jvm():
+    return shared_jvm()
 
 
 @pytest.fixture

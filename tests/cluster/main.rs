@@ -2,7 +2,9 @@
 
 mod broker;
 mod client;
+mod identity;
 mod member;
+mod reload;
 
 mod config_files;
 mod config_resources;

@@ -29,14 +29,14 @@ const SESSION_MS: u64 = 1_500;
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 const TOPIC: &str = "kept";
 
-struct ZooKeeper {
+pub struct ZooKeeper {
     child: Child,
     port: u16,
     dir: PathBuf,
 }
 
 impl ZooKeeper {
-    fn start(dir: &Path) -> ZooKeeper {
+    pub fn start(dir: &Path) -> ZooKeeper {
         let zookeeper = ZooKeeper::launch(dir, "");
         zookeeper.wait();
         zookeeper
@@ -70,7 +70,7 @@ impl ZooKeeper {
         ZooKeeper { child: run(dir), port, dir: dir.to_owned() }
     }
 
-    fn connect(&self) -> String {
+    pub fn connect(&self) -> String {
         format!("zookeeper.connect=127.0.0.1:{}/kq/test", self.port)
     }
 

@@ -1,6 +1,7 @@
 //! Drives [`kq::client`] over blocking sockets, with one lazily opened connection per broker.
 
 pub mod brokers;
+pub mod config_resources;
 pub mod configs;
 pub mod console;
 pub mod consumer;
@@ -13,16 +14,22 @@ pub mod offsets;
 pub mod placement;
 pub mod producer;
 pub mod profile;
+mod propagation;
 pub mod quorum;
 pub mod reassignment;
 pub mod reassignment_file;
+pub mod rebalance;
 mod settings;
 pub mod throttle;
 mod topics;
+pub mod voters;
+pub mod znodes;
+pub mod zookeeper;
 
 pub use link::Link;
 pub use settings::{BOOTSTRAP_DEFAULT, Settings, check_name, known_settings, parse_seeds};
 
+use crate::args::ConnectArgs;
 use crate::output::failure::{Failure, Kind};
 use crate::time::now_ms;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
@@ -62,8 +69,8 @@ pub const UNREACHABLE: &str = "UNREACHABLE";
 pub const DISCONNECTED: &str = "DISCONNECTED";
 /// Hint for a controller request without a response. A broker that cannot forward a request holds it and then
 /// disconnects.
-const NO_CONTROLLER_HINT: &str =
-    "the cluster may have no active controller, which needs a majority of the quorum voters; see `kq cluster health`";
+const NO_CONTROLLER_HINT: &str = "the cluster may have no active controller, which needs a majority of the quorum \
+    voters or of the ZooKeeper servers; see `kq cluster health`";
 
 /// A blocking Kafka client for the duration of one command.
 pub struct Kafka {
@@ -80,6 +87,15 @@ impl Kafka {
     pub fn new(settings: Settings) -> Kafka {
         let deadline = Instant::now() + settings.timeout;
         Kafka { settings, deadline, seed: None, links: BTreeMap::new(), cluster: Cluster::default() }
+    }
+
+    /// Creates a client for these bootstrap servers that ignores profiles, as an agent needs it.
+    ///
+    /// # Errors
+    /// The servers are not a valid list.
+    pub fn with_bootstrap(bootstrap: &str, timeout: Duration) -> Result<Kafka, Failure> {
+        let args = ConnectArgs { bootstrap_server: Some(bootstrap.to_owned()), ..ConnectArgs::default() };
+        Settings::resolve(&args, Some(timeout), &profile::Profiles::default()).map(Kafka::new)
     }
 
     pub fn settings(&self) -> &Settings {

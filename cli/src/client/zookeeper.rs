@@ -54,7 +54,10 @@ pub fn registered_brokers(connect: &str, timeout: Duration) -> Result<Vec<(i32, 
 }
 
 /// Parses a connection string as the broker does.
-fn parse_connect(connect: &str) -> Result<ZooKeeperSettings, Failure> {
+///
+/// # Errors
+/// A usage failure if it is invalid.
+pub fn parse_connect(connect: &str) -> Result<ZooKeeperSettings, Failure> {
     let entry = Entry { line: 1, key: "zookeeper.connect".into(), value: connect.into() };
     let ensemble = BrokerSettings::load(&[entry]).ok().and_then(|(settings, _)| settings.cluster.zookeeper);
     ensemble.ok_or_else(|| {
@@ -65,12 +68,34 @@ fn parse_connect(connect: &str) -> Result<ZooKeeperSettings, Failure> {
 
 /// Returns `None` if `/brokers/ids` does not exist.
 fn look_up(ensemble: &ZooKeeperSettings, timeout: Duration) -> Result<Option<Brokers>, Failure> {
-    let run = || -> Result<Option<Brokers>, Failure> {
+    let servers = ensemble.servers.join(",");
+    let path = format!("{}{BROKERS_PATH}", ensemble.chroot);
+    let znodes = with_session(ensemble, timeout, &format!("read {path} from"), async |client: &Client| {
+        read_registrations(client, &path).await
+    })?;
+    let parse = |(id, json): (i32, Vec<u8>)| {
+        address(&json).map(|address| (id, address)).ok_or_else(|| {
+            Failure::new(LOOKUP_FAILED, format!("{path}/{id} in ZooKeeper at {servers} holds no broker address"))
+                .because(excerpt(&String::from_utf8_lossy(&json)))
+        })
+    };
+    znodes.map(|znodes| znodes.into_iter().map(parse).collect::<Result<Brokers, Failure>>()).transpose()
+}
+
+/// Runs `work` in a new session, which is not confined to the chroot. `work` is repeated if the connection is lost.
+/// `action` completes the error message "cannot … ZooKeeper".
+pub(super) fn with_session<T: Send>(
+    ensemble: &ZooKeeperSettings,
+    timeout: Duration,
+    action: &str,
+    work: impl AsyncFn(&Client) -> Result<T, Error> + Sync,
+) -> Result<T, Failure> {
+    let run = || -> Result<T, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .build()
             .map_err(|error| Failure::new(LOOKUP_FAILED, "cannot set up the connection to ZooKeeper").because(error))?;
-        runtime.block_on(read_in_new_session(ensemble, timeout))
+        runtime.block_on(run_in_new_session(ensemble, timeout, action, &work))
     };
     // The client library may panic on a malformed response, and the caller may already be inside a runtime.
     std::thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|_| {
@@ -79,16 +104,20 @@ fn look_up(ensemble: &ZooKeeperSettings, timeout: Duration) -> Result<Option<Bro
     })
 }
 
-async fn read_in_new_session(ensemble: &ZooKeeperSettings, timeout: Duration) -> Result<Option<Brokers>, Failure> {
+async fn run_in_new_session<T>(
+    ensemble: &ZooKeeperSettings,
+    timeout: Duration,
+    action: &str,
+    work: &impl AsyncFn(&Client) -> Result<T, Error>,
+) -> Result<T, Failure> {
     let servers = ensemble.servers.join(",");
-    let path = format!("{}{BROKERS_PATH}", ensemble.chroot);
     // The library tries an unresponsive server twice, which must leave time for the other servers.
     let attempts = u32::try_from(2 * ensemble.servers.len()).unwrap_or(u32::MAX).max(1);
-    let read = async {
+    let run = async {
         loop {
             let connector = Client::connector().with_connection_timeout(timeout / attempts).with_fail_eagerly();
             let result = match connector.connect(&servers).await {
-                Ok(client) => read_registrations(&client, &path).await.map(|znodes| (client, znodes)),
+                Ok(client) => work(&client).await.map(|value| (client, value)),
                 Err(error) => Err(error),
             };
             match result {
@@ -100,22 +129,16 @@ async fn read_in_new_session(ensemble: &ZooKeeperSettings, timeout: Duration) ->
             }
         }
     };
-    let Ok(result) = tokio::time::timeout(timeout, read).await else {
+    let Ok(result) = tokio::time::timeout(timeout, run).await else {
         let message = format!("cannot reach ZooKeeper at {servers} within {} ms", timeout.as_millis());
         return Err(Failure::new(UNREACHABLE, message)
             .hint("check the hostnames and ports, and that a majority of the ZooKeeper servers is running"));
     };
-    let (client, znodes) = result.map_err(|error| {
-        Failure::new(LOOKUP_FAILED, format!("cannot read {path} from ZooKeeper at {servers}")).because(error)
+    let (client, value) = result.map_err(|error| {
+        Failure::new(LOOKUP_FAILED, format!("cannot {action} ZooKeeper at {servers}")).because(error)
     })?;
     close(client).await;
-    let parse = |(id, json): (i32, Vec<u8>)| {
-        address(&json).map(|address| (id, address)).ok_or_else(|| {
-            Failure::new(LOOKUP_FAILED, format!("{path}/{id} in ZooKeeper at {servers} holds no broker address"))
-                .because(excerpt(&String::from_utf8_lossy(&json)))
-        })
-    };
-    znodes.map(|znodes| znodes.into_iter().map(parse).collect::<Result<Brokers, Failure>>()).transpose()
+    Ok(value)
 }
 
 /// Returns `None` if `path` does not exist.

@@ -163,7 +163,7 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Payload, targets: &[Target], record: O
                 }
             };
             // A scan failure affects all hosts, so it is reported once, below.
-            let Ok(source) = source.wait() else { return Ok(None) };
+            let Ok(source) = source.wait() else { return Ok::<_, Failure>(None) };
             let outcome = cargo.deliver(&mut agent, source, target, place, &options);
             if let Some(record) = record {
                 let came = outcome.as_ref().map(|outcome| format!("{} changed", outcome.changed));
@@ -177,10 +177,10 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Payload, targets: &[Target], record: O
     drop(progress);
     let source = source.into_inner().expect("the scan thread has finished")?;
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    for answer in answers {
+    for (target, answer) in targets.iter().zip(answers) {
         match answer {
             Ok(row) => rows.extend(row),
-            Err(failure) => failures.push(failure),
+            Err(failure) => failures.push(failure.on(&target.host)),
         }
     }
     print_changes(ui, args, &rows)?;

@@ -12,7 +12,7 @@ mod completion;
 mod config;
 mod console_consumer;
 pub mod console_producer;
-mod dist;
+pub mod dist;
 mod doctor;
 pub mod dump_log;
 mod feature;
@@ -58,7 +58,7 @@ Groups
   group             list, describe, lag, seek, delete, delete-offsets, copy
 
 Cluster
-  cluster           deploy, start, stop, upgrade and check a cluster: `kq cluster deploy --start`
+  cluster           deploy, start, stop, upgrade and scale a cluster: `kq cluster deploy --start`
   broker            list, describe, logdirs, decommission, api-versions
   top               live throughput and lag of brokers, topics and groups
   quorum            status, add, remove, transfer: voters and leader of the metadata quorum

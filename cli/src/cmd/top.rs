@@ -3,6 +3,7 @@
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::cmd::Ctx;
+use crate::fleet::host::{ConnectOptions, SshArgs};
 use crate::fleet::topology::Topology;
 use crate::output::failure::Failure;
 use crate::output::top::gauges::Gauges;
@@ -40,6 +41,8 @@ pub struct Args {
     connect: ConnectArgs,
     #[command(flatten)]
     pub output: OutputArgs,
+    #[command(flatten)]
+    ssh: SshArgs,
 }
 
 /// Sort order.
@@ -88,7 +91,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     };
     let interval = args.interval.unwrap_or(if args.once { ONCE_INTERVAL } else { Duration::from_secs(2) });
     let kafka = ctx.kafka(ui, &args.connect, None)?;
-    let gauges = topology.map_or_else(Gauges::none, |topology| Gauges::start(&topology, interval));
+    args.ssh.resolve()?;
+    let options = ConnectOptions { ssh: args.ssh, ..ConnectOptions::default() };
+    let gauges = topology.map_or_else(Gauges::none, |topology| Gauges::start(&topology, interval, options));
     let mut looker = Sampler::new(kafka, gauges);
     if !args.once {
         return screen::run(looker, interval, args.sort);

@@ -2,10 +2,12 @@
 
 pub mod agent;
 pub mod check;
+pub mod config_change;
 pub mod host;
 pub mod logs;
 pub mod plan;
 pub mod release;
+pub mod scale;
 pub mod step;
 pub mod supervisor;
 pub mod sync;

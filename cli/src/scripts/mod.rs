@@ -1,15 +1,20 @@
 //! Drop-in replacements for Apache Kafka's shell scripts. Each is a link to `kq`, which dispatches on the name that it
 //! was started under. Other scripts parse their output, so flags, stdout and exit codes are those of Kafka 4.3.
 
+mod admin;
 mod configs;
 mod console_consumer;
 mod console_producer;
+mod console_shared;
 mod consumer_groups;
 mod get_offsets;
+mod installation;
+mod java_library;
 mod options;
 mod server_start;
 mod server_stop;
 mod storage;
+mod topic_filter;
 mod topics;
 mod xsync;
 

@@ -23,7 +23,10 @@ pub(super) enum OpenError {
 
 /// Refuses a directory that Apache Kafka has used, before anything in it is changed. One that Kafka has only formatted
 /// is accepted.
-pub(super) fn refuse_foreign(dir: &Path) -> Result<(), String> {
+///
+/// # Errors
+/// Returns a one-line message if the directory holds Kafka's data.
+pub fn refuse_foreign(dir: &Path) -> Result<(), String> {
     let head = |name: &str| {
         let mut bytes = Vec::new();
         std::fs::File::open(dir.join(name)).and_then(|file| file.take(4096).read_to_end(&mut bytes)).ok()?;

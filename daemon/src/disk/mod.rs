@@ -7,6 +7,7 @@ mod node_id;
 mod real;
 mod workers;
 
+pub use lock::refuse_foreign;
 pub use log_dirs::{LogDirs, StoredCluster, open_all};
 pub use real::{RealDisk, RealFile};
 pub use workers::StorageWorkers;

@@ -43,6 +43,7 @@ mod update;
 #[cfg(test)]
 mod tests;
 
+pub use self::regex::compile as compile_regex;
 pub use assign::{Assignor, Subscriber};
 pub use convert::upgrade;
 pub use describe::{Description, GroupState, MemberDescription};

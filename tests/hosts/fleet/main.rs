@@ -13,6 +13,7 @@ mod private;
 mod verifiable;
 
 mod boot;
+mod by_hand;
 mod check;
 mod cluster;
 mod dist;
@@ -22,6 +23,8 @@ mod logs;
 mod machine;
 mod reach;
 mod release;
+mod rolling;
+mod scale;
 mod server;
 mod stage;
 mod sudo;
@@ -30,6 +33,8 @@ mod top;
 mod tree;
 mod upgrade;
 mod xcall;
+mod zookeeper;
+mod zookeeper_cluster;
 
 use stage::Stage;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -44,7 +49,11 @@ type Story = (&'static str, u8, fn(&mut Stage));
 /// All stories, grouped by file.
 const STORIES: &[&[Story]] = &[
     // The longest first.
+    zookeeper_cluster::STORIES,
     upgrade::STORIES,
+    scale::STORIES,
+    rolling::STORIES,
+    by_hand::STORIES,
     boot::STORIES,
     check::STORIES,
     cluster::STORIES,

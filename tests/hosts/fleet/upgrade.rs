@@ -53,17 +53,17 @@ fn load(stage: &mut Stage) {
 fn stops(stage: &mut Stage) {
     running(stage);
     let (before, next) = (pids(stage), next());
-    // Assign the data directory to another broker, so that kqd fails at startup.
+    // Damage meta.properties, so that kqd fails at startup.
     let owner = stage.machines[1].path("/var/lib/kq/meta.properties");
     let sound = fs::read_to_string(&owner).expect("meta.properties");
-    fs::write(&owner, sound.replace("node.id=2", "node.id=7")).expect("change the node id");
+    fs::write(&owner, sound.replace("version=1", "version=9")).expect("change the version");
     let upgrade = ["cluster", "upgrade", &next, "--canary", "2", "-y"];
     let said = stage.kq(&upgrade).exits_with(5).prints("kqd exited during startup").prints("server.log ends with");
     println!("{}", said.stderr);
     let after = pids(stage);
     assert_eq!([after[0], after[1], after[2]], [before[0], 0, before[2]]);
     // The rollback does not touch the other hosts.
-    fs::write(&owner, &sound).expect("restore the node id");
+    fs::write(&owner, &sound).expect("restore the version");
     stage.kq(&["cluster", "rollback", "-y"]).exits_with(0);
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
     assert_eq!([pids(stage)[0], pids(stage)[2]], [before[0], before[2]]);

@@ -1,7 +1,6 @@
 //! Arguments and helpers shared by the subcommands that change hosts.
 
 use crate::args::OutputArgs;
-use crate::client::profile::{Profile, Profiles};
 use crate::cmd::Ctx;
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::State;
@@ -72,19 +71,4 @@ impl FleetArgs {
             Agent::start(&host).ok()?.call(&question).ok()
         })
     }
-}
-
-/// Saves a profile named after the cluster, so that `-C NAME` works.
-///
-/// # Errors
-/// If the profiles file cannot be read or written.
-pub fn save_profile(topology: &Topology) -> Result<(), Failure> {
-    let mut profiles = Profiles::load()?;
-    let profile: &mut Profile = profiles.profiles.entry(topology.name.clone()).or_default();
-    let (bootstrap, path) = (Some(topology.bootstrap()), std::path::absolute(&topology.path).ok());
-    if profile.bootstrap_server == bootstrap && profile.topology == path {
-        return Ok(());
-    }
-    (profile.bootstrap_server, profile.topology) = (bootstrap, path);
-    profiles.save()
 }

@@ -8,7 +8,9 @@ mod destroy;
 mod fleet;
 mod health;
 mod init;
+mod rebalance;
 mod restart;
+mod scale;
 mod show;
 mod start;
 mod status;
@@ -32,6 +34,9 @@ pub enum Verb {
     Apply(apply::Args),
     Upgrade(upgrade::UpgradeArgs),
     Rollback(upgrade::RollbackArgs),
+    ScaleOut(scale::OutArgs),
+    ScaleIn(scale::InArgs),
+    Rebalance(rebalance::Args),
     Status(status::Args),
     Health(health::Args),
     Enable(boot::EnableArgs),
@@ -57,6 +62,15 @@ impl Verb {
             }
             Verb::Rollback(args) => {
                 perform("cluster.rollback", args.roll.fleet.settings(), |ui| upgrade::rollback(ui, ctx, &args))
+            }
+            Verb::ScaleOut(args) => {
+                perform("cluster.scale-out", args.scale.fleet.settings(), |ui| scale::scale_out(ui, ctx, &args))
+            }
+            Verb::ScaleIn(args) => {
+                perform("cluster.scale-in", args.scale.fleet.settings(), |ui| scale::scale_in(ui, ctx, &args))
+            }
+            Verb::Rebalance(args) => {
+                perform("cluster.rebalance", args.common.settings(), |ui| rebalance::run(ui, ctx, &args))
             }
             Verb::Status(args) => perform("cluster.status", args.output.settings(), |ui| status::run(ui, &args)),
             Verb::Health(args) => perform("cluster.health", args.common.settings(), |ui| health::run(ui, ctx, &args)),

@@ -1,6 +1,6 @@
 //! `kq cluster start`.
 
-use super::fleet::{FleetArgs, WaitArgs, save_profile};
+use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{AcceptLostLogs, Check, Healthy, Start};
@@ -73,7 +73,7 @@ pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], within: Duration)
 
 /// Saves the cluster's profile and prints the suggested next steps.
 pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology) -> Result<(), Failure> {
-    save_profile(topology)?;
+    topology.save_profile()?;
     fleet.report_observers(ui, topology);
     let name = &topology.name;
     ui.note(format!("cluster {name} is running at {}", topology.bootstrap()));

@@ -248,7 +248,7 @@ fn describe_host(seen: &HostState<'_>, at: usize, leader: Option<i32>) -> String
         _ if seen.service.running.is_none() => " (down)",
         // With ZooKeeper, the active controller is a broker and there is no quorum.
         _ if Some(seen.node.id) == leader && !seen.node.is(Role::Controller) => " (active controller)",
-        _ if Some(seen.node.id) == leader => " (quorum leader)",
+        _ if Some(seen.node.id) == leader => " (controller)",
         _ if at == 0 => " (canary)",
         _ => "",
     };

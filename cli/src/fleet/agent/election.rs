@@ -2,10 +2,8 @@
 //! reach the client ports.
 
 use super::{AgentRequest, Link};
-use crate::args::ConnectArgs;
 use crate::client::offsets::TopicPartition;
-use crate::client::profile::Profiles;
-use crate::client::{Kafka, Settings, UNREACHABLE, quorum};
+use crate::client::{Kafka, UNREACHABLE, quorum};
 use crate::output::failure::{Failure, Kind};
 use kq::error::ErrorCode;
 use serde::{Deserialize, Serialize};
@@ -69,8 +67,7 @@ impl AgentRequest for Elect {
     }
 
     fn handle(self, _: &mut Link) -> Result<Election, Failure> {
-        let args = ConnectArgs { bootstrap_server: Some(self.bootstrap.clone()), ..ConnectArgs::default() };
-        let mut kafka = Kafka::new(Settings::resolve(&args, Some(ATTEMPT_TIMEOUT), &Profiles::default())?);
+        let mut kafka = Kafka::with_bootstrap(&self.bootstrap, ATTEMPT_TIMEOUT)?;
         match kafka.refresh_all() {
             Err(failure) if failure.code == UNREACHABLE => return Ok(Election::NoBroker),
             Ok(()) if candidates(&kafka).is_empty() => return Ok(Election::Finished(Tally::default())),

@@ -2,12 +2,10 @@
 //! ports.
 
 use super::{AgentRequest, Link};
-use crate::args::ConnectArgs;
+use crate::client::Kafka;
 use crate::client::health;
 use crate::client::health::fetch_health_and_brokers;
-use crate::client::profile::Profiles;
 use crate::client::quorum::ZOOKEEPER_HINT;
-use crate::client::{Kafka, Settings};
 use crate::output::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use std::thread::sleep;
@@ -49,9 +47,7 @@ impl AgentRequest for Health {
     }
 
     fn handle(self, _: &mut Link) -> Result<HealthReport, Failure> {
-        let args = ConnectArgs { bootstrap_server: Some(self.bootstrap.clone()), ..ConnectArgs::default() };
-        let settings = Settings::resolve(&args, Some(CHECK_TIMEOUT), &Profiles::default())?;
-        let mut kafka = Kafka::new(settings);
+        let mut kafka = Kafka::with_bootstrap(&self.bootstrap, CHECK_TIMEOUT)?;
         let deadline = Instant::now() + self.within;
         loop {
             let look = if self.within.is_zero() { CHECK_TIMEOUT } else { self.within.max(Duration::from_secs(1)) };

@@ -5,14 +5,18 @@
 //! To add a request, implement [`AgentRequest`] and add it to [`dispatch`].
 
 pub mod daemons;
+pub mod election;
 pub mod facts;
 pub mod health;
 pub mod inspect;
 pub mod link;
 pub mod lock;
+pub mod membership;
 pub mod metrics;
+pub mod rebalance;
 pub mod service;
 pub mod tail;
+pub mod zookeeper;
 
 pub use link::Link;
 
@@ -98,6 +102,19 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         inspect::Clock::NAME => one::<inspect::Clock>(question, link),
         metrics::ReadMetrics::NAME => one::<metrics::ReadMetrics>(question, link),
         tail::Tail::NAME => one::<tail::Tail>(question, link),
+        service::InspectConfig::NAME => one::<service::InspectConfig>(question, link),
+        service::RecordConfig::NAME => one::<service::RecordConfig>(question, link),
+        service::ReloadConfig::NAME => one::<service::ReloadConfig>(question, link),
+        service::ListOverrides::NAME => one::<service::ListOverrides>(question, link),
+        service::StartAcceptingLostLogs::NAME => one::<service::StartAcceptingLostLogs>(question, link),
+        service::AcceptsLostLogs::NAME => one::<service::AcceptsLostLogs>(question, link),
+        election::Elect::NAME => one::<election::Elect>(question, link),
+        tail::LocateLog::NAME => one::<tail::LocateLog>(question, link),
+        zookeeper::ReadOwner::NAME => one::<zookeeper::ReadOwner>(question, link),
+        zookeeper::InspectEnsemble::NAME => one::<zookeeper::InspectEnsemble>(question, link),
+        zookeeper::DeleteZnodes::NAME => one::<zookeeper::DeleteZnodes>(question, link),
+        membership::ChangeMembership::NAME => one::<membership::ChangeMembership>(question, link),
+        rebalance::Rebalance::NAME => one::<rebalance::Rebalance>(question, link),
         other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }
 }

@@ -6,7 +6,7 @@ use super::lock::HostLock;
 use super::progress::RunReporter;
 use crate::fleet::agent::AgentRequest;
 use crate::fleet::agent::lock::Holder;
-use crate::fleet::agent::service::{Config, Deployment, ServiceStatus, State};
+use crate::fleet::agent::service::{CONFIG_CHANGED, Config, Deployment, ServiceStatus, State};
 use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
 use crate::fleet::topology::{Node, Service, Topology, cluster_of};
 use crate::output::failure::{Failure, Kind};
@@ -60,6 +60,8 @@ impl Observer<'_> {
 pub struct PlannedChanges {
     /// The configuration was rewritten.
     pub config: bool,
+    /// kqd reloaded the configuration, and no setting needs a restart.
+    pub reloaded: bool,
     /// This release was activated.
     pub release: Option<String>,
     /// kqd was stopped.
@@ -187,7 +189,10 @@ impl<'a> HostContext<'a> {
             (state.running, state.kept, state.restarting) = (None, false, false);
         }
         if let Some(running) = state.running.as_mut().filter(|_| planned.config) {
-            running.outdated.get_or_insert_with(|| "its configuration was changed".to_owned());
+            running.outdated.get_or_insert_with(|| CONFIG_CHANGED.to_owned());
+        }
+        if let Some(running) = state.running.as_mut().filter(|_| planned.reloaded) {
+            running.outdated.take_if(|reason| reason.as_str() == CONFIG_CHANGED);
         }
         Ok(state)
     }

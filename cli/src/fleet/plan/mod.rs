@@ -92,6 +92,16 @@ impl Plan {
         self
     }
 
+    /// Adds a step that runs on these nodes, if there are any.
+    #[must_use]
+    pub fn on(mut self, ids: &[i32], step: impl Step + 'static) -> Plan {
+        let on: Vec<usize> = (0..self.nodes.len()).filter(|at| ids.contains(&self.nodes[*at].id)).collect();
+        if !on.is_empty() {
+            self.steps.push(Planned { step: Box::new(step), on });
+        }
+        self
+    }
+
     /// Adds a step that runs on node `id` only.
     #[must_use]
     pub fn one(mut self, id: i32, step: impl Step + 'static) -> Plan {

@@ -1,31 +1,43 @@
 //! The steps from which a [`Plan`](crate::plan::Plan) is built, one per file.
 
+mod accept_lost_logs;
 mod boot;
 mod check;
+mod elect_leaders;
 mod healthy;
 mod hook;
+mod membership;
+mod move_replicas;
 mod prepare;
 mod push_config;
 mod push_release;
 mod remove;
 mod restart;
+mod save_topology;
 mod service;
 mod start;
 mod stop;
 mod switch;
+mod update_config;
 mod verify_release;
 
+pub use accept_lost_logs::AcceptLostLogs;
 pub use boot::Boot;
 pub use check::{Check, IsRelease};
+pub use elect_leaders::ElectLeaders;
 pub use healthy::Healthy;
 pub use hook::Hooks;
+pub use membership::Membership;
+pub use move_replicas::MoveReplicas;
 pub use prepare::Prepare;
 pub use push_config::PushConfig;
 pub use push_release::PushRelease;
-pub use remove::Remove;
+pub use remove::{Remove, RemoveZnodes};
 pub use restart::{Restart, RestartPolicy};
+pub use save_topology::SaveTopology;
 pub use service::Service;
 pub use start::Start;
 pub use stop::Stop;
 pub use switch::Switch;
+pub use update_config::UpdateConfig;
 pub use verify_release::VerifyRelease;

@@ -32,14 +32,14 @@ impl Gauges {
     }
 
     /// Starts polling the host of every broker.
-    pub fn start(topology: &Topology, interval: Duration) -> Gauges {
+    pub fn start(topology: &Topology, interval: Duration, options: ConnectOptions) -> Gauges {
         let gauges = Gauges::none();
         for node in topology.nodes.iter().filter(|node| node.is(Role::Broker)) {
             gauges.readings().insert(node.id, HostReading::Pending);
             let (own, topology, node) = (gauges.clone(), topology.clone(), node.clone());
             std::thread::spawn(move || {
                 loop {
-                    let _ = own.poll_host(&topology, &node, interval);
+                    let _ = own.poll_host(&topology, &node, interval, options);
                     own.readings().insert(node.id, HostReading::Unreachable);
                     std::thread::sleep(RECONNECT_DELAY);
                 }
@@ -48,8 +48,14 @@ impl Gauges {
         gauges
     }
 
-    fn poll_host(&self, topology: &Topology, node: &Node, interval: Duration) -> Result<(), Failure> {
-        let (mut agent, place) = start_agent_read_only(topology, node, ConnectOptions::default())?;
+    fn poll_host(
+        &self,
+        topology: &Topology,
+        node: &Node,
+        interval: Duration,
+        options: ConnectOptions,
+    ) -> Result<(), Failure> {
+        let (mut agent, place) = start_agent_read_only(topology, node, options)?;
         let question = ReadMetrics(place);
         let mut before: (Instant, Counts) = (Instant::now(), agent.call(&question)?);
         loop {

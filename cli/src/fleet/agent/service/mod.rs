@@ -23,7 +23,7 @@ pub use ready::{Probe, Ready};
 pub use releases::{LastLines, Releases, VerifyRelease};
 pub use reload::{ConfigStatus, InspectConfig, RecordConfig, ReloadConfig, ReloadOutcome};
 pub use remove::Remove;
-pub use start::Start;
+pub use start::{AcceptsLostLogs, Start, StartAcceptingLostLogs};
 pub use state::{CONFIG_CHANGED, Config, Running, ServiceStatus, State};
 pub use stop::Stop;
 pub use unit::{Boot, Install};

@@ -1,10 +1,8 @@
 //! Lists the dynamic overrides that apply to a node. The request runs on a host, because the operator's machine may be
 //! unable to reach the client ports.
 
-use crate::args::ConnectArgs;
+use crate::client::Kafka;
 use crate::client::configs::{Documented, Entity, Source};
-use crate::client::profile::Profiles;
-use crate::client::{Kafka, Settings};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::output::failure::Failure;
 use kq::config::Source::{DynamicBroker, DynamicDefaultBroker};
@@ -37,8 +35,7 @@ impl AgentRequest for ListOverrides {
     type Response = Overrides;
 
     fn handle(self, _: &mut Link) -> Result<Overrides, Failure> {
-        let args = ConnectArgs { bootstrap_server: Some(self.bootstrap), ..ConnectArgs::default() };
-        let mut kafka = Kafka::new(Settings::resolve(&args, Some(TIMEOUT), &Profiles::default())?);
+        let mut kafka = Kafka::with_bootstrap(&self.bootstrap, TIMEOUT)?;
         kafka.set_deadline(Instant::now() + TIMEOUT);
         let cluster = names(&mut kafka, Entity::Cluster, Source(DynamicDefaultBroker as i8))?;
         let broker = self.broker.map(|id| names(&mut kafka, Entity::Broker(id), Source(DynamicBroker as i8)));
