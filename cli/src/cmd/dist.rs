@@ -39,14 +39,14 @@ Examples:
 pub struct Args {
     /// Local files and directories to copy
     #[arg(value_name = "PATH")]
-    paths: Vec<PathBuf>,
+    pub paths: Vec<PathBuf>,
     /// Copy into this directory on the hosts instead of the same path
     #[arg(long, value_name = "DIR", requires = "paths")]
     to: Option<PathBuf>,
     /// Do not copy or delete matching files: a name at any depth (*.tmp), or a path inside the copied directory
     /// (config/local.*)
     #[arg(long, value_name = "PATTERN", requires = "paths")]
-    exclude_path: Vec<String>,
+    pub exclude_path: Vec<String>,
     /// Compare file contents instead of sizes and times
     #[arg(long)]
     checksum: bool,
@@ -72,7 +72,7 @@ pub struct Args {
     #[arg(long, value_name = "DIR", conflicts_with = "paths")]
     dir: Option<PathBuf>,
     #[command(flatten)]
-    hosts: HostArgs,
+    pub hosts: HostArgs,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -163,7 +163,7 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Payload, targets: &[Target], record: O
                 }
             };
             // A scan failure affects all hosts, so it is reported once, below.
-            let Ok(source) = source.wait() else { return Ok(None) };
+            let Ok(source) = source.wait() else { return Ok::<_, Failure>(None) };
             let outcome = cargo.deliver(&mut agent, source, target, place, &options);
             if let Some(record) = record {
                 let came = outcome.as_ref().map(|outcome| format!("{} changed", outcome.changed));
@@ -177,10 +177,10 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Payload, targets: &[Target], record: O
     drop(progress);
     let source = source.into_inner().expect("the scan thread has finished")?;
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    for answer in answers {
+    for (target, answer) in targets.iter().zip(answers) {
         match answer {
             Ok(row) => rows.extend(row),
-            Err(failure) => failures.push(failure),
+            Err(failure) => failures.push(failure.on(&target.host)),
         }
     }
     print_changes(ui, args, &rows)?;

@@ -1,15 +1,19 @@
 //! Per-host state during a run.
 
+use super::interrupt::{Interrupt, interrupted};
 use super::journal::{Outcome, StepResult};
 use super::lock::HostLock;
 use super::progress::RunReporter;
+use crate::fleet::agent::AgentRequest;
 use crate::fleet::agent::lock::Holder;
-use crate::fleet::agent::service::{Config, Deployment, ServiceStatus, State};
+use crate::fleet::agent::service::{CONFIG_CHANGED, Config, Deployment, ServiceStatus, State};
 use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
 use crate::fleet::topology::{Node, Service, Topology, cluster_of};
 use crate::output::failure::{Failure, Kind};
 use crate::time::now_ms;
 use std::sync::Arc;
+
+const STOPPED_WAITING: &str = "stopped waiting";
 
 /// A host in a run: its node and its agent.
 pub struct HostContext<'a> {
@@ -28,6 +32,27 @@ pub struct HostContext<'a> {
     began_ms: i64,
     lock: Option<HostLock>,
     reporter: &'a RunReporter<'a>,
+    interrupt: &'a Interrupt,
+}
+
+/// Reports progress and watches for Ctrl-C while the agent is borrowed for a request.
+#[derive(Clone, Copy)]
+pub struct Observer<'a> {
+    host: &'a str,
+    reporter: &'a RunReporter<'a>,
+    interrupt: &'a Interrupt,
+}
+
+impl Observer<'_> {
+    /// See [`HostContext::report`].
+    pub fn report(&self, text: &str) {
+        self.reporter.host_message(self.host, text);
+    }
+
+    /// See [`HostContext::is_interrupted`].
+    pub fn is_interrupted(&self) -> bool {
+        self.interrupt.is_requested()
+    }
 }
 
 /// Changes to a host that a dry run has simulated.
@@ -35,10 +60,14 @@ pub struct HostContext<'a> {
 pub struct PlannedChanges {
     /// The configuration was rewritten.
     pub config: bool,
+    /// kqd reloaded the configuration, and no setting needs a restart.
+    pub reloaded: bool,
     /// This release was activated.
     pub release: Option<String>,
     /// kqd was stopped.
     pub stopped: bool,
+    /// kqd was started. [`HostContext::state`] does not reflect this, because there is no process to describe.
+    pub started: bool,
 }
 
 /// Parameters of the run that are the same for all hosts.
@@ -123,6 +152,7 @@ impl<'a> HostContext<'a> {
         begin: RunParams<'_>,
         holder: Option<&Holder>,
         reporter: &'a RunReporter<'a>,
+        interrupt: &'a Interrupt,
     ) -> Result<HostContext<'a>, Failure> {
         let host = connect(&node.host, begin.reach)?;
         let (agent, place) = start_agent(cluster, node, &host)?;
@@ -142,6 +172,7 @@ impl<'a> HostContext<'a> {
             began_ms: begin.at_ms,
             lock,
             reporter,
+            interrupt,
         })
     }
 
@@ -158,7 +189,10 @@ impl<'a> HostContext<'a> {
             (state.running, state.kept, state.restarting) = (None, false, false);
         }
         if let Some(running) = state.running.as_mut().filter(|_| planned.config) {
-            running.outdated.get_or_insert_with(|| "its configuration was changed".to_owned());
+            running.outdated.get_or_insert_with(|| CONFIG_CHANGED.to_owned());
+        }
+        if let Some(running) = state.running.as_mut().filter(|_| planned.reloaded) {
+            running.outdated.take_if(|reason| reason.as_str() == CONFIG_CHANGED);
         }
         Ok(state)
     }
@@ -166,6 +200,12 @@ impl<'a> HostContext<'a> {
     /// Prints a progress message in the middle of a step.
     pub fn report(&self, text: &str) {
         self.reporter.host_message(&self.node.host, text);
+    }
+
+    /// Borrows the agent for a request that reports progress or can be interrupted.
+    pub fn agent_and_observer(&mut self) -> (&mut Agent, Observer<'a>) {
+        let observer = Observer { host: &self.node.host, reporter: self.reporter, interrupt: self.interrupt };
+        (&mut self.agent, observer)
     }
 
     /// Whether the host completed a step whose title starts with `title` before the run was resumed.
@@ -176,6 +216,39 @@ impl<'a> HostContext<'a> {
     /// Milliseconds since the run was first started.
     pub fn run_age_ms(&self) -> u64 {
         u64::try_from(now_ms() - self.began_ms).unwrap_or(0)
+    }
+
+    /// Whether Ctrl-C or SIGTERM has asked the run to stop. The run stops after the current step in any case. A step
+    /// that waits for a long time, and can be left unfinished safely, should check this.
+    pub fn is_interrupted(&self) -> bool {
+        self.interrupt.is_requested()
+    }
+
+    /// Ends the step if the run is interrupted.
+    ///
+    /// # Errors
+    /// A [`Kind::Interrupted`] failure. The run records no outcome for a step that returns one.
+    pub fn check_interrupt(&self) -> Result<(), Failure> {
+        if self.is_interrupted() { Err(interrupted(STOPPED_WAITING)) } else { Ok(()) }
+    }
+
+    /// Sends a request to the agent, but stops waiting for the response if the run is interrupted. The request must be
+    /// safe to abandon, and the agent cannot be used afterwards.
+    ///
+    /// # Errors
+    /// Those of [`Agent::call`] and [`HostContext::check_interrupt`].
+    pub fn call_interruptible<A: AgentRequest>(&mut self, request: &A) -> Result<A::Response, Failure> {
+        self.agent.call_unless(request, self.interrupt.flag())?.ok_or_else(|| interrupted(STOPPED_WAITING))
+    }
+
+    /// Records that kqd is about to stop or start, so that an interrupted run reports that it may be down.
+    pub fn mark_down(&self) {
+        self.interrupt.mark_down(self.node);
+    }
+
+    /// Reverses [`HostContext::mark_down`] once kqd is ready.
+    pub fn mark_up(&self) {
+        self.interrupt.mark_up(self.node);
     }
 
     /// Checks that the host's lock is still held.

@@ -1,8 +1,9 @@
 //! Plans: ordered steps, each run on all of its hosts in parallel. The plan is printed before anything changes. Each
 //! step first checks whether it is already done, so an interrupted run can be resumed ([`journal`]). A lock on each
-//! host excludes other operators ([`lock`]).
+//! host excludes other operators ([`lock`]). Ctrl-C stops a run between steps ([`interrupt`]).
 
 mod host_context;
+mod interrupt;
 pub mod journal;
 mod lock;
 mod progress;
@@ -88,6 +89,16 @@ impl Plan {
     pub fn all(mut self, step: impl Step + 'static) -> Plan {
         let on = (0..self.nodes.len()).collect();
         self.steps.push(Planned { step: Box::new(step), on });
+        self
+    }
+
+    /// Adds a step that runs on these nodes, if there are any.
+    #[must_use]
+    pub fn on(mut self, ids: &[i32], step: impl Step + 'static) -> Plan {
+        let on: Vec<usize> = (0..self.nodes.len()).filter(|at| ids.contains(&self.nodes[*at].id)).collect();
+        if !on.is_empty() {
+            self.steps.push(Planned { step: Box::new(step), on });
+        }
         self
     }
 

@@ -1,14 +1,20 @@
 //! `cluster.toml`: the nodes of a cluster and their shared settings. It is the source of truth from which host
 //! configurations are generated. A node's own settings override `[server]`, which overrides kqd's defaults.
 
+mod edit;
+mod import;
 mod read;
 mod render;
 mod select;
+mod starter;
 #[cfg(test)]
 mod tests;
 
+pub use edit::{Edit, NewNode, check_writable};
+pub use import::import;
 pub use render::cluster_of;
 pub use select::{HostArgs, Target};
+pub use starter::Starter;
 
 use crate::output::failure::Failure;
 use kq::config::Entry;
@@ -18,6 +24,12 @@ use std::path::{Path, PathBuf};
 pub const FILE: &str = "cluster.toml";
 /// The default directory of `server.log` on hosts.
 pub const LOG_DIR: &str = "/var/log/kq";
+/// The default client port.
+const CLIENT_PORT: u16 = 9092;
+/// The default port of the metadata quorum.
+const CONTROLLER_PORT: u16 = 9093;
+/// The setting that selects ZooKeeper as the metadata store.
+pub const ZOOKEEPER_CONNECT: &str = "zookeeper.connect";
 
 /// A parsed topology file.
 #[derive(Clone, Debug)]
@@ -31,6 +43,8 @@ pub struct Topology {
     pub global: Global,
     /// The nodes, in file order.
     pub nodes: Vec<Node>,
+    /// `zookeeper.connect` in `[server]`.
+    zookeeper: Option<String>,
 }
 
 /// Settings shared by all hosts.
@@ -105,6 +119,11 @@ impl Node {
         roles.into_iter().filter(|(role, _)| self.is(*role))
     }
 
+    /// The port of the metadata quorum, or `None` if the metadata is stored in ZooKeeper.
+    pub fn quorum_port(&self) -> Option<u16> {
+        zookeeper_entry(&self.settings).is_none().then_some(self.controller_port)
+    }
+
     /// Whether the node has `role`.
     pub fn is(&self, role: Role) -> bool {
         self.roles.contains(&role)
@@ -135,6 +154,12 @@ impl Topology {
         read::read(path, text)
     }
 
+    /// The value of `zookeeper.connect`, if the metadata is stored in ZooKeeper. Every node of such a cluster has only
+    /// [`Role::Broker`], and the brokers elect one of themselves as the controller.
+    pub fn zookeeper(&self) -> Option<&str> {
+        self.zookeeper.as_deref()
+    }
+
     /// The node on `host`.
     pub fn node(&self, host: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.host == host)
@@ -151,11 +176,31 @@ impl Topology {
         })
     }
 
+    /// Saves a profile named after the cluster, so that `-C NAME` works.
+    ///
+    /// # Errors
+    /// If the profiles file cannot be read or written.
+    pub fn save_profile(&self) -> Result<(), Failure> {
+        let mut profiles = crate::client::profile::Profiles::load()?;
+        let profile = profiles.profiles.entry(self.name.clone()).or_default();
+        let (bootstrap, path) = (Some(self.bootstrap()), std::path::absolute(&self.path).ok());
+        if profile.bootstrap_server == bootstrap && profile.topology == path {
+            return Ok(());
+        }
+        (profile.bootstrap_server, profile.topology) = (bootstrap, path);
+        profiles.save()
+    }
+
     /// The bootstrap servers: the advertised addresses of all brokers.
     pub fn bootstrap(&self) -> String {
         let brokers = self.nodes.iter().filter(|node| node.is(Role::Broker));
         brokers.map(|node| node.advertised.as_str()).collect::<Vec<_>>().join(",")
     }
+}
+
+/// The `zookeeper.connect` entry. As in kqd, an empty value counts as unset.
+fn zookeeper_entry(settings: &[Entry]) -> Option<&Entry> {
+    settings.iter().find(|entry| entry.key == ZOOKEEPER_CONNECT && !entry.value.trim().is_empty())
 }
 
 fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failure> {

@@ -1,9 +1,9 @@
 //! Parses and validates a [`Topology`]. Errors give the file and line, or both lines for a conflict.
 
-use super::{Global, Node, Role, Service, Topology};
+use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
 use crate::output::failure::Failure;
 use kq::config::text::LineIndex;
-use kq::config::{BrokerSettings, Entry, excerpt};
+use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -119,7 +119,8 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         source.absolute(dirs)?;
     }
     let data_dirs = global.data_dirs.map_or_else(|| vec!["/var/lib/kq".into()], Spanned::into_inner);
-    let (port, controller_port) = (global.port.unwrap_or(9092), global.controller_port.unwrap_or(9093));
+    let (port, controller_port) =
+        (global.port.unwrap_or(super::CLIENT_PORT), global.controller_port.unwrap_or(super::CONTROLLER_PORT));
     let mut topology = Topology {
         path: path.to_owned(),
         name: name.into_inner(),
@@ -132,9 +133,11 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
             service: global.service,
         },
         nodes: Vec::with_capacity(file.nodes.len()),
+        zookeeper: None,
     };
     check_duplicates(&source, &file.nodes)?;
     let shared = entries(&source, &file.server)?;
+    topology.zookeeper = zookeeper_entry(&shared).map(|entry| entry.value.trim().to_owned());
     let lines: Vec<usize> = file.nodes.iter().map(|node| source.line(node.get_ref().host.span().start)).collect();
     for table in file.nodes {
         topology.nodes.push(node(&source, table, &shared, &data_dirs, port, controller_port)?);
@@ -191,7 +194,8 @@ fn node(
 ) -> Result<Node, Failure> {
     let line = source.line(table.span().start);
     let table = table.into_inner();
-    let roles = table.roles.map_or_else(|| vec![Role::Broker, Role::Controller], Spanned::into_inner);
+    let zookeeper = zookeeper_entry(shared);
+    let roles = roles_of(source, table.roles, zookeeper)?;
     if roles.is_empty() || (roles.len() == 2 && roles[0] == roles[1]) || roles.len() > 2 {
         return Err(source.error(line, "roles must be \"broker\", \"controller\", or both"));
     }
@@ -217,7 +221,7 @@ fn node(
             (port, Some((at, own.into_inner().join(","))))
         }
     };
-    if port == controller_port {
+    if port == controller_port && zookeeper.is_none() {
         let at = table.port.as_ref().or(table.controller_port.as_ref()).map_or(line, |p| source.line(p.span().start));
         let what =
             format!("port {port} is both the client port and the controller port of node {}", table.id.get_ref());
@@ -225,6 +229,11 @@ fn node(
     }
     let mut settings = shared.to_vec();
     for own in entries(source, &table.server)? {
+        if own.key == ZOOKEEPER_CONNECT && own.value.trim() != zookeeper.map_or("", |entry| entry.value.trim()) {
+            return Err(source
+                .error(own.line, format!("{ZOOKEEPER_CONNECT} must be the same on every node"))
+                .hint("set it only under [server]"));
+        }
         settings.retain(|entry| entry.key != own.key);
         settings.push(own);
     }
@@ -257,8 +266,27 @@ fn node(
     })
 }
 
+/// A node's roles. `zookeeper` is the cluster's `zookeeper.connect`, which rules out the controller role.
+fn roles_of(
+    source: &Source<'_>,
+    given: Option<Spanned<Vec<Role>>>,
+    zookeeper: Option<&Entry>,
+) -> Result<Vec<Role>, Failure> {
+    match (given, zookeeper) {
+        (None, None) => Ok(vec![Role::Broker, Role::Controller]),
+        (None, Some(_)) => Ok(vec![Role::Broker]),
+        (Some(given), Some(connect)) if given.get_ref().contains(&Role::Controller) => {
+            let what = format!("the controller role conflicts with {ZOOKEEPER_CONNECT} on line {}", connect.line);
+            Err(source
+                .error(source.line(given.span().start), what)
+                .hint("remove `roles`: with ZooKeeper, the brokers elect one of themselves as the controller"))
+        }
+        (Some(given), _) => Ok(given.into_inner()),
+    }
+}
+
 /// The hostname in an ssh destination (`user@name`, `ssh://user@name:22`).
-fn plain_name(host: &str) -> String {
+pub(super) fn plain_name(host: &str) -> String {
     if host == "local" {
         return "127.0.0.1".to_owned();
     }
@@ -311,37 +339,49 @@ fn text(value: &Value) -> Option<String> {
 /// Checks that need the whole topology. Each node's configuration is validated with kqd's own parser.
 fn check_cluster(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> {
     let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).count();
-    if brokers == 0 || !topology.nodes.iter().any(|node| node.is(Role::Controller)) {
+    if brokers == 0 && topology.zookeeper().is_some() {
+        return Err(source.error(1, "the cluster needs at least one broker"));
+    }
+    let has_controller = topology.zookeeper().is_some() || topology.nodes.iter().any(|node| node.is(Role::Controller));
+    if brokers == 0 || !has_controller {
         return Err(source.error(1, "the cluster needs at least one broker and one controller"));
     }
+    let located = |error: ConfigError| {
+        let line = error.line.filter(|line| *line > 0).unwrap_or(1);
+        Failure { hint: error.hint, ..source.error(line, error.message) }
+    };
     for node in &topology.nodes {
         let entries = topology.entries(node);
         let (settings, _) = BrokerSettings::load(&entries).map_err(|error| {
-            let line = error.line.filter(|line| *line > 0).unwrap_or(1);
-            let failure = source.error(line, format!("node {} ({}): {}", node.id, node.host, error.message));
-            match error.hint {
-                Some(hint) => failure.hint(hint),
-                None => failure,
-            }
+            located(ConfigError { message: format!("node {} ({}): {}", node.id, node.host, error.message), ..error })
         })?;
-        let count = |name: &str| settings.value(name).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(0);
-        let given = |name: &str| entries.iter().find(|entry| entry.key == name);
-        for name in ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"] {
-            let wanted = count(name);
-            let Some(entry) = given(name).filter(|_| wanted > brokers) else { continue };
-            let what = format!("{name} = {wanted}, but there are only {brokers} brokers");
-            return Err(source.error(entry.line, what).hint("add brokers, or lower the value"));
-        }
-        let (copies, in_sync) = ("default.replication.factor", "min.insync.replicas");
-        if let (Some(less), Some(more)) = (given(copies), given(in_sync))
-            && count(in_sync) > count(copies)
-        {
-            let what =
-                format!("{in_sync} = {} exceeds {copies} = {} on line {}", count(in_sync), count(copies), less.line);
-            return Err(source
-                .error(more.line, what)
-                .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
-        }
+        check_replication(&entries, &settings, brokers).map_err(located)?;
+    }
+    Ok(())
+}
+
+/// Checks that the replication settings among `entries` fit each other and the number of brokers.
+pub(super) fn check_replication(
+    entries: &[Entry],
+    settings: &BrokerSettings,
+    brokers: usize,
+) -> Result<(), ConfigError> {
+    let count = |name: &str| settings.value(name).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(0);
+    let given = |name: &str| entries.iter().find(|entry| entry.key == name);
+    for name in ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"] {
+        let wanted = count(name);
+        let Some(entry) = given(name).filter(|_| wanted > brokers) else { continue };
+        let what = format!("{name} = {wanted}, but there are only {brokers} brokers");
+        return Err(ConfigError::new(what).at(entry.line).hint("add brokers, or lower the value"));
+    }
+    let (copies, in_sync) = ("default.replication.factor", "min.insync.replicas");
+    if let (Some(less), Some(more)) = (given(copies), given(in_sync))
+        && count(in_sync) > count(copies)
+    {
+        let what = format!("{in_sync} = {} exceeds {copies} = {} on line {}", count(in_sync), count(copies), less.line);
+        return Err(ConfigError::new(what)
+            .at(more.line)
+            .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
     }
     Ok(())
 }
