@@ -122,7 +122,7 @@ pub(super) fn handle(
         group: request.group_id.into_owned(),
         commit: Commit { who, retention_ms: -1, version: to.version, topics: commits },
         producer,
-        guard: broker.replicas.begin_verification(cx!(broker, out), log, producer),
+        guard: broker.replicas.begin_verification(cx!(broker, out), log, producer, &request.transactional_id),
     };
     if pending.guard.is_none() {
         broker.connections.release(to.conn, to.slot, out);

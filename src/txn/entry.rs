@@ -149,7 +149,9 @@ impl Entry {
         self.check(producer)?;
         match protocol {
             _ if state == State::Ongoing => {}
-            Protocol::V1 => return repeat_end(state, commit),
+            // The epoch does not tell transactions apart, so a deposed coordinator would take a later transaction's
+            // commit for a retry. It cannot commit a record, so writing the state again keeps it from answering.
+            Protocol::V1 => return repeat_end(state, commit).map(|_| Changed::Yes),
             // The request has the new epoch, so it is about the next transaction.
             Protocol::V2 if state.is_prepare() => return Err(ErrorCode::ConcurrentTransactions),
             Protocol::V2 if commit => return Err(ErrorCode::InvalidTxnState),

@@ -58,7 +58,7 @@ pub(super) fn verify<'a>(
             let (Some(header), Ok(log)) = (header, broker.cache().log_of(id, data.index)) else { continue };
             let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch, protocol };
             if broker.replicas.is_new_batch(log, &header)
-                && let Some(guard) = broker.replicas.begin_verification(cx!(broker, out), log, producer)
+                && let Some(guard) = broker.replicas.begin_verification(cx!(broker, out), log, producer, transactional_id)
                 && let Some(hosted) = broker.replicas.hosted(log)
             {
                 guards.push(((t, p), guard));

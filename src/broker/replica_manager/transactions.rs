@@ -5,6 +5,7 @@
 //! [`VerificationGuard`] before it asks, and refuses the batch if a marker was written in between.
 
 use super::ReplicaManager;
+use crate::broker::TxnCoordinator;
 use crate::broker::context::Cx;
 use crate::error::ErrorCode;
 use crate::flaw::Flaw;
@@ -21,6 +22,8 @@ pub struct VerificationGuard {
     generation: u32,
     leader_epoch: Epoch,
     end: Offset,
+    /// The epoch of the coordinator that is asked.
+    coordinator_epoch: Epoch,
 }
 
 /// A producer that writes in a transaction.
@@ -43,9 +46,10 @@ impl TxnProducer {
 
 impl ReplicaManager {
     /// Returns a guard if the coordinator must be asked before the producer writes to this log.
-    pub fn begin_verification(&self, cx: &Cx<'_, '_>, log: LogId, producer: TxnProducer) -> Option<VerificationGuard> {
+    pub fn begin_verification(&self, cx: &Cx<'_, '_>, log: LogId, producer: TxnProducer, transactional_id: &str) -> Option<VerificationGuard> {
         let leader = self.leader_at(log, -1).ok().filter(|leader| producer.needs_verification(cx, leader))?;
-        Some(VerificationGuard { generation: leader.generation, leader_epoch: leader.epoch, end: leader.end() })
+        let coordinator_epoch = TxnCoordinator::locate(cx.image, transactional_id).map_or(-1, |(_, epoch)| epoch);
+        Some(VerificationGuard { generation: leader.generation, leader_epoch: leader.epoch, end: leader.end(), coordinator_epoch })
     }
 
     /// Whether a producer's batch would be appended, rather than be refused or answered as a duplicate.
@@ -72,6 +76,10 @@ impl ReplicaManager {
         // The transaction was open when the write arrived, and has ended since.
         let guard = verified.ok_or(ErrorCode::InvalidTxnState)?;
         if (guard.generation, guard.leader_epoch) != (leader.generation, leader.epoch) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        // A later coordinator has written a marker here, so the one that answered is deposed.
+        if known.is_some_and(|known| known.coordinator_epoch > guard.coordinator_epoch) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         // With the second protocol, a marker that has the producer's own epoch ends its previous transaction.

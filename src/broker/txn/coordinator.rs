@@ -15,7 +15,7 @@ use crate::group::{Loaded, partition_of};
 use crate::meta::{self, FeatureUpdate, Image, LevelChange, NewTopic, PRODUCER_ID_BLOCK, feature};
 use crate::record::{self, Codec, RecordError};
 use crate::txn::{self, AddPartitions, Command, Description, Markers, Outcome, STATE_TOPIC};
-use crate::types::{LogId, Millis, Partition, ProducerId};
+use crate::types::{Epoch, LogId, Millis, NodeId, Partition, ProducerId};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -119,6 +119,13 @@ impl TxnCoordinator {
     pub fn partition_of(image: &Image, transactional_id: &str) -> Option<Partition> {
         image.feature_level(feature::TRANSACTION.name)?;
         Some(partition_of(transactional_id, i32::try_from(image.topic(STATE_TOPIC)?.partitions.len()).ok()?))
+    }
+
+    /// The broker that coordinates a transactional id, and its coordinator epoch.
+    pub fn locate(image: &Image, transactional_id: &str) -> Option<(NodeId, Epoch)> {
+        let index = TxnCoordinator::partition_of(image, transactional_id)?;
+        let partition = image.partition(image.topic(STATE_TOPIC)?.id, index)?;
+        (partition.leader >= 0).then_some((partition.leader, partition.leader_epoch))
     }
 
     /// Enables transactions at their first use, and continues `operation` whatever the result. The controller records

@@ -7,7 +7,7 @@ use crate::broker::purgatory::Callback;
 use crate::broker::{Cx, ReplicaManager};
 use crate::error::ErrorCode;
 use crate::event::PeerChannel;
-use crate::txn::{AddPartitions, STATE_TOPIC};
+use crate::txn::AddPartitions;
 use crate::types::{Millis, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -182,9 +182,7 @@ impl TxnPeers {
         verification: Verification,
         operation: Callback<Vec<ErrorCode>>,
     ) {
-        let partition = TxnCoordinator::partition_of(cx.image, &verification.transactional_id);
-        let leader = partition.and_then(|index| Some(cx.image.partition(cx.image.topic(STATE_TOPIC)?.id, index)?.leader));
-        match leader.filter(|leader| *leader >= 0) {
+        match TxnCoordinator::locate(cx.image, &verification.transactional_id).map(|(node, _)| node) {
             None => cx.complete(operation, vec![ErrorCode::CoordinatorNotAvailable; verification.partition_count()]),
             Some(node) if node == cx.node => {
                 let Verification { transactional_id, request } = verification;
