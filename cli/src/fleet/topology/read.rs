@@ -368,7 +368,13 @@ pub(super) fn check_replication(
 ) -> Result<(), ConfigError> {
     let count = |name: &str| settings.value(name).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(0);
     let given = |name: &str| entries.iter().find(|entry| entry.key == name);
-    for name in ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"] {
+    for name in [
+        "default.replication.factor",
+        "min.insync.replicas",
+        "offsets.topic.replication.factor",
+        "transaction.state.log.replication.factor",
+        "transaction.state.log.min.isr",
+    ] {
         let wanted = count(name);
         let Some(entry) = given(name).filter(|_| wanted > brokers) else { continue };
         let what = format!("{name} = {wanted}, but there are only {brokers} brokers");
