@@ -1,10 +1,11 @@
-//! Recognizes the failures that Kafka's console tools wait out: a broker, topic, leader or coordinator is missing.
+//! Recognizes the failures that Kafka's console tools wait out: a broker, topic, leader or coordinator is missing,
+//! or an open transaction holds the offsets of the group.
 
 use crate::client::{UNREACHABLE, is_no_response};
 use crate::output::failure::Failure;
 use kq::error::ErrorCode;
 
-const CODES: [ErrorCode; 7] = [
+const CODES: [ErrorCode; 8] = [
     ErrorCode::BrokerNotAvailable,
     ErrorCode::CoordinatorLoadInProgress,
     ErrorCode::CoordinatorNotAvailable,
@@ -12,6 +13,7 @@ const CODES: [ErrorCode; 7] = [
     ErrorCode::NotCoordinator,
     ErrorCode::NotLeaderOrFollower,
     ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::UnstableOffsetCommit,
 ];
 
 /// Whether a later attempt may succeed.

@@ -244,7 +244,8 @@ impl Fetcher {
             // Also advance past trailing control records and aborted records.
             let whole = matches!(next, Ok(Next::More));
             let end = reading.end.unwrap_or(i64::MAX);
-            self.delivered.insert(batch.partition.clone(), if whole { reading.position.min(end) } else { last });
+            let delivered = if whole { reading.position } else { skip_markers(bytes, last) };
+            self.delivered.insert(batch.partition.clone(), delivered.min(end));
             if next? == Next::Done {
                 return Ok(Next::Done);
             }
@@ -412,6 +413,13 @@ fn send_fetch(link: &mut Link, request: &FetchRequest<'_>) -> Result<(), Failure
     link.flush()
 }
 
+/// Advances `offset` past the transaction markers that start there, so that they do not count as a group's lag.
+fn skip_markers(bytes: &[u8], offset: i64) -> i64 {
+    batches(bytes).map_while(Result::ok).fold(offset, |offset, (header, _)| {
+        if header.is_control() && header.base_offset == offset { header.next_offset() } else { offset }
+    })
+}
+
 /// Validates one partition's batches and delivers their records, skipping control records and aborted transactions.
 fn deliver_records(
     batch: &FetchedPartition,
@@ -522,6 +530,7 @@ mod tests {
         assert_eq!(read(&log, 0, None, &[(0, 1)]).unwrap(), "ce");
         assert_eq!(read(&log, 1, Some(4), &[]).unwrap(), "bcd");
         assert_eq!(read(&log[..log.len() - 3], 0, None, &[]).unwrap(), "abcde");
+        assert_eq!([1, 3, 4, 6].map(|offset| skip_markers(&log, offset)), [1, 3, 5, 8]);
     }
 
     #[test]

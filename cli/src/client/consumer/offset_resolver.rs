@@ -36,7 +36,13 @@ impl<'k> OffsetResolver<'k> {
         point: Point,
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let start = self.list_offsets(partitions, EARLIEST)?;
-        let end = self.list_offsets(partitions, LATEST)?;
+        let end = match point {
+            // Clamping to the last stable offset would deliver records that precede the requested offset.
+            Point::At(_) if self.isolation_level != 0 => {
+                OffsetResolver::new(self.kafka, 0).list_offsets(partitions, LATEST)?
+            }
+            _ => self.list_offsets(partitions, LATEST)?,
+        };
         let found = match point {
             Point::Time(time) => self.list_offsets(partitions, time.max(0))?,
             _ => BTreeMap::new(),

@@ -76,7 +76,7 @@ pub struct ConsumerArgs {
     /// Wait for a topic that does not exist yet
     #[arg(long)]
     pub wait_topic: bool,
-    /// Isolation level for transactional records
+    /// Isolation level; with read_committed, a partition ends at its oldest open transaction
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub isolation_level: Option<Isolation>,
     /// Print only records that match k:REGEX (key), v:REGEX (value) or h:NAME=REGEX (header); if repeated, all must
