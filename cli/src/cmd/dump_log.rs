@@ -61,8 +61,8 @@ pub struct DumpArgs {
     /// Decode __consumer_offsets records (not supported by this version of kq)
     #[arg(long, hide = true)]
     pub offsets_decoder: bool,
-    /// Decode __transaction_state records (not supported by this version of kq)
-    #[arg(long, hide = true)]
+    /// Decode __transaction_state records
+    #[arg(long, conflicts_with = "cluster_metadata_decoder")]
     pub transaction_log_decoder: bool,
     /// Decode tiered storage metadata records (not supported by this version of kq)
     #[arg(long, hide = true)]
@@ -86,6 +86,8 @@ pub struct DumpOptions {
     pub value: Decoder,
     /// Decode values as cluster metadata records.
     pub cluster: bool,
+    /// Decode keys and values as `__transaction_state` records.
+    pub transactions: bool,
     /// Maximum number of bytes to read from each file.
     pub max_bytes: u64,
 }
@@ -97,7 +99,6 @@ pub struct DumpOptions {
 pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
     let later = [
         ("--offsets-decoder", args.offsets_decoder),
-        ("--transaction-log-decoder", args.transaction_log_decoder),
         ("--remote-log-metadata-decoder", args.remote_log_metadata_decoder),
         ("--share-group-state-decoder", args.share_group_state_decoder),
     ];
@@ -106,13 +107,15 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
             .hint("use --print-data-log to print them undecoded"));
     }
     let decoder = |class: &Option<String>| class.as_deref().map_or(Ok(Decoder::Bytes), Decoder::from_class);
+    let contents = args.print_data_log || args.cluster_metadata_decoder || args.transaction_log_decoder;
     let depth = DumpOptions {
-        contents: args.print_data_log || args.cluster_metadata_decoder,
-        records: args.print_data_log || args.cluster_metadata_decoder || args.deep_iteration,
+        contents,
+        records: contents || args.deep_iteration,
         metadata: !args.skip_record_metadata,
         key: decoder(&args.key_decoder_class)?,
         value: decoder(&args.value_decoder_class)?,
         cluster: args.cluster_metadata_decoder,
+        transactions: args.transaction_log_decoder,
         max_bytes: args.max_bytes,
     };
     let mut complaints: Vec<String> = Vec::new();

@@ -4,3 +4,4 @@ pub mod index;
 pub mod metadata;
 pub mod segment;
 pub mod snapshot;
+mod transaction_state;

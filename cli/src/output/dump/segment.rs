@@ -1,6 +1,6 @@
 //! Prints the batches and records of `.log` and `.checkpoint` files.
 
-use super::metadata;
+use super::{metadata, transaction_state};
 use crate::client::console::decoder::Decoder;
 use crate::cmd::dump_log::{DumpOptions, base_offset, unreadable};
 use crate::output::Ui;
@@ -163,7 +163,9 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &DumpOptions, ou
         }
         gap = " ";
     }
-    if depth.contents && !batch.is_control() {
+    if depth.transactions && !batch.is_control() {
+        put(out, format_args!("{gap}{}", transaction_state::to_text(record.offset, record.key, record.value)));
+    } else if depth.contents && !batch.is_control() {
         // The metadata decoder includes a Raft journal record's key in its own output.
         if let Some(key) = record.key.filter(|_| !depth.cluster) {
             put(out, format_args!("{gap}key: "));
