@@ -162,6 +162,21 @@ pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Fa
     }
 }
 
+/// Converts flag values to Kafka's spelling, ignoring case, dashes and underscores.
+///
+/// # Errors
+/// A usage failure that lists the `known` values.
+pub fn canonicalize(flag: &str, words: &[String], known: &[&str]) -> Result<Vec<String>, Failure> {
+    let plain = |word: &str| word.replace(['-', '_'], "").to_lowercase();
+    let one = |word: &String| {
+        let found = known.iter().find(|known| plain(known) == plain(word));
+        found
+            .map(|known| (*known).to_string())
+            .ok_or_else(|| Failure::usage(format!("{flag} {word}: expected one of {}", known.join(", "))))
+    };
+    words.iter().map(one).collect()
+}
+
 /// The largest reassignment plan or offsets file, in bytes: about a million partitions.
 const PLAN_BYTES_MAX: u64 = 64 << 20;
 

@@ -81,8 +81,8 @@ const ROWS: &[Setting] = &[
     Setting::new("session.timeout.ms", Kind::Int, Some("45000"), Rule::Any, "Time without a heartbeat after which a member is removed from its group."),
     Setting::new("socket.connection.setup.timeout.max.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "Maximum timeout for establishing a connection.").ignored(FIXED_VALUES),
     Setting::new("socket.connection.setup.timeout.ms", Kind::Long, Some("5000"), Rule::AtLeast(0), "Timeout for establishing a connection."),
-    Setting::new("transaction.timeout.ms", Kind::Int, Some("60000"), Rule::Any, "Time after which an open transaction is aborted.").ignored("transactions are not supported yet"),
-    Setting::new("transactional.id", Kind::String, None, Rule::Any, "Id of the transactional producer.").ignored("transactions are not supported yet"),
+    Setting::new("transaction.timeout.ms", Kind::Int, Some("60000"), Rule::Any, "Time after which the coordinator aborts the open transaction of console-producer."),
+    Setting::new("transactional.id", Kind::String, None, Rule::Any, "Makes console-producer write its input in one transaction; same as --transactional-id."),
     Setting::new("value.deserializer", Kind::Class, None, Rule::Any, "Deserializer class for values.").ignored(JAVA),
     Setting::new("value.serializer", Kind::Class, None, Rule::Any, "Serializer class for values.").ignored(JAVA),
 ];

@@ -23,4 +23,5 @@ mod server_scripts;
 mod topic;
 mod topology;
 mod transcript;
+mod txn;
 mod usage;

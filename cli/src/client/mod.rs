@@ -22,6 +22,7 @@ pub mod rebalance;
 mod settings;
 pub mod throttle;
 mod topics;
+pub mod transactions;
 pub mod voters;
 pub mod znodes;
 pub mod zookeeper;

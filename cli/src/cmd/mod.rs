@@ -28,6 +28,7 @@ mod releases;
 mod resume;
 pub mod top;
 pub mod topic;
+mod txn;
 mod uninstall;
 mod version;
 pub mod xcall;
@@ -54,8 +55,9 @@ Topics and records
   console-producer  write records: `kq console-producer -t orders`
   console-consumer  read records: `kq console-consumer -t orders --from-beginning`
 
-Groups
+Groups and transactions
   group             list, describe, lag, seek, delete, delete-offsets, copy
+  txn               list, describe, abort, find-hanging
 
 Cluster
   cluster           deploy, start, stop, upgrade and scale a cluster: `kq cluster deploy --start`
@@ -126,6 +128,12 @@ enum Command {
     Group {
         #[command(subcommand)]
         verb: group::Verb,
+    },
+    /// List, describe and abort transactions, and find hanging ones
+    #[command(alias = "transactions", subcommand_required = true, arg_required_else_help = true)]
+    Txn {
+        #[command(subcommand)]
+        verb: txn::Verb,
     },
     /// Deploy, start, stop, restart and monitor a cluster
     #[command(subcommand_required = true, arg_required_else_help = true)]
@@ -214,6 +222,7 @@ impl Cli {
                 console_consumer::run(ui, ctx, &args)
             }),
             Command::Group { verb } => verb.run(ctx),
+            Command::Txn { verb } => verb.run(ctx),
             Command::Cluster { verb } => verb.run(ctx),
             Command::Broker { verb } => verb.run(ctx),
             Command::Quorum { verb } => verb.run(ctx),

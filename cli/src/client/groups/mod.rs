@@ -48,9 +48,9 @@ type GroupResults<T> = Vec<(String, Result<T, GroupError>)>;
 
 /// An error code and optional message for one group.
 #[derive(Clone, Debug)]
-struct GroupError {
-    code: ErrorCode,
-    message: Option<String>,
+pub(super) struct GroupError {
+    pub code: ErrorCode,
+    pub message: Option<String>,
 }
 
 impl From<ErrorCode> for GroupError {
@@ -98,18 +98,22 @@ pub fn explain(code: ErrorCode, what: impl std::fmt::Display, words: Option<&str
 }
 
 impl Kafka {
-    /// Looks up the coordinator of each group. Errors are returned per group.
+    /// Looks up the coordinator of each group, or of each key of another `key_type`. Errors are returned per key.
     ///
     /// # Errors
     /// If no broker is reachable.
-    fn coordinators(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<NodeId, GroupError>>, Failure> {
+    pub(super) fn coordinators(
+        &mut self,
+        key_type: i8,
+        groups: &[String],
+    ) -> Result<BTreeMap<String, Result<NodeId, GroupError>>, Failure> {
         let version = self.link(To::Any)?.connection().version_of::<FindCoordinator>().unwrap_or(0);
         let batch = if version >= FIND_BATCH_FROM { groups.len().max(1) } else { 1 };
         let mut found = BTreeMap::new();
         for groups in groups.chunks(batch) {
             let request = FindCoordinatorRequest {
                 key: groups[0].as_str().into(),
-                key_type: KEY_TYPE_GROUP,
+                key_type,
                 coordinator_keys: groups.iter().map(|group| group.as_str().into()).collect(),
             };
             let answer = self.call::<FindCoordinator>(To::Any, &request)?;
@@ -153,7 +157,7 @@ impl Kafka {
         while !open.is_empty() {
             let mut group_results: GroupResults<T> = Vec::new();
             let mut by_broker: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
-            for (group, found) in self.coordinators(&open)? {
+            for (group, found) in self.coordinators(KEY_TYPE_GROUP, &open)? {
                 match found {
                     Ok(id) => by_broker.entry(id).or_default().push(group),
                     Err(error) => group_results.push((group, Err(error))),

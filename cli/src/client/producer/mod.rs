@@ -8,3 +8,5 @@ pub mod partitioner;
 pub mod queue;
 pub mod sender;
 pub mod source;
+mod startup;
+pub mod transaction;

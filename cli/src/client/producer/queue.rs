@@ -42,6 +42,9 @@ impl Batch {
                 let sequence = add_sequence(header.base_sequence, from);
                 builder.set_producer(header.producer_id, header.producer_epoch, sequence);
             }
+            if header.is_transactional() {
+                builder.set_transactional();
+            }
             Batch { bytes: builder.finish(), order: self.order + from as u64, sealed_at: self.sealed_at, tries: 0 }
         };
         let half = header.count / 2;
@@ -85,8 +88,10 @@ mod tests {
         let mut builder = Builder::new(Codec::Gzip, None);
         (0..5).for_each(|i| builder.push(i, Some(b"k"), Some(&[i as u8]), &[(b"h", None)]));
         builder.set_producer(9, 2, i32::MAX - 1);
+        builder.set_transactional();
         let batch = Batch { bytes: builder.finish(), order: 3, sealed_at: Instant::now(), tries: 1 };
         let halves = batch.halves(Compression { codec: Codec::Zstd, level: None });
+        assert!(halves.iter().all(|half| half.header().is_transactional()));
         let shown: Vec<_> = halves
             .iter()
             .map(|half| check_produced(&half.bytes).unwrap())

@@ -2,19 +2,21 @@
 //!
 //! Each partition's batches carry sequence numbers. After an error, the sender waits for all in-flight requests and
 //! then resends in the original order with the original sequence numbers, so that the broker can detect duplicates. A
-//! batch that fails permanently leaves a sequence gap, so the sender then gets a new producer ID.
+//! batch that fails permanently leaves a sequence gap, so the sender then gets a new producer ID. In a
+//! transaction it stops instead.
 
 use super::partitioner;
 use super::queue::{Batch, LeaderConnection, PartitionQueue};
+use super::startup::{leaders, request_producer_id, wait_for_topic};
+use super::transaction::{self, Transaction};
 use crate::client::console::Template;
 use crate::client::console::template::{Field, Piece};
-use crate::client::{Kafka, PRODUCE_VERSION_MAX, To};
+use crate::client::{Kafka, PRODUCE_VERSION_MAX, transactions};
 use crate::cmd::console_producer::args::ProducerConfig;
 use crate::output::Ui;
 use crate::output::failure::Failure;
-use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
-use kq::client::{ClientError, Verdict, verdict};
+use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
 use kq::record::Builder;
 use kq::record::batch::add_sequence;
@@ -25,8 +27,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// How long to wait for a missing topic to be created.
-const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(3);
 /// Maximum number of failures that are reported individually.
 const FAILURES_REPORTED_MAX: u64 = 10;
 
@@ -38,6 +38,7 @@ pub struct Sender {
     queues: Vec<PartitionQueue>,
     connections: BTreeMap<i32, LeaderConnection>,
     producer: Option<(i64, i16)>,
+    transaction: Option<Transaction>,
     sticky: usize,
     open_bytes: usize,
     next_order: u64,
@@ -54,7 +55,7 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// Loads the topic's metadata and, for an idempotent producer, gets a producer ID.
+    /// Loads the topic's metadata and, for an idempotent or transactional producer, gets a producer ID.
     ///
     /// # Errors
     /// Fails if the topic does not exist or no broker is reachable.
@@ -65,27 +66,7 @@ impl Sender {
         ack_format: Option<Template>,
     ) -> Result<Sender, Failure> {
         let started = Instant::now();
-        let mut retry = kafka.retry();
-        loop {
-            kafka.refresh_creating(&[topic])?;
-            let missing =
-                kafka.cluster.topics.get(topic).map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-            let patient = missing != ErrorCode::UnknownTopicOrPartition || started.elapsed() < MISSING_TOPIC_WAIT;
-            // One leader is enough to start. Other partitions may get a leader before their records time out.
-            let led = missing.is_none() && leaders(kafka, topic).any(|leader| leader.is_ok());
-            if led {
-                break;
-            }
-            if !missing.is_none() && (verdict(missing) == Verdict::Fail || !patient) {
-                return Err(Failure::from_error_code(missing, format!("topic {topic}"), None).hint(format!(
-                    "create it with `kq topic create {topic}`, or list the topics with `kq topic list`"
-                )));
-            }
-            if !kafka.pause(&mut retry) {
-                let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
-                return Err(Failure::from_error_code(code, format!("topic {topic}"), None));
-            }
-        }
+        wait_for_topic(kafka, topic)?;
         let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions[..]).unwrap_or_default();
         let queues: Vec<PartitionQueue> =
             partitions.iter().map(|partition| PartitionQueue::new(partition.index)).collect();
@@ -95,13 +76,15 @@ impl Sender {
         let led: Vec<usize> =
             (0..).zip(leaders(kafka, topic)).filter(|(_, leader)| leader.is_ok()).map(|(at, _)| at).collect();
         let sticky = led.get(started.elapsed().subsec_nanos() as usize % led.len().max(1)).copied().unwrap_or(0);
+        let transaction = sending.transaction.as_ref().map(|config| Transaction::begin(kafka, config)).transpose()?;
         let mut sender = Sender {
             topic: topic.to_string(),
             config: sending,
             ack_format,
             queues,
             connections: BTreeMap::new(),
-            producer: None,
+            producer: transaction.as_ref().map(Transaction::producer),
+            transaction,
             sticky,
             open_bytes: 0,
             next_order: 0,
@@ -135,7 +118,7 @@ impl Sender {
     /// Appends a record and sends any batches that are full.
     ///
     /// # Errors
-    /// Fails if the cluster is no longer reachable.
+    /// Fails if the cluster is no longer reachable, or if the transaction can no longer be committed.
     #[allow(clippy::too_many_arguments)] // one argument per record field
     pub fn push(
         &mut self,
@@ -235,6 +218,27 @@ impl Sender {
         ui.flush()
     }
 
+    /// Checks that the transaction, if there is one, can still be committed.
+    ///
+    /// # Errors
+    /// Fails if a record of the transaction has failed.
+    pub fn check_transaction(&self) -> Result<(), Failure> {
+        if self.transaction.is_some() && self.failed > 0 {
+            return Err(Failure::new(
+                "NOT_SENT",
+                format!("{} records were not written to {}", self.failed, self.topic),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Discards the unsent records and returns the transaction, if there is one, so that the caller can end it.
+    pub fn into_transaction(mut self, kafka: &mut Kafka, ui: &mut Ui) -> Option<Transaction> {
+        // On a broker without partition verification, a Produce that arrives after the abort marker would hang.
+        let _ = self.receive_all(kafka, ui);
+        self.transaction
+    }
+
     fn seal_all(&mut self) {
         (0..self.queues.len()).for_each(|at| self.seal(at));
         self.open_bytes = 0;
@@ -247,6 +251,9 @@ impl Sender {
         if let Some((id, epoch)) = self.producer {
             builder.set_producer(id, epoch, queue.next_sequence);
             queue.next_sequence = add_sequence(queue.next_sequence, builder.len() as i32);
+        }
+        if self.transaction.is_some() {
+            builder.set_transactional();
         }
         let batch = Batch { bytes: builder.finish(), order: self.next_order, sealed_at: Instant::now(), tries: 0 };
         self.next_order += batch.records();
@@ -264,6 +271,11 @@ impl Sender {
         loop {
             if self.needs_recovery() {
                 self.recover(kafka, ui)?;
+            }
+            self.check_transaction()?;
+            if let Some(transaction) = &mut self.transaction {
+                let ready = self.queues.iter().filter(|queue| !queue.ready.is_empty());
+                transaction.add_partitions(kafka, &self.topic, ready.map(|queue| queue.index))?;
             }
             let mut by_leader: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
             for (at, queue) in self.queues.iter().enumerate().filter(|(_, queue)| !queue.ready.is_empty()) {
@@ -334,7 +346,7 @@ impl Sender {
             })
             .collect();
         let request = ProduceRequest {
-            transactional_id: None,
+            transactional_id: self.transaction.as_ref().map(|transaction| transaction.id().into()),
             acks: self.config.acks,
             timeout_ms: i32::try_from(kafka.settings().request_timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: vec![TopicProduceData {
@@ -343,9 +355,11 @@ impl Sender {
                 ..Default::default()
             }],
         };
+        let version_max =
+            if self.transaction.is_some() { transaction::PRODUCE_VERSION_MAX } else { PRODUCE_VERSION_MAX };
         let sent = match self.config.acks {
-            0 => wire.link.send_without_response::<Produce>(&request, PRODUCE_VERSION_MAX),
-            _ => wire.link.send_up_to::<Produce>(&request, PRODUCE_VERSION_MAX),
+            0 => wire.link.send_without_response::<Produce>(&request, version_max),
+            _ => wire.link.send_up_to::<Produce>(&request, version_max),
         };
         drop(request);
         match sent.and_then(|()| wire.link.flush()) {
@@ -364,6 +378,16 @@ impl Sender {
                 Err(failure)
             }
         }
+    }
+
+    /// Waits for all in-flight requests.
+    fn receive_all(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+        while let Some(&leader) =
+            self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
+        {
+            self.receive(kafka, ui, leader)?;
+        }
+        Ok(())
     }
 
     /// Handles the response to the oldest in-flight request to `leader`.
@@ -435,8 +459,11 @@ impl Sender {
 
     /// Splits, retries or fails a batch that the broker rejected.
     fn handle_error(&mut self, ui: &mut Ui, at: usize, mut batch: Batch, code: ErrorCode, words: Option<&str>) {
-        let what = format!("{}-{}", self.topic, self.queues[at].index);
-        let failure = Failure::from_error_code(code, format!("{what}: {} records", batch.records()), words);
+        let what = format!("{}-{}: {} records", self.topic, self.queues[at].index, batch.records());
+        let failure = match self.transaction {
+            Some(_) => transactions::explain(code, what, words),
+            None => Failure::from_error_code(code, what, words),
+        };
         batch.tries += 1;
         let in_time = batch.tries <= self.config.retries && batch.sealed_at.elapsed() < self.config.delivery_timeout;
         // Either an earlier batch is about to be retried, or the broker no longer knows this producer ID.
@@ -444,11 +471,13 @@ impl Sender {
             code,
             ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
         );
+        let follows_retry = self.to_retry.iter().any(|(queue_index, _)| *queue_index == at);
+        // A transaction cannot continue under a new producer ID.
+        let recoverable = follows_retry || self.transaction.is_none();
         if code == ErrorCode::MessageTooLarge && batch.records() > 1 {
             self.to_retry.extend(batch.halves(self.config.compression).into_iter().map(|half| (at, half)));
-        } else if sequence && self.producer.is_some() && in_time {
-            let gap = self.sequence_gap || self.to_retry.iter().any(|(queue_index, _)| *queue_index == at);
-            self.sequence_gap |= !gap;
+        } else if sequence && self.producer.is_some() && recoverable && in_time {
+            self.sequence_gap |= !follows_retry;
             self.to_retry.push((at, batch));
         } else if verdict(code) != Verdict::Fail && in_time {
             tracing::debug!("{}; retrying", failure.message);
@@ -488,11 +517,8 @@ impl Sender {
 
     /// Waits for all in-flight requests, backs off, requeues the batches to retry in order, and refreshes metadata.
     fn recover(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
-        while let Some(&leader) =
-            self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
-        {
-            self.receive(kafka, ui, leader)?;
-        }
+        self.receive_all(kafka, ui)?;
+        self.check_transaction()?;
         std::thread::sleep(self.config.backoff);
         for (at, batch) in std::mem::take(&mut self.to_retry) {
             self.queues[at].ready.push_back(batch);
@@ -538,34 +564,11 @@ impl Sender {
 
     /// Gets a new producer ID and reassigns the sequence numbers of all queued batches.
     fn init_producer_id(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
-        if !self.config.idempotent {
+        if !self.config.idempotent || self.transaction.is_some() {
             return Ok(());
         }
-        let served = kafka.link(To::Any)?.connection().version_of::<InitProducerId>();
-        if matches!(served, Err(ClientError::NotServed { .. })) {
-            self.config.idempotent = false;
-            return Ok(());
-        }
-        let mut retry = kafka.retry();
-        let request = InitProducerIdRequest {
-            transactional_id: None,
-            transaction_timeout_ms: i32::MAX,
-            producer_id: -1,
-            producer_epoch: -1,
-            ..Default::default()
-        };
-        loop {
-            let answer = kafka.call::<InitProducerId>(To::Any, &request)?;
-            let response = answer.read()?;
-            let code = ErrorCode::from_code(response.error_code);
-            if code.is_none() {
-                self.producer = Some((response.producer_id, response.producer_epoch));
-                break;
-            }
-            if verdict(code) == Verdict::Fail || !kafka.pause(&mut retry) {
-                return Err(Failure::from_error_code(code, "cannot get a producer id", None));
-            }
-        }
+        self.producer = request_producer_id(kafka)?;
+        self.config.idempotent = self.producer.is_some();
         for queue in &mut self.queues {
             queue.next_sequence = 0;
             for batch in &mut queue.ready {
@@ -578,10 +581,4 @@ impl Sender {
         }
         Ok(())
     }
-}
-
-/// Whether each partition has a leader.
-fn leaders<'k>(kafka: &'k Kafka, topic: &'k str) -> impl Iterator<Item = Result<(), ErrorCode>> + 'k {
-    let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions[..]).unwrap_or_default();
-    partitions.iter().map(move |partition| kafka.cluster.leader(topic, partition.index).map(|_| ()))
 }

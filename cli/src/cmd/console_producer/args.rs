@@ -3,10 +3,12 @@
 use crate::args::{ConnectArgs, VerbosityArgs};
 use crate::client::Settings;
 use crate::client::console::{Properties, Template};
+use crate::client::producer::transaction::TransactionConfig;
 use crate::output::failure::Failure;
 use crate::time;
 use clap::{Args, ValueEnum};
 use kq::record::Codec;
+use kq::txn::ID_BYTES_MAX;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,6 +18,8 @@ const BATCH_BYTES_DEFAULT: usize = 256 << 10;
 const LINGER_DEFAULT: Duration = Duration::from_millis(5);
 /// Default for `delivery.timeout.ms`, the same as in Kafka's clients.
 const DELIVERY_DEFAULT: Duration = Duration::from_secs(120);
+/// Default for `transaction.timeout.ms`, the same as in Kafka's clients.
+const TRANSACTION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
 /// The input format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -128,9 +132,12 @@ pub struct ProducerArgs {
     /// Print a line for each acknowledged record: %t topic, %p partition, %o offset, %T append time; \n
     #[arg(long, value_name = "TEMPLATE")]
     pub ack_format: Option<Template>,
-    /// Transactional ID (not supported by this version of kq)
-    #[arg(long, value_name = "ID", hide = true)]
+    /// Write all of the input or none, in one transaction. Fences any other producer with this ID
+    #[arg(long, value_name = "ID")]
     pub transactional_id: Option<String>,
+    /// Abort the transaction if it is still open this long after its first batch (30s, 10m) [default: 60s]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_duration)]
+    pub transaction_timeout: Option<Duration>,
 
     /// Input format
     #[arg(long, value_name = "FORM", value_enum, help_heading = "Input")]
@@ -229,6 +236,8 @@ pub struct ProducerConfig {
     pub memory_bytes: usize,
     /// `max.request.size`, which also limits the batch size.
     pub request_bytes_max: usize,
+    /// Set if all records are written in one transaction.
+    pub transaction: Option<TransactionConfig>,
 }
 
 impl ProducerArgs {
@@ -265,6 +274,11 @@ impl ProducerArgs {
         if wants_idempotence == Some("true") && acks != -1 {
             return Err(Failure::usage("enable.idempotence=true requires --acks all"));
         }
+        let idempotent = acks == -1 && wants_idempotence != Some("false");
+        let transaction = self.transaction_config(settings)?;
+        if transaction.is_some() && !idempotent {
+            return Err(Failure::usage("a transactional id requires --acks all and enable.idempotence=true"));
+        }
         let bytes = |name: &str, default: usize| -> Result<usize, Failure> {
             Ok(settings.number(name)?.map_or(default, |n| usize::try_from(n).unwrap_or(usize::MAX)))
         };
@@ -276,7 +290,7 @@ impl ProducerArgs {
         Ok(ProducerConfig {
             compression,
             acks,
-            idempotent: acks == -1 && wants_idempotence != Some("false"),
+            idempotent,
             batch_bytes: batch_bytes.min(request_bytes_max),
             linger: self.timeout.map_or(settings.millis("linger.ms", LINGER_DEFAULT)?, Duration::from_millis),
             retries: self.message_send_max_retries.or(settings.number("retries")?).unwrap_or(u64::MAX),
@@ -288,7 +302,28 @@ impl ProducerArgs {
             in_flight_max: bytes("max.in.flight.requests.per.connection", 5)?.clamp(1, 5),
             memory_bytes: self.max_memory_bytes.unwrap_or(bytes("buffer.memory", 32 << 20)?),
             request_bytes_max,
+            transaction,
         })
+    }
+
+    fn transaction_config(&self, settings: &Settings) -> Result<Option<TransactionConfig>, Failure> {
+        let Some(id) = self.transactional_id.as_deref().or(settings.get("transactional.id")) else {
+            return match self.transaction_timeout {
+                Some(_) => Err(Failure::usage("--transaction-timeout requires --transactional-id")),
+                None => Ok(None),
+            };
+        };
+        if id.is_empty() || id.len() > ID_BYTES_MAX {
+            return Err(Failure::usage(format!("a transactional id must have 1 to {ID_BYTES_MAX} bytes")));
+        }
+        let timeout = match self.transaction_timeout {
+            Some(timeout) => timeout,
+            None => settings.millis("transaction.timeout.ms", TRANSACTION_TIMEOUT_DEFAULT)?,
+        };
+        let timeout_ms = i32::try_from(timeout.as_millis()).ok().filter(|ms| *ms > 0);
+        let timeout_ms = timeout_ms
+            .ok_or_else(|| Failure::usage(format!("the transaction timeout must be 1 to {} ms", i32::MAX)))?;
+        Ok(Some(TransactionConfig { id: id.to_owned(), timeout_ms }))
     }
 
     /// Loads the reader properties.

@@ -1,7 +1,7 @@
 //! `kq console-producer`: writes records from standard input or a file to a topic.
 //!
 //! The producer is idempotent by default. It prints the record count to stderr on exit, and exits with code 1 if any
-//! record could not be sent.
+//! record could not be sent. With a transactional id, it commits at the end of the input and otherwise aborts.
 
 pub mod args;
 
@@ -18,8 +18,8 @@ use crate::client::producer::message::{LineReader, Message};
 use crate::client::producer::sender::Sender;
 use crate::client::producer::source::{Delimiter, Source};
 use crate::cmd::{Ctx, stop_flag};
-use crate::output::Ui;
 use crate::output::failure::Failure;
+use crate::output::{Ui, no_reader};
 use crate::time::now_ms;
 use args::InputFormat;
 use std::borrow::Cow;
@@ -63,9 +63,6 @@ impl Reader {
 /// # Errors
 /// Fails if the topic does not exist, the input is invalid, or a record could not be sent.
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
-    if args.transactional_id.is_some() {
-        return Err(Failure::usage("--transactional-id: this version of kq does not support transactions"));
-    }
     let properties = args.properties()?;
     let (reader, cut) = match (&args.format, args.input.unwrap_or_default()) {
         (Some(template), _) => {
@@ -79,7 +76,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let mut source = Source::open(args.file.as_deref(), cut)?;
     let mut kafka = ctx.kafka(ui, &args.connect(), args.max_block_ms.map(Duration::from_millis))?;
     let sending = args.producer_config(kafka.settings())?;
-    let linger = sending.linger;
+    let (linger, is_transactional) = (sending.linger, sending.transaction.is_some());
     let mut sender = Sender::new(&mut kafka, &args.topic, sending, args.ack_format.clone())?;
     if let Some(partition) = args.partition.filter(|&partition| !sender.has_partition(partition)) {
         return Err(Failure::usage(format!("--partition {partition}: topic {} has no such partition", args.topic)));
@@ -87,6 +84,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let interrupted = stop_flag()?;
     let mut job = Job { args, reader, linger, taken: 0, number: 0, started: Instant::now(), interrupted };
     let taken = job.run(ui, &mut kafka, &mut source, &mut sender);
+    if is_transactional {
+        return end_transaction(ui, &mut kafka, sender, taken, &job.interrupted);
+    }
     // Records accepted before an error are still sent.
     let flushed = sender.flush(&mut kafka, ui);
     ui.flush()?;
@@ -99,6 +99,39 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     match sender.failed {
         0 => Ok(()),
         failed => Err(Failure::new("NOT_SENT", format!("{failed} records were not written to {}", args.topic))),
+    }
+}
+
+/// Commits if all of the input was read and written, and aborts otherwise.
+fn end_transaction(
+    ui: &mut Ui,
+    kafka: &mut Kafka,
+    mut sender: Sender,
+    mut result: Result<(), Failure>,
+    interrupted: &AtomicBool,
+) -> Result<(), Failure> {
+    while result.is_ok() && !sender.is_idle() && !interrupted.load(Ordering::Relaxed) {
+        result = sender.flush_some(kafka, ui);
+    }
+    let result = result.and_then(|()| sender.check_transaction()).and_then(|()| ui.flush());
+    let produced = sender.produced;
+    let Some(transaction) = sender.into_transaction(kafka, ui) else { return result };
+    // Ctrl-C also ends the process that writes to a pipe, so the end of the input alone does not mean success.
+    if result.is_ok() && !interrupted.load(Ordering::Relaxed) {
+        transaction.commit(kafka, ui)?;
+        ui.note(format!("{produced} produced, 0 failed"));
+        ui.note(format!("transaction {} committed", transaction.id()));
+        return Ok(());
+    }
+    transaction.abort(kafka, ui);
+    match result {
+        // A closed stdout would otherwise exit with code 0, although nothing was committed.
+        Err(failure) if failure.code == no_reader().code => Err(Failure::new("STDOUT", failure.message)),
+        Err(failure) => Err(failure),
+        Ok(()) => {
+            let _ = ui.flush();
+            std::process::exit(130)
+        }
     }
 }
 
@@ -131,6 +164,7 @@ impl Job<'_> {
             progress.iter().for_each(|progress| progress.at(source.read_bytes));
             if !source.is_ready(Some(Duration::ZERO)) {
                 flush_until_input(sender, kafka, ui, source, self.linger, &self.interrupted)?;
+                sender.check_transaction()?;
                 if prompts && !source.is_ready(Some(Duration::ZERO)) {
                     eprint!("> ");
                 }
@@ -182,6 +216,7 @@ impl Job<'_> {
             if self.args.sync {
                 sender.flush(kafka, ui)?;
             }
+            sender.check_transaction()?;
             if self.interrupted.load(Ordering::Relaxed) {
                 break;
             }

@@ -1,6 +1,6 @@
 //! `kq group list`.
 
-use crate::args::CommonArgs;
+use crate::args::{CommonArgs, canonicalize};
 use crate::client::groups::GroupListing;
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
@@ -40,18 +40,6 @@ const COLUMNS: &[Column<GroupListing>] = &[
     Column::new("state", "string: Stable, Empty, …; empty if the broker does not report it", |g| json!(g.state)),
     Column::wide("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
 ];
-
-/// Converts flag values to Kafka's spelling, ignoring case, dashes and underscores.
-fn canonicalize(flag: &str, words: &[String], known: &[&str]) -> Result<Vec<String>, Failure> {
-    let plain = |word: &str| word.replace(['-', '_'], "").to_lowercase();
-    let one = |word: &String| {
-        let found = known.iter().find(|known| plain(known) == plain(word));
-        found
-            .map(|known| (*known).to_string())
-            .ok_or_else(|| Failure::usage(format!("{flag} {word}: expected one of {}", known.join(", "))))
-    };
-    words.iter().map(one).collect()
-}
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {

@@ -141,7 +141,7 @@ impl Options {
         refuse_setting(&settings, "partitioner.ignore.keys", "kq always partitions by key", |value| {
             value.eq_ignore_ascii_case("false")
         })?;
-        refuse_setting(&settings, "transactional.id", "transactions are not supported", |_| false)?;
+        refuse_setting(&settings, "transactional.id", "use `kq console-producer` for transactions", |_| false)?;
         settings.set_default("client.id", "console-producer");
         Ok(settings)
     }

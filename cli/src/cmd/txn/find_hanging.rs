@@ -1,0 +1,53 @@
+//! `kq txn find-hanging`.
+
+use super::describe::PRODUCERS;
+use crate::args::CommonArgs;
+use crate::client::transactions::producers::Scope;
+use crate::cmd::Ctx;
+use crate::output::Ui;
+use crate::output::failure::{Failure, Kind};
+use crate::time::parse_duration;
+use std::time::Duration;
+
+/// Find transactions that are open in a partition but unknown to their coordinator
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "A hanging transaction blocks read_committed consumers and compaction until `kq txn abort` ends \
+         it. Exits with code 10 if there is one.\n\nExamples:\n  kq txn find-hanging\n  \
+         kq txn find-hanging --topic orders --older-than 0"
+)]
+pub struct Args {
+    /// Search only this topic [default: all topics, including internal ones]
+    #[arg(short = 't', long, value_name = "TOPIC")]
+    topic: Option<String>,
+    /// Search only this partition of the topic
+    #[arg(short = 'p', long, value_name = "N", requires = "topic")]
+    partition: Option<i32>,
+    /// Search only the partitions that this broker leads
+    #[arg(long, value_name = "ID")]
+    broker: Option<i32>,
+    /// Ignore transactions whose last record has a more recent timestamp than this
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "15m")]
+    older_than: Duration,
+    #[command(flatten)]
+    pub common: CommonArgs,
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(PRODUCERS, &[]);
+    }
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: args.broker };
+    let hanging = kafka.find_hanging(&scope, args.older_than)?;
+    ui.rows(PRODUCERS, &hanging)?;
+    if hanging.is_empty() {
+        if ui.is_for_people() {
+            ui.note("no hanging transactions");
+        }
+        return Ok(());
+    }
+    let failure = Failure::new("HANGING_TRANSACTIONS", format!("hanging transactions: {}", hanging.len()))
+        .hint("abort each with `kq txn abort --topic TOPIC --partition N --start-offset OFFSET`");
+    Err(Failure { kind: Kind::OverLimit, ..failure })
+}
