@@ -54,18 +54,24 @@ pub fn kqd() -> &'static Broker {
         if let Ok(address) = std::env::var("KQ_TEST_BOOTSTRAP") {
             return Broker { name: "KQ_TEST_BOOTSTRAP", address, data: String::new() };
         }
-        let dir = fresh_dir("kqd");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kq"));
-        command
-            .args(["--daemon", "--ready", "--quiet", "--exit-with-parent", "--data-dir"])
-            .arg(dir.join("data"))
-            .args(["--override", "listeners=PLAINTEXT://127.0.0.1:0", "--override", "http.listener=127.0.0.1:0"])
-            .args(["--override", "log.segment.bytes=1048576"]);
-        let (_child, line) = start(command, |line| line.starts_with("READY"));
-        let address = line.split_once("://").and_then(|(_, rest)| rest.split([' ', ',']).next());
-        let address = address.expect("READY NAME://HOST:PORT").to_string();
-        Broker { name: "kqd", address, data: dir.join("data").display().to_string() }
+        start_kqd("kqd", &[])
     })
+}
+
+/// Starts a kqd with additional `NAME=VALUE` settings in the directory `name`. It exits with the test process.
+pub fn start_kqd(name: &str, settings: &[&str]) -> Broker {
+    let dir = fresh_dir(name);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kq"));
+    command
+        .args(["--daemon", "--ready", "--quiet", "--exit-with-parent", "--data-dir"])
+        .arg(dir.join("data"))
+        .args(["--override", "listeners=PLAINTEXT://127.0.0.1:0", "--override", "http.listener=127.0.0.1:0"])
+        .args(["--override", "log.segment.bytes=1048576"]);
+    command.args(settings.iter().copied().flat_map(|setting| ["--override", setting]));
+    let (_child, line) = start(command, |line| line.starts_with("READY"));
+    let address = line.split_once("://").and_then(|(_, rest)| rest.split([' ', ',']).next());
+    let address = address.expect("READY NAME://HOST:PORT").to_string();
+    Broker { name: "kqd", address, data: dir.join("data").display().to_string() }
 }
 
 /// All brokers that the tests can run against.
