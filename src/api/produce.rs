@@ -141,7 +141,8 @@ fn append_and_respond<'a>(
     out: &mut Vec<Effect<'a>>,
 ) {
     let (now, to, acks) = (broker.state.now, sender.to, request.acks);
-    let mut response = ProduceResponse::default();
+    let mut response =
+        ProduceResponse { responses: Vec::with_capacity(request.topic_data.len()), ..Default::default() };
     let mut waits = Vec::new();
     for (t, topic) in request.topic_data.into_iter().enumerate() {
         let known = topic_of(broker, to.version, &topic);
@@ -196,9 +197,12 @@ fn append_and_respond<'a>(
             let is_local = acks == 1 || waits.iter().any(|wait| broker.replicas.is_only_in_sync_replica(wait.log));
             let deadline = now.saturating_add(wait_ms(request.timeout_ms, is_local));
             let wait_for = if acks == 1 { WaitFor::Appended } else { WaitFor::Committed };
-            let offsets: Vec<_> = waits.iter().map(|wait| (wait.log, wait_for(wait.until))).collect();
+            // Most requests have one partition, and then the empty rest needs no allocation.
+            let offset = |wait: &Wait| (wait.log, wait_for(wait.until));
+            let (first, rest): (_, Vec<_>) = (offset(&waits[0]), waits[1..].iter().map(offset).collect());
+            let offsets = (0..waits.len()).map(|index| if index == 0 { first } else { rest[index - 1] });
             let delayed = Box::new(DelayedProduce { sender, acks, response, waits });
-            broker.replicas.delay_until_all(cx!(broker, out), offsets.into_iter(), deadline, delayed);
+            broker.replicas.delay_until_all(cx!(broker, out), offsets, deadline, delayed);
         }
     }
 }
@@ -273,6 +277,10 @@ impl Delayed<Vec<PartitionStatus>> for DelayedProduce {
 
 /// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
 fn add_leader_hints(broker: &Broker, listener: usize, response: &mut ProduceResponse<'_>) {
+    let mut parts = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    if parts.all(|part| part.error_code != ErrorCode::NotLeaderOrFollower.code()) {
+        return;
+    }
     let mut hints = broker.cache().leader_hints(listener);
     for topic in &mut response.responses {
         let parts = topic.partition_responses.iter_mut();

@@ -96,6 +96,8 @@ impl Status {
 pub enum Event {
     /// A delayed operation can continue.
     Completed(Completion),
+    /// As `Completed`, without its allocation, because every produce request ends this way.
+    PartitionsCompleted(Callback<Vec<PartitionStatus>>, Vec<PartitionStatus>),
     /// A command for the active controller, local or remote, with its deadline.
     ControllerCommand(Box<(Millis, Command, ControllerCall)>),
 
@@ -196,7 +198,7 @@ impl<'s, 'a> Cx<'s, 'a> {
     /// Completes one partition of an operation, and the operation if that was the last.
     pub fn complete_part(&mut self, token: Token, index: usize, status: PartitionStatus) {
         if let Some((operation, parts)) = self.purgatory.complete_part(token, index, status) {
-            self.complete(operation, parts);
+            self.emit(Event::PartitionsCompleted(operation, parts));
         }
     }
 

@@ -21,6 +21,7 @@ impl Broker {
     fn route_one(&mut self, event: Event, out: &mut Vec<Effect<'_>>) {
         match event {
             Event::Completed(completion) => completion.run(self, out),
+            Event::PartitionsCompleted(operation, parts) => operation.complete(self, parts, out),
             Event::ControllerCommand(call) => {
                 let (deadline, command, call) = *call;
                 self.ask_controller(deadline, command, Box::new(call), out);

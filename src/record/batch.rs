@@ -86,6 +86,7 @@ impl BatchHeader {
     ///
     /// # Errors
     /// Fails if there are fewer than 61 bytes, or if the length or the format version is invalid.
+    #[inline]
     pub fn peek(bytes: &[u8]) -> Result<BatchHeader, RecordError> {
         let Some(head) = bytes.get(..HEADER_BYTES) else {
             return Err(RecordError::Truncated { need: HEADER_BYTES, have: bytes.len() });

@@ -150,6 +150,7 @@ impl<'a> Field<'a> for Uuid {
 }
 
 /// Reads a length prefix. As in Kafka, any negative length means null. If `short`, a non-compact length has two bytes.
+#[inline]
 fn decode_len(r: &mut Reader<'_>, cx: Cx, short: bool) -> Result<Option<usize>, WireError> {
     let len = match (cx.flexible, short) {
         (true, _) => i64::from(r.uvarint()?) - 1,
@@ -179,7 +180,9 @@ impl<'a> Field<'a> for Option<Str<'a>> {
             return Err(WireError::BadLength(len as i64));
         }
         // Kafka replaces invalid UTF-8, such as a client id in a legacy encoding. The result must still fit a string field.
-        let text = String::from_utf8_lossy(r.take(len)?);
+        let bytes = r.take(len)?;
+        // The strict check is several times faster on valid text.
+        let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
         if let Cow::Owned(replaced) = &text {
             r.charge(replaced.len())?;
             if replaced.len() > i16::MAX as usize {

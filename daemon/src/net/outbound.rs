@@ -19,6 +19,11 @@ const WRITE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 const PARTS_MAX: usize = 256;
 /// Queued parts at which reading from the connection pauses. File parts use no memory, but they hold file handles.
 const UNSENT_PARTS_MAX: usize = 256;
+/// Responses up to this size share a buffer of [`PACKED_BYTES`].
+const SMALL_RESPONSE_BYTES: usize = 256;
+const PACKED_BYTES: usize = 1000;
+/// Slots that stay allocated while a connection is idle: enough for a client that pipelines.
+const IDLE_SLOTS_MAX: usize = 16;
 
 /// A piece of an outgoing frame.
 #[derive(Debug)]
@@ -129,11 +134,30 @@ impl Outbound {
             let bytes: u64 = reply.parts.iter().map(Part::bytes).sum();
             // The length prefix is an i32, and the core never builds a larger response.
             let length = i32::try_from(bytes).unwrap_or(i32::MAX);
-            self.queue.push_back(Part::Length(length.to_be_bytes()));
             self.unsent_bytes += 4;
-            self.queue.extend(reply.parts);
+            match reply.parts.as_slice() {
+                [Part::Bytes(body)] if body.len() <= SMALL_RESPONSE_BYTES => self.pack(length, body),
+                _ => {
+                    self.queue.push_back(Part::Length(length.to_be_bytes()));
+                    self.queue.extend(reply.parts);
+                }
+            }
         }
         throttle_ms
+    }
+
+    /// Copies a small response behind the previous one, because the kernel sends one buffer faster than many.
+    fn pack(&mut self, length: i32, body: &[u8]) {
+        let mut buffer = match self.queue.pop_back() {
+            Some(Part::Bytes(last)) if last.capacity() - last.len() >= 4 + body.len() => last,
+            other => {
+                self.queue.extend(other);
+                Vec::with_capacity(PACKED_BYTES)
+            }
+        };
+        buffer.extend_from_slice(&length.to_be_bytes());
+        buffer.extend_from_slice(body);
+        self.queue.push_back(Part::Bytes(buffer));
     }
 
     /// Number of requests whose responses are not queued yet.
@@ -215,7 +239,7 @@ impl Outbound {
         if self.queue.capacity() > 64 {
             self.queue = VecDeque::new();
         }
-        if self.slots.is_empty() && self.slots.capacity() > 8 {
+        if self.slots.is_empty() && self.slots.capacity() > IDLE_SLOTS_MAX {
             self.slots = VecDeque::new();
         }
         (total, WriteEnd::Done)
@@ -359,6 +383,24 @@ mod tests {
         assert_eq!(got, [0, 0, 0, 2, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!((out.waiting(), out.unsent_bytes), (1, 0));
         assert!(out.fill(2, Vec::new(), 0).is_none());
+    }
+
+    #[test]
+    fn small_responses_share_buffers_and_stay_in_order() {
+        let (mut out, mut theirs) = outbound();
+        let mut expected = Vec::new();
+        for slot in 0..60u8 {
+            let body = vec![slot; if slot == 30 { SMALL_RESPONSE_BYTES + 1 } else { 46 }];
+            expected.extend((body.len() as u32).to_be_bytes().into_iter().chain(body.iter().copied()));
+            out.reserve_slot(slot.into(), 0, 0);
+            out.fill(slot.into(), vec![Part::Bytes(body)], 0);
+        }
+        out.advance();
+        assert_eq!((out.queue.len(), out.unsent_bytes), (6, expected.len()));
+        assert!(matches!(out.write(), (_, WriteEnd::Done)));
+        let mut got = vec![0; expected.len()];
+        theirs.read_exact(&mut got).unwrap();
+        assert_eq!((got, out.unsent_bytes), (expected, 0));
     }
 
     #[test]

@@ -104,7 +104,8 @@ impl Controller {
 
     /// Fences brokers whose sessions have expired.
     pub(super) fn expire_sessions(&mut self, now: Millis) {
-        if self.session_deadline().is_some_and(|at| now.saturating_sub(at) > PAUSE_THRESHOLD_MS) {
+        let Some(earliest) = self.session_deadline().filter(|at| *at <= now) else { return };
+        if now.saturating_sub(earliest) > PAUSE_THRESHOLD_MS {
             // This process was paused, possibly along with the others, so their heartbeats may still be unread.
             for session in self.sessions.values_mut() {
                 let gone_at = session.reconnect_deadline.map(|_| now.saturating_add(RECONNECT_GRACE_MS));
