@@ -24,6 +24,7 @@ Register-ArgumentCompleter -Native -CommandName 'kqd' -ScriptBlock {
             [CompletionResult]::new('--config', '--config', [CompletionResultType]::ParameterName, 'server.toml or a Kafka server.properties; without a file, the defaults apply')
             [CompletionResult]::new('--override', '--override', [CompletionResultType]::ParameterName, 'Override one setting of the file; may be repeated')
             [CompletionResult]::new('--data-dir', '--data-dir', [CompletionResultType]::ParameterName, 'Short for --override log.dirs=DIR')
+            [CompletionResult]::new('--env', '--env', [CompletionResultType]::ParameterName, 'Read settings from KAFKA_* variables and the cluster id from CLUSTER_ID, as Kafka''s container image does; they override the file, and --override overrides them')
             [CompletionResult]::new('--check-config', '--check-config', [CompletionResultType]::ParameterName, 'Report all configuration problems and exit, without touching ports or directories')
             [CompletionResult]::new('--ready', '--ready', [CompletionResultType]::ParameterName, 'Print one line to stdout when the broker accepts clients: READY NAME://HOST:PORT[,...] http=HOST:PORT (or http=off)')
             [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Log to server.log only, not to stderr')

@@ -42,7 +42,7 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "uninstall" -d 'Remove a relea
 complete -c kq -n "__fish_kq_needs_command" -f -a "releases" -d 'Show which releases are installed on this machine, and which one is active'
 complete -c kq -n "__fish_kq_needs_command" -f -a "release" -d 'Build releases and manage trusted signing keys'
 complete -c kq -n "__fish_kq_needs_command" -f -a "ps" -d 'List the kqd processes on every host, with version, uptime, memory and ports'
-complete -c kq -n "__fish_kq_needs_command" -f -a "resume" -d 'Continue a run that was interrupted by kq exiting, a lost connection or a host failure'
+complete -c kq -n "__fish_kq_needs_command" -f -a "resume" -d 'Continue a run that was interrupted by Ctrl-C, kq exiting, a lost connection or a host failure'
 complete -c kq -n "__fish_kq_needs_command" -f -a "audit" -d 'List the runs that changed hosts, or show one run\'s command, plan and per-host results'
 complete -c kq -n "__fish_kq_needs_command" -f -a "dist" -d 'Copy files and directories to the same path on all hosts; without paths, copy the active release and each host\'s configuration'
 complete -c kq -n "__fish_kq_needs_command" -f -a "xcall" -d 'Run a command on all hosts in parallel'
@@ -537,28 +537,33 @@ complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "init" -d 'Write a starter cluster.toml without changing any host'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "validate" -d 'Validate cluster.toml and report errors with their line numbers'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "check" -d 'Check the hosts\' limits, disks, clocks, ports and hostname resolution'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "show" -d 'Show the nodes in cluster.toml, or the configuration generated for one node'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "deploy" -d 'Install the release, configuration and service on the hosts'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "start" -d 'Start kqd on the hosts and wait until the cluster is healthy'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "stop" -d 'Shut down kqd cleanly on the hosts and wait until it exits'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "restart" -d 'Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "apply" -d 'Apply cluster.toml to the hosts: write the files that changed and restart only the affected nodes'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "upgrade" -d 'Upgrade the cluster to another release, one host at a time and without downtime'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "rollback" -d 'Roll the cluster back to a release that is still on its hosts, one host at a time'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "status" -d 'Show each node\'s state, uptime, release and load'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "health" -d 'Check that all brokers are up and all replicas are in sync; exit with 10 if not'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "enable" -d 'Start kqd automatically when the host boots'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "disable" -d 'Do not start kqd automatically when the host boots'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback status health enable disable destroy" -f -a "destroy" -d 'Stop the cluster and remove it from its hosts, including all data'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "init" -d 'Write a starter cluster.toml without changing any host'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "validate" -d 'Validate cluster.toml and report errors with their line numbers'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "check" -d 'Check the hosts\' limits, disks, clocks, ports, hostname resolution and access to ZooKeeper'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "show" -d 'Show the nodes in cluster.toml, or the configuration generated for one node'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "deploy" -d 'Install the release, configuration and service on the hosts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "start" -d 'Start kqd on the hosts and wait until the cluster is healthy'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "stop" -d 'Shut down kqd cleanly on the hosts and wait until it exits'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "restart" -d 'Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "apply" -d 'Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "upgrade" -d 'Upgrade the cluster to another release, one host at a time and without downtime'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "rollback" -d 'Roll the cluster back to a release that is still on its hosts, one host at a time'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "scale-out" -d 'Add hosts to the running cluster and move replicas onto them. No other broker restarts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "scale-in" -d 'Move all replicas off hosts and remove them from the running cluster. No other broker restarts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "rebalance" -d 'Even out replicas, leaders and bytes over all brokers'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "status" -d 'Show each node\'s state, uptime, release and load'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "health" -d 'Check that all brokers are up and all replicas are in sync; exit with 10 if not'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "enable" -d 'Start kqd automatically when the host boots'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "disable" -d 'Do not start kqd automatically when the host boots'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance status health enable disable destroy" -f -a "destroy" -d 'Stop the cluster and remove it from its hosts, including all data'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l name -d 'Cluster name' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l hosts -d 'The ssh host names; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l template -d 'Cluster layout: 1node, 3node, multi-rack' -r -f -a "1node\t''
 3node\t''
 multi-rack\t''"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l from -d 'Take the settings from this server.properties. Node ids count up from its id, in the order of --hosts' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l zookeeper -d 'Store the metadata in this ZooKeeper ensemble: HOST:PORT,HOST:PORT/CHROOT' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l file -d 'File to write' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
@@ -593,6 +598,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -629,6 +637,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -652,6 +663,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -661,6 +675,8 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l accept-lost-logs -d 'Recreate partitions as empty if their only replica was in a lost log directory'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s y -l yes -d 'Do not ask for confirmation of --accept-lost-logs'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s q -l quiet -d 'Print only errors'
@@ -674,6 +690,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -684,6 +703,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l force -d 'Kill processes that are still running after --wait'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s q -l quiet -d 'Print only errors'
@@ -699,6 +719,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -725,6 +748,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -752,6 +778,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -780,6 +809,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -796,6 +828,90 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l id -d 'Node ids, one per host [default: the next free ones]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l address -d 'The names under which nodes and clients reach the hosts, one per host [default: the hosts\' names]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l rack -d 'One rack for all hosts, or one per host' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l roles -d 'Roles of the new nodes [default: broker, and controller too until a cluster without dedicated controllers has five]' -r -f -a "broker\t'Stores partitions and serves clients'
+controller\t'Votes in the metadata quorum'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l throttle -d 'Limit the moves to this many bytes per second for each broker; 0 for no limit' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
+controller\t'Votes in the metadata quorum'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l no-rebalance -d 'Do not move existing replicas'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s y -l yes -d 'Do not ask for confirmation. Only scale-in asks'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l throttle -d 'Limit the moves to this many bytes per second for each broker; 0 for no limit' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
+controller\t'Votes in the metadata quorum'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l dead -d 'The hosts are gone for good: copy their replicas from other brokers, and do not connect to them'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l keep-data -d 'Keep the data directories and server.log on the hosts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s y -l yes -d 'Do not ask for confirmation. Only scale-in asks'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l throttle -d 'Limit copying to this many bytes per second into and out of each broker; 0 for no limit. It must exceed the rate at which the moving partitions are written' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l export -d 'Save the current assignment of all partitions to this file, for `kq topic move --plan`' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l topology -d 'Connect to the brokers in this topology file, and expect all of them to be up' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l dry-run -d 'Show the plan without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
@@ -804,6 +920,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -817,6 +936,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from health" -l interval -d 'Time between checks' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from health" -l topology -d 'Connect to the brokers in this topology file, and expect all of them to be registered' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from health" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from health" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from health" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -844,6 +964,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -865,6 +988,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -888,6 +1014,9 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -899,6 +1028,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l keep-data -d 'Keep the data directories'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l keep-logs -d 'Keep server.log'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l keep-znodes -d 'Keep the metadata in ZooKeeper, for example if the ensemble no longer exists'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l force -d 'Kill processes that are still running after --wait'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1339,6 +1469,9 @@ complete -c kq -n "__fish_kq_using_subcommand ps" -s c -l concurrency -d 'Number
 complete -c kq -n "__fish_kq_using_subcommand ps" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand ps" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand ps" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand ps" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand ps" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand ps" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand ps" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -1351,6 +1484,9 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand ps" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand ps" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand ps" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand resume" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand resume" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand resume" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand resume" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand audit; and not __fish_seen_subcommand_from cleanup" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
@@ -1380,6 +1516,9 @@ complete -c kq -n "__fish_kq_using_subcommand dist" -s c -l concurrency -d 'Numb
 complete -c kq -n "__fish_kq_using_subcommand dist" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand dist" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand dist" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand dist" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -1407,6 +1546,9 @@ complete -c kq -n "__fish_kq_using_subcommand xcall" -s c -l concurrency -d 'Num
 complete -c kq -n "__fish_kq_using_subcommand xcall" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand xcall" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand xcall" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand xcall" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand xcall" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand xcall" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand xcall" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -1443,6 +1585,9 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand top" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand top" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand top" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand top" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand top" -l once -d 'Print one sample and exit, for use in scripts'
 complete -c kq -n "__fish_kq_using_subcommand top" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand top" -s q -l quiet -d 'Print only errors'
@@ -1457,6 +1602,7 @@ warn\t'Warnings and errors'
 error\t'Errors only'"
 complete -c kq -n "__fish_kq_using_subcommand logs" -l merge -d 'Merge by timestamp (time), or print host by host and new lines as they arrive (none)' -r -f -a "time\t''
 none\t''"
+complete -c kq -n "__fish_kq_using_subcommand logs" -l hosts -d 'Same as -N' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
@@ -1465,6 +1611,9 @@ complete -c kq -n "__fish_kq_using_subcommand logs" -s c -l concurrency -d 'Numb
 complete -c kq -n "__fish_kq_using_subcommand logs" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand logs" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand logs" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand logs" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"

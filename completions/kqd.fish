@@ -1,6 +1,7 @@
 complete -c kqd -l config -d 'server.toml or a Kafka server.properties; without a file, the defaults apply' -r -F
 complete -c kqd -l override -d 'Override one setting of the file; may be repeated' -r
 complete -c kqd -l data-dir -d 'Short for --override log.dirs=DIR' -r
+complete -c kqd -l env -d 'Read settings from KAFKA_* variables and the cluster id from CLUSTER_ID, as Kafka\'s container image does; they override the file, and --override overrides them'
 complete -c kqd -l check-config -d 'Report all configuration problems and exit, without touching ports or directories'
 complete -c kqd -l ready -d 'Print one line to stdout when the broker accepts clients: READY NAME://HOST:PORT[,...] http=HOST:PORT (or http=off)'
 complete -c kqd -l quiet -d 'Log to server.log only, not to stderr'

@@ -147,7 +147,7 @@ fn what_the_lines_consist_of() {
             $ kq cluster health -o schema
             summary:
             health            string: healthy or unhealthy
-            controller        integer or null: id of the metadata quorum leader
+            controller        integer or null: id of the active controller
             brokers           integer: number of registered brokers
             fenced            list of integers: ids of registered brokers that are down
             topics            integer: number of topics, including internal ones

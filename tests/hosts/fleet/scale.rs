@@ -123,7 +123,7 @@ fn refusals(stage: &Stage) {
         (&["scale-out", "kq2"], 2, "the cluster has a broker 2"),
         (&["scale-out", "kq4", "--id", "1"], 2, "id 1 is already used"),
         (&["scale-out", "kq4", "--id", "4,5"], 2, "--id needs one value per host"),
-        (&["scale-out", "kq4", "--address", "no such name"], 2, "kq4"),
+        (&["scale-out", "kq4", "--address", "no such name"], 2, "cannot add kq4"),
         (&["scale-out", "kq4", "--address", &fourth, "--dry-run"], 0, "Add node 4 to the voters"),
         (&["scale-in", "kq4"], 2, "kq4 is not a host of cluster prod"),
         (&["scale-in", "kq3", "-y"], 2, "cluster prod cannot do without kq3"),

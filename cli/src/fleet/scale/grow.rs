@@ -1,6 +1,6 @@
 //! The plan of `kq cluster scale-out`.
 
-use super::{ScaleOptions, affects_others, host_list, ids, inspect, refusal, require_running, voters};
+use super::{ScaleOptions, affects_others, host_list, ids, inspect, invalid_result, refusal, require_running, voters};
 use crate::client::rebalance::Goal;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;
@@ -48,7 +48,9 @@ pub fn scale_out(ui: &Ui, before: &Topology, new: &NewHosts, options: &ScaleOpti
     check_writable(&before.path)?;
     let (_, report) = inspect(before, member, options)?;
     let edit = Edit::Add(new_nodes(before, new, &report)?);
-    let after = edit.preview(&before.path)?;
+    let after = edit.preview(&before.path).map_err(|failure| {
+        invalid_result(format!("cannot add {} to cluster {}", new.hosts.join(", "), before.name), failure)
+    })?;
     let joining: Vec<&Node> = after.nodes.iter().filter(|node| new.hosts.contains(&node.host)).collect();
     if !options.resumed {
         require_unregistered(&joining, &report)?;

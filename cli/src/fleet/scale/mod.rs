@@ -46,6 +46,12 @@ fn require_running(topology: &Topology, report: &HealthReport, excused: &[i32]) 
         .hint("run `kq cluster start`, or remove a host that is gone for good with `kq cluster scale-in --dead HOST`"))
 }
 
+/// Explains that the topology would be invalid after the change, although the file itself is valid.
+fn invalid_result(message: String, mut failure: Failure) -> Failure {
+    failure.causes.insert(0, format!("the result would be invalid: {}", failure.message));
+    Failure { message, ..failure }
+}
+
 fn refusal(code: &str, message: String) -> Failure {
     Failure { kind: Kind::Preflight, ..Failure::new(code, message) }
 }

@@ -1,6 +1,6 @@
 //! The plan of `kq cluster scale-in`.
 
-use super::{ScaleOptions, affects_others, host_list, ids, inspect, refusal, require_running, voters};
+use super::{ScaleOptions, affects_others, host_list, ids, inspect, invalid_result, refusal, require_running, voters};
 use crate::client::rebalance::Goal;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;
@@ -39,10 +39,9 @@ pub fn scale_in(
             .hint("to remove the cluster, run `kq cluster destroy`"));
     }
     let edit = Edit::Remove(leaving.nodes.iter().map(|node| node.host.clone()).collect());
-    let after = edit.preview(&before.path).map_err(|mut failure| {
-        failure.causes.insert(0, failure.message);
-        Failure { message: format!("cluster {} cannot do without {hosts}", before.name), ..failure }
-    })?;
+    let after = edit
+        .preview(&before.path)
+        .map_err(|failure| invalid_result(format!("cluster {} cannot do without {hosts}", before.name), failure))?;
     check_writable(&before.path)?;
     let staying: Vec<&Node> = after.nodes.iter().collect();
     let member = staying[0];
