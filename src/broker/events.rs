@@ -21,6 +21,7 @@ impl Broker {
     fn route_one(&mut self, event: Event, out: &mut Vec<Effect<'_>>) {
         match event {
             Event::Completed(completion) => completion.run(self, out),
+            Event::PartitionsCompleted(operation, parts) => operation.complete(self, parts, out),
             Event::ControllerCommand(call) => {
                 let (deadline, command, call) = *call;
                 self.ask_controller(deadline, command, Box::new(call), out);
@@ -165,8 +166,14 @@ impl Broker {
             PeerChannel::Observe => self.metadata.on_observer_disconnect(node, reason),
             PeerChannel::Control => self.cluster.channel.on_control_disconnect(cx!(self, out), node),
             PeerChannel::Fetch => self.fetch.fetcher.on_fetch_disconnect(self.state.now, node),
-            PeerChannel::Verify => { let cx = cx!(self, out); self.txn_peers.verifications().on_disconnect(cx, node); }
-            PeerChannel::Markers => { let cx = cx!(self, out); self.txn_peers.markers().on_disconnect(cx, node); }
+            PeerChannel::Verify => {
+                let cx = cx!(self, out);
+                self.txn_peers.verifications().on_disconnect(cx, node);
+            }
+            PeerChannel::Markers => {
+                let cx = cx!(self, out);
+                self.txn_peers.markers().on_disconnect(cx, node);
+            }
         }
     }
 }

@@ -138,7 +138,8 @@ impl Broker {
             self.reset_channel(node, PeerChannel::Fetch, out);
         }
         let peers = &self.cluster.peers;
-        for (node, channel) in self.txn_peers.stalled(cx!(self, out), |node, channel| peers.has_address(node, channel)) {
+        for (node, channel) in self.txn_peers.stalled(cx!(self, out), |node, channel| peers.has_address(node, channel))
+        {
             self.reset_channel(node, channel, out);
         }
     }

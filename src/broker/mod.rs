@@ -34,7 +34,9 @@ pub(crate) use context::{Cx, cx};
 pub(crate) use coordinator::GroupCoordinator;
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
 pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, wait_ms};
-pub(crate) use replica_manager::{AppendInfo, BatchRejection, TxnProducer, VerificationGuard, WaitFor, validation_rules};
+pub(crate) use replica_manager::{
+    AppendInfo, BatchRejection, TxnProducer, VerificationGuard, WaitFor, validation_rules,
+};
 pub(crate) use txn::{MarkerWrite, PeerQueue, TxnCoordinator, Verification, write_markers};
 
 use crate::config::BrokerSettings;

@@ -77,7 +77,10 @@ pub struct AddPartitions {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    Producer { id: ProducerId, epoch: i16 },
+    Producer {
+        id: ProducerId,
+        epoch: i16,
+    },
     /// One code for each requested partition, in order.
     Added(Vec<ErrorCode>),
     Described(Box<Description>),

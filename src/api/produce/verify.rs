@@ -53,12 +53,15 @@ pub(super) fn verify<'a>(
     let (mut guards, mut partitions, mut writer) = (Vec::new(), Vec::new(), None);
     for (t, topic) in request.topic_data.iter().enumerate() {
         let Ok(id) = topic_of(broker, to.version, topic) else { continue };
-        for (p, data) in topic.partition_data.iter().enumerate().filter(|(p, _)| !checks.verified.contains_key(&(t, *p))) {
+        for (p, data) in
+            topic.partition_data.iter().enumerate().filter(|(p, _)| !checks.verified.contains_key(&(t, *p)))
+        {
             let header = transactional_header(data.records.as_ref());
             let (Some(header), Ok(log)) = (header, broker.cache().log_of(id, data.index)) else { continue };
             let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch, protocol };
             if broker.replicas.is_new_batch(log, &header)
-                && let Some(guard) = broker.replicas.begin_verification(cx!(broker, out), log, producer, transactional_id)
+                && let Some(guard) =
+                    broker.replicas.begin_verification(cx!(broker, out), log, producer, transactional_id)
                 && let Some(hosted) = broker.replicas.hosted(log)
             {
                 guards.push(((t, p), guard));

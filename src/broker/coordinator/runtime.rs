@@ -299,7 +299,12 @@ impl<S: Shard> ShardState<S> {
     }
 
     /// Appends a batch of queued records, and returns whether there was one.
-    fn append_batch(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, producer: Option<TxnProducer>) -> bool {
+    fn append_batch(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        producer: Option<TxnProducer>,
+    ) -> bool {
         if self.queued.is_empty() || replicas.leader_at(self.log, -1).is_err() {
             return false;
         }

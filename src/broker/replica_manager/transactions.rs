@@ -46,10 +46,21 @@ impl TxnProducer {
 
 impl ReplicaManager {
     /// Returns a guard if the coordinator must be asked before the producer writes to this log.
-    pub fn begin_verification(&self, cx: &Cx<'_, '_>, log: LogId, producer: TxnProducer, transactional_id: &str) -> Option<VerificationGuard> {
+    pub fn begin_verification(
+        &self,
+        cx: &Cx<'_, '_>,
+        log: LogId,
+        producer: TxnProducer,
+        transactional_id: &str,
+    ) -> Option<VerificationGuard> {
         let leader = self.leader_at(log, -1).ok().filter(|leader| producer.needs_verification(cx, leader))?;
         let coordinator_epoch = TxnCoordinator::locate(cx.image, transactional_id).map_or(-1, |(_, epoch)| epoch);
-        Some(VerificationGuard { generation: leader.generation, leader_epoch: leader.epoch, end: leader.end(), coordinator_epoch })
+        Some(VerificationGuard {
+            generation: leader.generation,
+            leader_epoch: leader.epoch,
+            end: leader.end(),
+            coordinator_epoch,
+        })
     }
 
     /// Whether a producer's batch would be appended, rather than be refused or answered as a duplicate.

@@ -301,7 +301,8 @@ impl TxnCoordinator {
     pub fn on_decided(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, markers: Markers) {
         let Some(partition) = TxnCoordinator::partition_of(cx.image, &markers.transactional_id) else { return };
         let log = cx.image.topic(STATE_TOPIC).and_then(|topic| replicas.find(topic.id, partition));
-        if let (Some(&term), Some(Ok(leader))) = (self.terms.get(&partition), log.map(|log| replicas.leader_at(log, -1)))
+        if let (Some(&term), Some(Ok(leader))) =
+            (self.terms.get(&partition), log.map(|log| replicas.leader_at(log, -1)))
         {
             self.markers.add(cx.now, MarkerDelivery::new(partition, term, leader.epoch, markers));
         }
@@ -414,7 +415,10 @@ impl TxnCoordinator {
             let Outcome { records, replies, markers } = decide(shard, &mut txn_cx);
             let markers = markers.into_iter().map(|markers| (NO_TOKEN, TxnReply::Markers(markers)));
             let replies = replies.into_iter().map(|(token, reply)| (token, TxnReply::Shard(reply)));
-            Write { records: records.iter().map(txn::Record::encode).collect(), replies: replies.chain(markers).collect() }
+            Write {
+                records: records.iter().map(txn::Record::encode).collect(),
+                replies: replies.chain(markers).collect(),
+            }
         });
     }
 }

@@ -70,7 +70,12 @@ impl MarkerSender {
     }
 
     /// Sends the deliveries that are due. At shutdown they are dropped, and the next coordinator sends them.
-    pub fn send_due(&mut self, cx: &mut Cx<'_, '_>, peers: &mut TxnPeers, is_current: impl Fn(&MarkerDelivery) -> bool) {
+    pub fn send_due(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        peers: &mut TxnPeers,
+        is_current: impl Fn(&MarkerDelivery) -> bool,
+    ) {
         while let Some(entry) = self.due.first_entry().filter(|entry| *entry.key() <= cx.now) {
             for delivery in entry.remove().into_iter().filter(&is_current) {
                 if !cx.status.is_shut_down {

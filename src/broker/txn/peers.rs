@@ -170,7 +170,11 @@ impl TxnPeers {
         let (verify, markers) = (PeerChannel::Verify, PeerChannel::Markers);
         let verifying = self.verifications.stalled(cx, |node| has_address(node, verify));
         let marking = self.markers.stalled(cx, |node| has_address(node, markers));
-        verifying.into_iter().map(|node| (node, verify)).chain(marking.into_iter().map(|node| (node, markers))).collect()
+        verifying
+            .into_iter()
+            .map(|node| (node, verify))
+            .chain(marking.into_iter().map(|node| (node, markers)))
+            .collect()
     }
 
     /// Asks a transaction's coordinator, on this broker or another. `operation` gets one code for each partition.
