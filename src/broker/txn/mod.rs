@@ -6,7 +6,7 @@ mod marker_sender;
 mod marker_writer;
 mod peers;
 
-pub use coordinator::{TxnCoordinator, TxnReply, TxnResult};
+pub use coordinator::{TxnCoordinator, TxnResult};
 pub use marker_sender::MarkerDelivery;
 pub use marker_writer::{MarkerWrite, write_markers};
 pub use peers::{PeerQueue, TxnPeers, Verification};
