@@ -9,6 +9,7 @@ mod output;
 mod perf;
 mod playground;
 mod scripts;
+mod signal;
 mod time;
 
 use clap::Parser;

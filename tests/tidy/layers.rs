@@ -1,4 +1,5 @@
 //! In `src/`, imports only go down. The layers are read from the table in `src/lib.rs`, so that it stays true.
+//! In `cli/src`, the modules below the commands do not import `cmd`.
 
 use crate::none;
 use crate::tree::{code, root, rust};
@@ -81,6 +82,18 @@ fn imports_only_go_down() {
         }
     }
     none(&wrong, "move the code down a layer, or let the caller pass what is needed");
+}
+
+#[test]
+fn only_entry_points_import_the_commands() {
+    const ALLOWED: [&str; 3] = ["cli/src/main.rs", "cli/src/cmd/", "cli/src/scripts/"];
+    let (allowed, others): (Vec<_>, Vec<_>) = rust()
+        .into_iter()
+        .filter(|file| file.path.starts_with("cli/src/") && named(&code(&file.text)).contains("cmd"))
+        .partition(|file| ALLOWED.iter().any(|prefix| file.path.starts_with(prefix)));
+    assert!(!allowed.is_empty(), "tidy sees no import of crate::cmd in cli/src");
+    let wrong: Vec<String> = others.iter().map(|file| format!("{}: imports crate::cmd", file.path)).collect();
+    none(&wrong, "move the type or function from cli/src/cmd to the module that uses it");
 }
 
 #[test]

@@ -1,9 +1,13 @@
-//! Lists the brokers, including fenced ones, with their partition counts.
+//! Lists the brokers, including fenced ones, with their partition counts and log directories.
 
 use super::{Kafka, To};
 use crate::output::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
+use kq::api::describe_log_dirs::{
+    DescribeLogDirs, DescribeLogDirsRequest, DescribeLogDirsResult, DescribeLogDirsTopic,
+};
 use kq::client::Broker;
+use kq::error::ErrorCode;
 
 /// A broker and its partition counts.
 pub struct Row {
@@ -70,4 +74,48 @@ fn fenced(kafka: &mut Kafka) -> Result<Vec<Broker>, Failure> {
         rack: broker.rack.as_ref().map(ToString::to_string),
     });
     Ok(fenced.collect())
+}
+
+/// A log directory of a broker.
+pub struct LogDir {
+    pub broker: i32,
+    pub path: String,
+    pub state: String,
+    pub replicas: usize,
+    pub bytes: i64,
+    pub total_bytes: Option<i64>,
+    pub usable_bytes: Option<i64>,
+    /// Topic, partition and size in bytes of each replica.
+    pub parts: Vec<(String, i32, i64)>,
+}
+
+/// Describes a broker's log directories.
+///
+/// # Errors
+/// If the request fails.
+pub fn log_dirs(kafka: &mut Kafka, id: i32) -> Result<Vec<LogDir>, Failure> {
+    let answer = kafka.call::<DescribeLogDirs>(To::Broker(id), &DescribeLogDirsRequest { topics: None })?;
+    let response = answer.read()?;
+    let error = ErrorCode::from_code(response.error_code);
+    if !error.is_none() {
+        return Err(Failure::from_error_code(error, format!("broker {id}"), None));
+    }
+    let dir = |dir: &DescribeLogDirsResult<'_>| {
+        let part = |topic: &DescribeLogDirsTopic<'_>| -> Vec<(String, i32, i64)> {
+            topic.partitions.iter().map(|p| (topic.name.to_string(), p.partition_index, p.partition_size)).collect()
+        };
+        let parts: Vec<_> = dir.topics.iter().flat_map(part).collect();
+        let code = ErrorCode::from_code(dir.error_code);
+        LogDir {
+            broker: id,
+            path: dir.log_dir.to_string(),
+            state: if code.is_none() { "online".into() } else { code.name().into() },
+            replicas: parts.len(),
+            bytes: parts.iter().map(|part| part.2).sum(),
+            total_bytes: Some(dir.total_bytes).filter(|&bytes| bytes >= 0),
+            usable_bytes: Some(dir.usable_bytes).filter(|&bytes| bytes >= 0),
+            parts,
+        }
+    };
+    Ok(response.results.iter().map(dir).collect())
 }

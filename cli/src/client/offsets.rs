@@ -115,3 +115,22 @@ impl Kafka {
         Ok(found)
     }
 }
+
+/// Returns the partitions listed in `chosen`, or all partitions of `topic` if the list is empty.
+///
+/// # Errors
+/// If a listed partition does not exist.
+pub fn select_partitions(kafka: &Kafka, topic: &str, chosen: &[i32]) -> Result<Vec<TopicPartition>, Failure> {
+    let all: Vec<i32> =
+        kafka.cluster.topics.get(topic).map_or(Vec::new(), |t| t.partitions.iter().map(|p| p.index).collect());
+    if let Some(missing) = chosen.iter().find(|p| !all.contains(p)) {
+        let what = format!("topic {topic} has no partition {missing}");
+        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), what).hint(format!(
+            "the topic has {} partition(s), numbered 0 to {}",
+            all.len(),
+            all.len().saturating_sub(1)
+        )));
+    }
+    let wanted = all.iter().filter(|p| chosen.is_empty() || chosen.contains(p));
+    Ok(wanted.map(|&partition| (topic.to_string(), partition)).collect())
+}

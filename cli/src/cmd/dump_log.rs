@@ -7,14 +7,11 @@ use crate::args::VerbosityArgs;
 use crate::client::console::decoder::Decoder;
 use crate::cmd::Ctx;
 use crate::output::Ui;
-use crate::output::dump::index;
-use crate::output::dump::segment;
+use crate::output::dump::index::{self, IndexOptions};
+use crate::output::dump::segment::{self, DumpOptions};
 use crate::output::dump::snapshot;
 use crate::output::failure::Failure;
-use std::path::{Path, PathBuf};
-
-/// Maximum size of an index or producer snapshot file.
-pub const SIDE_FILE_BYTES_MAX: u64 = 256 << 20;
+use std::path::PathBuf;
 
 /// Print the contents of log segments, indexes and snapshots
 ///
@@ -74,22 +71,6 @@ pub struct DumpArgs {
     pub story: VerbosityArgs,
 }
 
-/// Options for printing a log segment.
-pub struct DumpOptions {
-    /// Print each record.
-    pub records: bool,
-    /// Print keys and values.
-    pub contents: bool,
-    /// Print each record's offset, timestamp and sizes.
-    pub metadata: bool,
-    pub key: Decoder,
-    pub value: Decoder,
-    /// Decode values as cluster metadata records.
-    pub cluster: bool,
-    /// Maximum number of bytes to read from each file.
-    pub max_bytes: u64,
-}
-
 /// Runs the command.
 ///
 /// # Errors
@@ -115,14 +96,19 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
         cluster: args.cluster_metadata_decoder,
         max_bytes: args.max_bytes,
     };
+    let index_options = IndexOptions {
+        sanity_check: args.index_sanity_check,
+        verify_only: args.verify_index_only,
+        max_message_size: args.max_message_size,
+    };
     let mut complaints: Vec<String> = Vec::new();
     let mut failures: Vec<Failure> = Vec::new();
     for path in &args.files {
         ui.text(&format!("Dumping {}\n", path.display()))?;
         let result = match path.extension().and_then(|extension| extension.to_str()) {
             Some("log" | "checkpoint") => segment::dump(ui, path, &depth, &mut complaints),
-            Some("index") => index::dump_offsets(ui, path, args, &mut complaints),
-            Some("timeindex") => index::dump_times(ui, path, args, &mut complaints),
+            Some("index") => index::dump_offsets(ui, path, &index_options, &mut complaints),
+            Some("timeindex") => index::dump_times(ui, path, &index_options, &mut complaints),
             Some("snapshot") => snapshot::dump_producers(ui, path),
             Some("txnindex") => snapshot::dump_transactions(ui, path),
             _ => {
@@ -138,17 +124,4 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
         failures.push(Failure::new("MISMATCH", "the files are inconsistent (see above)"));
     }
     Failure::of_many(failures, args.files.len())
-}
-
-/// Parses the base offset from a file name.
-pub fn base_offset(path: &Path) -> Result<i64, Failure> {
-    let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-    stem.split('-').next().unwrap_or_default().parse().map_err(|_| {
-        Failure::usage(format!("{}: the file name does not start with an offset", path.display()))
-            .hint("log files have names like 00000000000000000000.log")
-    })
-}
-
-pub fn unreadable(path: &Path, error: &dyn std::fmt::Display) -> Failure {
-    Failure::new("UNREADABLE", format!("{}: cannot be read", path.display())).because(error)
 }

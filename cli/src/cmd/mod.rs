@@ -5,32 +5,34 @@
 //! match that runs it, and add a line to `CONTENTS`. A test checks `CONTENTS` against the enum.
 
 mod audit;
-pub mod bench;
-pub mod broker;
-pub mod cluster;
+mod bench;
+mod broker;
+mod cluster;
 mod completion;
 mod config;
 mod console_consumer;
 pub mod console_producer;
 pub mod dist;
 mod doctor;
-pub mod dump_log;
+mod dump_log;
 mod feature;
 mod group;
 mod install;
 mod logs;
-pub mod playground;
+mod playground;
 mod profile;
 mod ps;
 mod quorum;
 mod release;
 mod releases;
 mod resume;
-pub mod top;
-pub mod topic;
+mod top;
+mod topic;
 mod uninstall;
 mod version;
-pub mod xcall;
+mod xcall;
+
+pub use crate::signal::stop_flag_on;
 
 use crate::args::ConnectArgs;
 use crate::client::profile::Profiles;
@@ -38,11 +40,8 @@ use crate::client::{Kafka, Settings, known_settings};
 use crate::output::failure::Failure;
 use crate::output::{Format, Settings as UiSettings, Ui};
 use clap::{CommandFactory, Parser, Subcommand};
-use signal_hook::consts::{SIGINT, SIGTERM};
-use std::ffi::{OsString, c_int};
+use std::ffi::OsString;
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 const CONTENTS: &str = "\
@@ -272,48 +271,6 @@ pub fn perform(name: &'static str, settings: UiSettings, run: impl FnOnce(&mut U
     crate::output::logging::install(ui.verbosity(), ui.colored(&std::io::stderr()));
     let result = run(&mut ui);
     ui.finish(result)
-}
-
-/// Returns a flag that Ctrl-C and SIGTERM set. A second Ctrl-C exits immediately.
-///
-/// # Errors
-/// If the signal handlers cannot be installed.
-pub fn stop_flag() -> Result<Arc<AtomicBool>, Failure> {
-    stop_flag_on(&[SIGINT, SIGTERM])
-}
-
-/// Like [`stop_flag`], but set by the given signals.
-///
-/// # Errors
-/// See [`stop_flag`].
-pub fn stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
-    let stop = Arc::default();
-    // Register this before the handler that sets the flag, or the first Ctrl-C would exit. It applies only to SIGINT,
-    // because `timeout` and a closing terminal may send their signals twice.
-    signal_hook::flag::register_conditional_shutdown(SIGINT, 130, Arc::clone(&stop)).map_err(signal_error)?;
-    register_signals(&stop, signals)?;
-    Ok(stop)
-}
-
-/// Like [`stop_flag_on`], but ignores a second Ctrl-C. For commands that must clean up.
-///
-/// # Errors
-/// See [`stop_flag`].
-pub fn graceful_stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
-    let stop = Arc::default();
-    register_signals(&stop, signals)?;
-    Ok(stop)
-}
-
-fn register_signals(stop: &Arc<AtomicBool>, signals: &[c_int]) -> Result<(), Failure> {
-    signals
-        .iter()
-        .try_for_each(|signal| signal_hook::flag::register(*signal, Arc::clone(stop)).map(drop))
-        .map_err(signal_error)
-}
-
-fn signal_error(error: std::io::Error) -> Failure {
-    Failure::new("SIGNAL", "cannot install the Ctrl-C handler").because(error)
 }
 
 /// Handles the invocations that bypass clap: daemon, agent and supervisor modes, `--help-json` and `-X list`.

@@ -7,7 +7,7 @@ use crate::fleet::host::{ConnectOptions, SshArgs};
 use crate::fleet::topology::Topology;
 use crate::output::failure::Failure;
 use crate::output::top::gauges::Gauges;
-use crate::output::top::sample::{BROKERS, GROUPS, Sample, TOPICS};
+use crate::output::top::sample::{BROKERS, GROUPS, Sample, Sort, TOPICS};
 use crate::output::top::sampler::Sampler;
 use crate::output::top::screen;
 use crate::output::{Ui, section};
@@ -43,36 +43,6 @@ pub struct Args {
     pub output: OutputArgs,
     #[command(flatten)]
     ssh: SshArgs,
-}
-
-/// Sort order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Sort {
-    #[default]
-    BytesIn,
-    Lag,
-    Size,
-    Name,
-}
-
-impl Sort {
-    pub fn next(self) -> Sort {
-        match self {
-            Sort::BytesIn => Sort::Lag,
-            Sort::Lag => Sort::Size,
-            Sort::Size => Sort::Name,
-            Sort::Name => Sort::BytesIn,
-        }
-    }
-
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Sort::BytesIn => "bytes-in",
-            Sort::Lag => "lag",
-            Sort::Size => "size",
-            Sort::Name => "name",
-        }
-    }
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {

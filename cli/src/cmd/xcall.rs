@@ -1,15 +1,15 @@
 //! `kq xcall`: runs one command on all hosts in parallel.
 
 use crate::args::OutputArgs;
-use crate::cmd::stop_flag_on;
 use crate::fleet::host::quoted;
 use crate::fleet::topology::HostArgs;
 use crate::fleet::xcall::call::{Event, Plan, shell_text, start_all};
-use crate::fleet::xcall::screen::Screen;
+use crate::fleet::xcall::screen::{Screen, ScreenOptions};
 use crate::fleet::xcall::tally;
 use crate::fleet::xcall::tally::{Call, End, tally};
 use crate::output::Ui;
 use crate::output::failure::Failure;
+use crate::signal::stop_flag_on;
 use crate::time::parse_duration;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;
@@ -36,16 +36,16 @@ pub struct Args {
     timeout: Option<Duration>,
     /// Print the output after all commands finish, showing identical output once
     #[arg(long)]
-    pub gather: bool,
+    gather: bool,
     /// Like --gather, but show other outputs as a diff against the most common one
     #[arg(long)]
-    pub diff: bool,
+    diff: bool,
     /// Do not prefix lines with the host name
     #[arg(long)]
-    pub no_prefix: bool,
+    no_prefix: bool,
     /// Write the output to HOST.out and HOST.err in this directory instead
     #[arg(long, value_name = "DIR")]
-    pub outdir: Option<PathBuf>,
+    outdir: Option<PathBuf>,
     /// Run on this machine first, and skip the hosts if it fails
     #[arg(long)]
     local_first: bool,
@@ -85,7 +85,9 @@ fn run_on_hosts(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool)
     let began = Instant::now();
     let (sender, events) = sync_channel(EVENTS_MAX);
     let mut calls: Vec<Call> = hosts.iter().map(|host| Call::new(host)).collect();
-    let mut screen = Screen::new(ui, args, &hosts)?;
+    let options =
+        ScreenOptions { gather: args.gather, diff: args.diff, no_prefix: args.no_prefix, outdir: args.outdir.clone() };
+    let mut screen = Screen::new(ui, &options, &hosts)?;
     let plan = Plan {
         hosts,
         text: shell_text(&args.command),

@@ -1,8 +1,8 @@
 //! Manages the ports, settings and processes of a playground's brokers.
 
 use super::daemon::Daemon;
+use super::dir::PlaygroundDir;
 use super::state::{BrokerEntry, StateDir};
-use crate::cmd::playground::{Args, PORT, PlaygroundDir};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use std::net::TcpListener;
@@ -10,6 +10,8 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+/// The preferred port.
+const PORT: u16 = 9092;
 /// Maximum attempts to find ports that stay free until the brokers bind them.
 const PORT_ATTEMPTS: u16 = 20;
 /// Start of the fallback range if port 9092 is in use. The range lies below the ephemeral ports.
@@ -18,9 +20,19 @@ const PORTS: u16 = 20_000;
 /// Maximum default replication factor.
 const REPLICAS_MAX: usize = 3;
 
+/// The size, ports and broker settings of a playground.
+pub struct ClusterOptions {
+    /// Number of brokers.
+    pub brokers: u16,
+    /// First port to listen on. Without it, free ports are chosen.
+    pub port: Option<u16>,
+    /// Broker settings, as `NAME=VALUE`.
+    pub overrides: Vec<String>,
+}
+
 /// The brokers of a playground.
 pub struct LocalCluster<'a> {
-    args: &'a Args,
+    options: &'a ClusterOptions,
     data: &'a PlaygroundDir,
     brokers: Vec<LocalBroker>,
 }
@@ -39,11 +51,15 @@ struct LocalBroker {
 
 impl<'a> LocalCluster<'a> {
     /// Starts all brokers and waits until they are ready.
-    pub fn start(args: &'a Args, data: &'a PlaygroundDir, stop: &AtomicBool) -> Result<LocalCluster<'a>, Failure> {
+    pub fn start(
+        options: &'a ClusterOptions,
+        data: &'a PlaygroundDir,
+        stop: &AtomicBool,
+    ) -> Result<LocalCluster<'a>, Failure> {
         let mut attempt = 0;
         loop {
-            let ports = ports(args, attempt)?;
-            let mut crew = LocalCluster { args, data, brokers: Vec::new() };
+            let ports = ports(options, attempt)?;
+            let mut crew = LocalCluster { options, data, brokers: Vec::new() };
             crew.brokers.extend((1..).zip(&ports).map(|(id, (port, controller_port))| LocalBroker {
                 id,
                 port: *port,
@@ -56,7 +72,7 @@ impl<'a> LocalCluster<'a> {
             }));
             let Err(failure) = crew.start_all(stop) else { return Ok(crew) };
             let _ = crew.stop();
-            if args.port.is_some() || attempt == PORT_ATTEMPTS || !is_port_taken(&failure, &ports) {
+            if options.port.is_some() || attempt == PORT_ATTEMPTS || !is_port_taken(&failure, &ports) {
                 return Err(failure);
             }
             // Another process took a port first.
@@ -179,7 +195,7 @@ impl<'a> LocalCluster<'a> {
     fn launch(&self, index: usize) -> Result<Daemon, Failure> {
         let member = &self.brokers[index];
         let mut settings = self.settings_of(member);
-        settings.extend(self.args.overrides.iter().cloned());
+        settings.extend(self.options.overrides.iter().cloned());
         Daemon::start(&self.data_dir(member), &settings)
     }
 
@@ -220,13 +236,13 @@ fn is_taken(port: u16) -> bool {
 
 /// Returns each broker's client and controller port. The ports are consecutive, starting at `--port`, or at 9092 if
 /// that range is free. A single broker falls back to an ephemeral port.
-fn ports(args: &Args, attempt: u16) -> Result<Vec<(u16, u16)>, Failure> {
-    let brokers = args.brokers;
+fn ports(options: &ClusterOptions, attempt: u16) -> Result<Vec<(u16, u16)>, Failure> {
+    let brokers = options.brokers;
     let count = if brokers == 1 { 1 } else { brokers * 2 };
     let row = |first: u16| -> Vec<(u16, u16)> {
         (0..brokers).map(|i| (first.saturating_add(i), first.saturating_add(brokers + i))).collect()
     };
-    if let Some(first) = args.port {
+    if let Some(first) = options.port {
         for port in (0..count).map(|i| first.saturating_add(i)) {
             if let Err(error) = TcpListener::bind(("127.0.0.1", port)) {
                 return Err(Failure::new("PORT", format!("cannot listen on 127.0.0.1:{port}"))

@@ -1,7 +1,6 @@
 //! One playground broker, which is this executable in daemon mode. It runs in its own process group, so that it is
 //! signalled only once on Ctrl-C, by the playground, and stops cleanly.
 
-use crate::cmd::playground::BROKER_TIMEOUT;
 use crate::output::failure::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::VecDeque;
@@ -14,6 +13,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+/// Timeout for a broker to become ready, and to stop.
+pub const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of stderr lines kept for the error message if the daemon dies.
 const LAST_LINES_MAX: usize = 20;
 

@@ -2,4 +2,5 @@
 
 pub mod cluster;
 pub mod daemon;
+pub mod dir;
 pub mod state;

@@ -1,7 +1,7 @@
 //! Partition selection with `--topic T:0,1`.
 
 use crate::client::Kafka;
-use crate::client::offsets::TopicPartition;
+use crate::client::offsets::{TopicPartition, select_partitions};
 use crate::output::failure::Failure;
 use std::str::FromStr;
 
@@ -54,7 +54,7 @@ pub fn existing(kafka: &mut Kafka, selected: &[TopicSelection]) -> Result<Vec<To
     kafka.require_topics(&topics)?;
     let mut places = Vec::new();
     for selected in selected {
-        places.extend(crate::cmd::topic::select_partitions(kafka, &selected.topic, &selected.partitions)?);
+        places.extend(select_partitions(kafka, &selected.topic, &selected.partitions)?);
     }
     places.sort();
     places.dedup();

@@ -1,5 +1,6 @@
 //! The producer behind `kq console-producer`.
 
+pub mod config;
 pub mod csv;
 pub mod idle;
 pub mod json;

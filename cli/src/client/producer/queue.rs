@@ -1,7 +1,7 @@
 //! The sender's state: a batch queue for each partition and a connection to each leader.
 
+use super::config::Compression;
 use crate::client::Link;
-use crate::cmd::console_producer::args::Compression;
 use kq::record::batch::add_sequence;
 use kq::record::{BatchHeader, Builder, decode};
 use std::collections::VecDeque;

@@ -4,12 +4,12 @@
 //! then resends in the original order with the original sequence numbers, so that the broker can detect duplicates. A
 //! batch that fails permanently leaves a sequence gap, so the sender then gets a new producer ID.
 
+use super::config::ProducerConfig;
 use super::partitioner;
 use super::queue::{Batch, LeaderConnection, PartitionQueue};
 use crate::client::console::Template;
 use crate::client::console::template::{Field, Piece};
 use crate::client::{Kafka, PRODUCE_VERSION_MAX, To};
-use crate::cmd::console_producer::args::ProducerConfig;
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};

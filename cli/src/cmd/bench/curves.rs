@@ -1,57 +1,16 @@
 //! `kq bench curves`: checks that kqd's CPU cost per request does not grow with partitions, idle connections, producer
 //! IDs or log size. A curve is flat if no point costs more than 15 percent above the first.
 
-use super::compare::{Bench, RunArgs};
 use crate::args::OutputArgs;
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
+use crate::perf::compare::bench::{Bench, RunArgs};
 use crate::perf::compare::target::median;
-use crate::perf::curves::point;
+use crate::perf::curves::{Curve, point};
 use serde_json::json;
 
 /// Maximum cost of a point, relative to the first point, on a flat curve.
 const FLAT: f64 = 1.15;
-
-/// The dimension to scale.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub enum Curve {
-    /// Number of partitions, written round-robin
-    Partitions,
-    /// Number of idle partitions with data, alongside one active partition
-    IdlePartitions,
-    /// Number of idle connections, alongside 16 active ones
-    Connections,
-    /// Number of producer IDs tracked by the broker
-    Producers,
-    /// Size of the existing log, in gigabytes
-    Log,
-}
-
-impl Curve {
-    const ALL: [Curve; 5] =
-        [Curve::Partitions, Curve::IdlePartitions, Curve::Connections, Curve::Producers, Curve::Log];
-
-    fn name(self) -> &'static str {
-        match self {
-            Curve::Partitions => "partitions",
-            Curve::IdlePartitions => "idle-partitions",
-            Curve::Connections => "connections",
-            Curve::Producers => "producers",
-            Curve::Log => "log",
-        }
-    }
-
-    /// The curve's points and their unit label.
-    fn points(self) -> (&'static [u32], &'static str) {
-        match self {
-            Curve::Partitions => (&[1, 10, 100, 1_000, 5_000], "partitions"),
-            Curve::IdlePartitions => (&[1, 100, 1_000, 5_000], "idle partitions"),
-            Curve::Connections => (&[1, 100, 1_000, 5_000, 10_000], "idle connections"),
-            Curve::Producers => (&[0, 1_000, 10_000, 100_000], "producer ids"),
-            Curve::Log => (&[0, 1, 10, 50], "GB"),
-        }
-    }
-}
 
 /// Measure kqd's CPU cost per request as partitions, connections, producers and log size grow
 #[derive(clap::Args, Debug)]

@@ -7,7 +7,7 @@ use super::flags::{
 use super::interrupted;
 use crate::args::CommonArgs;
 use crate::client::{Kafka, Link, PRODUCE_VERSION_MAX};
-use crate::cmd::{Ctx, stop_flag};
+use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Format, Ui, Verbosity};
 use crate::perf::engine::Engine;
@@ -16,6 +16,7 @@ use crate::perf::payload::Values;
 use crate::perf::stats;
 use crate::perf::stats::{Reporter, summarize_errors};
 use crate::perf::writer::{Plan, ProduceLoad, ProducerConnection};
+use crate::signal::stop_flag;
 use clap::ValueEnum;
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::Produce;

@@ -38,7 +38,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         if broker.fenced {
             ui.note(format!("broker {} is down: its log directories and settings are unavailable", args.id));
         } else {
-            dirs = logdirs::dirs(&mut kafka, args.id)?;
+            dirs = brokers::log_dirs(&mut kafka, args.id)?;
             settings = kafka.describe_configs(&[Entity::Broker(args.id)], Documented::No)?.remove(0)?;
             settings.retain(|setting| setting.source != Source::DEFAULT);
         }

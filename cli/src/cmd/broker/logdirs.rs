@@ -1,13 +1,11 @@
 //! `kq broker logdirs`.
 
 use crate::args::CommonArgs;
-use crate::client::{Kafka, To};
+use crate::client::brokers::{LogDir, log_dirs};
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::ValueEnum;
-use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest};
-use kq::error::ErrorCode;
 use serde_json::json;
 
 /// How rows are grouped.
@@ -49,19 +47,6 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-/// A log directory of a broker.
-pub struct Dir {
-    broker: i32,
-    path: String,
-    state: String,
-    replicas: usize,
-    bytes: i64,
-    total_bytes: Option<i64>,
-    usable_bytes: Option<i64>,
-    /// Topic, partition and size in bytes of each replica.
-    pub parts: Vec<(String, i32, i64)>,
-}
-
 struct ReplicaUsage {
     broker: i32,
     path: String,
@@ -77,7 +62,7 @@ struct Topic {
 }
 
 /// Columns of the log directory table.
-pub const DIRS: &[Column<Dir>] = &[
+pub const DIRS: &[Column<LogDir>] = &[
     Column::new("broker", "integer: broker id", |d| json!(d.broker)),
     Column::new("log_dir", "string: path of the log directory", |d| json!(d.path)),
     Column::new("state", "string: online, or the Kafka error name", |d| json!(d.state)),
@@ -101,37 +86,6 @@ const TOPICS: &[Column<Topic>] = &[
     Column::new("bytes", "integer: total log size of all replicas", |t| json!(t.bytes)),
 ];
 
-/// Describes a broker's log directories.
-///
-/// # Errors
-/// If the request fails.
-pub fn dirs(kafka: &mut Kafka, id: i32) -> Result<Vec<Dir>, Failure> {
-    let answer = kafka.call::<DescribeLogDirs>(To::Broker(id), &DescribeLogDirsRequest { topics: None })?;
-    let response = answer.read()?;
-    let error = ErrorCode::from_code(response.error_code);
-    if !error.is_none() {
-        return Err(Failure::from_error_code(error, format!("broker {id}"), None));
-    }
-    let dir = |dir: &kq::api::describe_log_dirs::DescribeLogDirsResult<'_>| {
-        let part = |topic: &kq::api::describe_log_dirs::DescribeLogDirsTopic<'_>| -> Vec<(String, i32, i64)> {
-            topic.partitions.iter().map(|p| (topic.name.to_string(), p.partition_index, p.partition_size)).collect()
-        };
-        let parts: Vec<_> = dir.topics.iter().flat_map(part).collect();
-        let code = ErrorCode::from_code(dir.error_code);
-        Dir {
-            broker: id,
-            path: dir.log_dir.to_string(),
-            state: if code.is_none() { "online".into() } else { code.name().into() },
-            replicas: parts.len(),
-            bytes: parts.iter().map(|part| part.2).sum(),
-            total_bytes: Some(dir.total_bytes).filter(|&bytes| bytes >= 0),
-            usable_bytes: Some(dir.usable_bytes).filter(|&bytes| bytes >= 0),
-            parts,
-        }
-    };
-    Ok(response.results.iter().map(dir).collect())
-}
-
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut all = Vec::new();
     if !ui.wants_schema() {
@@ -139,7 +93,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         kafka.refresh::<&str>(&[])?;
         let ids = if args.ids.is_empty() { kafka.cluster.brokers.keys().copied().collect() } else { args.ids.clone() };
         for id in ids {
-            all.extend(dirs(&mut kafka, id)?);
+            all.extend(log_dirs(&mut kafka, id)?);
         }
     }
     match args.by {
@@ -175,7 +129,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
 }
 
-fn replicas_of(dir: &Dir) -> Vec<ReplicaUsage> {
+fn replicas_of(dir: &LogDir) -> Vec<ReplicaUsage> {
     let part = |(topic, partition, bytes): &(String, i32, i64)| ReplicaUsage {
         broker: dir.broker,
         path: dir.path.clone(),

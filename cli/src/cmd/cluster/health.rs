@@ -3,10 +3,11 @@
 use crate::args::CommonArgs;
 use crate::client::health::{Health, fetch_health};
 use crate::client::quorum::ZOOKEEPER_HINT;
-use crate::cmd::{Ctx, stop_flag_on};
+use crate::cmd::Ctx;
 use crate::fleet::topology::{Role, Topology};
 use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
+use crate::signal::stop_flag_on;
 use crate::time::parse_duration;
 use serde_json::{Value, json};
 use signal_hook::consts::SIGINT;

@@ -3,6 +3,7 @@
 use crate::args::{ConnectArgs, VerbosityArgs};
 use crate::client::Settings;
 use crate::client::console::{Properties, Template};
+use crate::client::producer::config::{Compression, ProducerConfig};
 use crate::output::failure::Failure;
 use crate::time;
 use clap::{Args, ValueEnum};
@@ -27,26 +28,6 @@ pub enum InputFormat {
     Json,
     /// CSV (comma, semicolon or tab) with a header row: key, value, partition, timestamp, header.NAME
     Csv,
-}
-
-/// A compression codec and optional level, written as `CODEC[:LEVEL]`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Compression {
-    pub codec: Codec,
-    pub level: Option<i32>,
-}
-
-impl std::str::FromStr for Compression {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (name, level) = match text.split_once(':') {
-            Some((name, level)) => (name, Some(level.parse().map_err(|_| format!("level {level} is not a number"))?)),
-            None => (text, None),
-        };
-        let codec = Codec::from_name(name).ok_or("expected none, gzip, snappy, lz4 or zstd")?;
-        Ok(Compression { codec, level })
-    }
 }
 
 /// A header that is added to every record.
@@ -204,31 +185,6 @@ pub struct ProducerArgs {
     pub connect: ConnectArgs,
     #[command(flatten)]
     pub story: VerbosityArgs,
-}
-
-/// The resolved producer settings.
-#[derive(Clone, Debug)]
-pub struct ProducerConfig {
-    pub compression: Compression,
-    pub acks: i16,
-    /// `enable.idempotence`
-    pub idempotent: bool,
-    /// `batch.size`
-    pub batch_bytes: usize,
-    /// `linger.ms`
-    pub linger: Duration,
-    /// Maximum number of retries per batch.
-    pub retries: u64,
-    /// `retry.backoff.ms`
-    pub backoff: Duration,
-    /// `delivery.timeout.ms`: a batch fails once it is this old.
-    pub delivery_timeout: Duration,
-    /// Maximum in-flight requests per connection.
-    pub in_flight_max: usize,
-    /// `buffer.memory`
-    pub memory_bytes: usize,
-    /// `max.request.size`, which also limits the batch size.
-    pub request_bytes_max: usize,
 }
 
 impl ProducerArgs {

@@ -1,9 +1,9 @@
 //! `kq playground kill` and `restart`: simulate a broker failure and its recovery.
 
-use super::BROKER_TIMEOUT;
 use crate::args::VerbosityArgs;
 use crate::output::Ui;
 use crate::output::failure::Failure;
+use crate::playground::daemon::BROKER_TIMEOUT;
 use crate::playground::state;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};

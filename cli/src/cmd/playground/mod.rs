@@ -5,21 +5,18 @@ mod faults;
 use crate::args::VerbosityArgs;
 use crate::client::profile::{Profile, Profiles};
 use crate::client::{Kafka, Settings};
-use crate::cmd::{graceful_stop_flag_on, perform};
+use crate::cmd::perform;
 use crate::output::failure::Failure;
 use crate::output::{Format, Ui};
-use crate::playground::cluster::LocalCluster;
+use crate::playground::cluster::{ClusterOptions, LocalCluster};
+use crate::playground::dir::PlaygroundDir;
 use crate::playground::state::StateDir;
+use crate::signal::graceful_stop_flag_on;
 use faults::BrokerArgs;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-/// Timeout for a broker to become ready, and to stop.
-pub const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The preferred port.
-pub const PORT: u16 = 9092;
 /// Maximum number of brokers in a playground.
 const BROKERS_MAX: i64 = 9;
 /// The profile that points to the running playground.
@@ -37,19 +34,19 @@ pub struct Args {
     verb: Option<Verb>,
     /// Number of brokers in the cluster
     #[arg(short = 'n', long = "brokers", value_name = "N", default_value = "1", value_parser = clap::value_parser!(u16).range(1..=BROKERS_MAX))]
-    pub brokers: u16,
+    brokers: u16,
     /// Keep the data in this directory across runs [default: a temporary directory, removed on exit]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// First port to listen on; more brokers use the following ports [default: 9092 if it is free, else any free port]
     #[arg(long, value_name = "PORT")]
-    pub port: Option<u16>,
+    port: Option<u16>,
     /// Topic to create
     #[arg(long, value_name = "NAME", default_value = "demo")]
     topic: String,
     /// Set a broker setting by its Kafka name; can be repeated
     #[arg(long = "override", value_name = "K=V")]
-    pub overrides: Vec<String>,
+    overrides: Vec<String>,
     #[command(flatten)]
     pub story: VerbosityArgs,
 }
@@ -80,27 +77,6 @@ impl Args {
     }
 }
 
-/// The playground's directory. A temporary one is removed on drop.
-pub struct PlaygroundDir {
-    pub dir: PathBuf,
-    temporary: bool,
-}
-
-impl PlaygroundDir {
-    /// Returns the data directory. The broker writes its server log next to it.
-    pub fn data_dir(&self) -> PathBuf {
-        if self.temporary { self.dir.join("data") } else { self.dir.clone() }
-    }
-}
-
-impl Drop for PlaygroundDir {
-    fn drop(&mut self) {
-        if self.temporary {
-            let _ = std::fs::remove_dir_all(&self.dir);
-        }
-    }
-}
-
 /// Removes the playground's profile on drop.
 struct ProfileGuard {
     made_current: bool,
@@ -120,8 +96,9 @@ impl Drop for ProfileGuard {
 
 fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let stop = graceful_stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
-    let data = data(args)?;
-    let result = LocalCluster::start(args, &data, &stop).and_then(|mut crew| {
+    let data = PlaygroundDir::create(args.data_dir.as_deref())?;
+    let options = ClusterOptions { brokers: args.brokers, port: args.port, overrides: args.overrides.clone() };
+    let result = LocalCluster::start(&options, &data, &stop).and_then(|mut crew| {
         let result = serve(ui, args, &data, &mut crew, &stop);
         if stop.load(Ordering::Relaxed) {
             ui.note("stopping");
@@ -162,19 +139,6 @@ fn serve(
     let _pointer = write_profile(ui, &addresses);
     welcome(ui, args, data, &addresses)?;
     crew.watch(ui, post.as_ref(), stop)
-}
-
-fn data(args: &Args) -> Result<PlaygroundDir, Failure> {
-    let data = match &args.data_dir {
-        Some(dir) => PlaygroundDir { dir: std::path::absolute(dir).unwrap_or_else(|_| dir.clone()), temporary: false },
-        None => PlaygroundDir {
-            dir: std::env::temp_dir().join(format!("kq-playground-{}", std::process::id())),
-            temporary: true,
-        },
-    };
-    std::fs::create_dir_all(&data.dir)
-        .map_err(|error| Failure::new("DATA_DIR", format!("cannot create {}", data.dir.display())).because(error))?;
-    Ok(data)
 }
 
 fn make_topic(address: &str, topic: &str) -> Result<(), Failure> {

@@ -1,6 +1,6 @@
 //! Collects facts from the hosts and applies fixes.
 
-use crate::cmd::cluster::check::Fix;
+use super::Fix;
 use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, ReleasePorts, TryConnect, Tune};
 use crate::fleet::agent::service::{Deployment, Prepare};
 use crate::fleet::agent::zookeeper::{EnsembleInspection, InspectEnsemble};

@@ -2,7 +2,7 @@
 //! memory-map indexes, so `vm.max_map_count` is irrelevant, and it sets its own listen backlog.
 
 use super::collect::HostFacts;
-use crate::cmd::cluster::check::{Category, Fix, Row};
+use super::{Category, Fix, Row};
 use crate::fleet::topology::{Node, Topology};
 
 /// Recommended open file limit, for segments and connections.

@@ -2,8 +2,8 @@
 
 use super::collect::HostFacts;
 use super::evaluate::{HostReport, Verdict};
+use super::{Category, Fix};
 use crate::client::znodes::Owner;
-use crate::cmd::cluster::check::{Category, Fix};
 use crate::fleet::agent::zookeeper::OWN_CHROOT_HINT;
 use crate::fleet::topology::Node;
 

@@ -3,7 +3,6 @@
 use super::call::Stream;
 use super::fold::{differences, folded};
 use super::tally::{COLUMNS, Call, End};
-use crate::cmd::xcall::Args;
 use crate::output::failure::Failure;
 use crate::output::{Paint, Ui};
 use std::fs::File;
@@ -12,6 +11,18 @@ use std::path::PathBuf;
 
 /// Maximum bytes buffered per host and stream.
 const BUFFERED_BYTES_MAX: usize = 8 << 20;
+
+/// How the user wants the output shown.
+pub struct ScreenOptions {
+    /// Print the output at the end, showing identical output once.
+    pub gather: bool,
+    /// Like `gather`, but show other outputs as a diff against the most common one.
+    pub diff: bool,
+    /// Do not prefix lines with the host name.
+    pub no_prefix: bool,
+    /// Write the output to files in this directory instead.
+    pub outdir: Option<PathBuf>,
+}
 
 enum OutputMode {
     /// Print each line as it arrives.
@@ -32,17 +43,17 @@ pub struct Screen {
 }
 
 impl Screen {
-    pub fn new(ui: &Ui, args: &Args, hosts: &[String]) -> Result<Screen, Failure> {
-        let way = match (&args.outdir, ui.is_for_people()) {
+    pub fn new(ui: &Ui, options: &ScreenOptions, hosts: &[String]) -> Result<Screen, Failure> {
+        let way = match (&options.outdir, ui.is_for_people()) {
             (Some(dir), _) => OutputMode::Files(files(dir, hosts)?),
             (None, false) => OutputMode::Rows,
-            (None, true) if args.gather || args.diff => OutputMode::Gather { diff: args.diff },
+            (None, true) if options.gather || options.diff => OutputMode::Gather { diff: options.diff },
             _ => OutputMode::Stream,
         };
         let width = hosts.iter().map(|host| host.chars().count()).max().unwrap_or(0);
         let prefixes = hosts.iter().enumerate().map(|(at, host)| {
             let name = format!("{host:width$}");
-            let paint = |sign, on| if args.no_prefix { String::new() } else { Paint::of(at, on).text(&name) + sign };
+            let paint = |sign, on| if options.no_prefix { String::new() } else { Paint::of(at, on).text(&name) + sign };
             (paint(" | ", ui.colored(&stdout())), paint(" ! ", ui.colored(&stderr())))
         });
         Ok(Screen { mode: way, prefixes: prefixes.collect() })

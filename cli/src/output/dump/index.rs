@@ -1,7 +1,7 @@
 //! Prints `.index` and `.timeindex` files and verifies them against their log segment.
 
 use super::segment::Batches;
-use crate::cmd::dump_log::{DumpArgs, base_offset, unreadable};
+use super::{SIDE_FILE_BYTES_MAX, base_offset, unreadable};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use kq::record::BatchHeader;
@@ -15,6 +15,16 @@ use std::path::Path;
 const BATCH_BYTES_MAX: usize = 1 << 30;
 const OFFSET_ENTRY_BYTES: usize = 8;
 const TIME_ENTRY_BYTES: usize = 12;
+
+/// Options for printing and verifying an index.
+pub struct IndexOptions {
+    /// Run only the broker's startup sanity check.
+    pub sanity_check: bool,
+    /// Check the entries against the log without printing them.
+    pub verify_only: bool,
+    /// Maximum size in bytes of a batch that an entry may point to.
+    pub max_message_size: usize,
+}
 
 /// Offset and position of each entry.
 fn offset_entries(bytes: &[u8], base: i64) -> Vec<(i64, u32)> {
@@ -40,7 +50,7 @@ fn time_entries(bytes: &[u8], base: i64) -> Vec<(i64, i64)> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    kqd::input::read_bytes(path, crate::cmd::dump_log::SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))
+    kqd::input::read_bytes(path, SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))
 }
 
 fn sanity_check(ui: &mut Ui, path: &Path, bytes: &[u8], entry_bytes: usize, ordered: bool) -> Result<(), Failure> {
@@ -55,11 +65,16 @@ fn sanity_check(ui: &mut Ui, path: &Path, bytes: &[u8], entry_bytes: usize, orde
 }
 
 /// Prints an offset index.
-pub fn dump_offsets(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut Vec<String>) -> Result<(), Failure> {
+pub fn dump_offsets(
+    ui: &mut Ui,
+    path: &Path,
+    options: &IndexOptions,
+    complaints: &mut Vec<String>,
+) -> Result<(), Failure> {
     let base = base_offset(path)?;
     let bytes = read(path)?;
     let entries = offset_entries(&bytes, base);
-    if args.index_sanity_check {
+    if options.sanity_check {
         let ordered = entries.is_sorted_by_key(|entry| entry.0);
         return sanity_check(ui, path, &bytes, OFFSET_ENTRY_BYTES, ordered);
     }
@@ -72,14 +87,14 @@ pub fn dump_offsets(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut 
     for (offset, position) in entries {
         let mut head = [0; HEADER_BYTES];
         let found = log.read_exact_at(&mut head, u64::from(position)).ok().and_then(|()| BatchHeader::peek(&head).ok());
-        let found = found.filter(|header| header.size() <= args.max_message_size);
+        let found = found.filter(|header| header.size() <= options.max_message_size);
         match found.map(|header| header.last_offset()) {
             // An empty preallocated index.
             _ if offset == base && position == 0 => {}
             Some(last) if last == offset => {}
             last => wrong.push(format!("  Index offset: {offset}, log offset: {}", last.unwrap_or(-1))),
         }
-        if !args.verify_index_only {
+        if !options.verify_only {
             ui.text(&format!("offset: {offset} position: {position}\n"))?;
         }
     }
@@ -91,11 +106,16 @@ pub fn dump_offsets(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut 
 }
 
 /// Prints a time index.
-pub fn dump_times(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut Vec<String>) -> Result<(), Failure> {
+pub fn dump_times(
+    ui: &mut Ui,
+    path: &Path,
+    options: &IndexOptions,
+    complaints: &mut Vec<String>,
+) -> Result<(), Failure> {
     let base = base_offset(path)?;
     let bytes = read(path)?;
     let entries = time_entries(&bytes, base);
-    if args.index_sanity_check {
+    if options.sanity_check {
         return sanity_check(ui, path, &bytes, TIME_ENTRY_BYTES, entries.is_sorted_by_key(|entry| entry.0));
     }
     if bytes.is_empty() {
@@ -129,7 +149,7 @@ pub fn dump_times(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut Ve
                 missing.push(format!("Indexed offset: {offset}, found log offset: {last}"));
             }
         }
-        if !args.verify_index_only {
+        if !options.verify_only {
             ui.text(&format!("timestamp: {timestamp} offset: {offset}\n"))?;
         }
         before = timestamp;

@@ -1,8 +1,7 @@
 //! Prints the batches and records of `.log` and `.checkpoint` files.
 
-use super::metadata;
+use super::{base_offset, metadata, unreadable};
 use crate::client::console::decoder::Decoder;
-use crate::cmd::dump_log::{DumpOptions, base_offset, unreadable};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use kq::record::batch::{HEADER_BYTES, add_sequence};
@@ -13,6 +12,22 @@ use std::path::Path;
 
 /// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
+
+/// Options for printing a log segment.
+pub struct DumpOptions {
+    /// Print each record.
+    pub records: bool,
+    /// Print keys and values.
+    pub contents: bool,
+    /// Print each record's offset, timestamp and sizes.
+    pub metadata: bool,
+    pub key: Decoder,
+    pub value: Decoder,
+    /// Decode values as cluster metadata records.
+    pub cluster: bool,
+    /// Maximum number of bytes to read from each file.
+    pub max_bytes: u64,
+}
 
 /// Reads the complete batches of a file in sequence.
 pub struct Batches {

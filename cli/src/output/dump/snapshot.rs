@@ -1,7 +1,7 @@
 //! Prints `.snapshot` (producer state) and `.txnindex` (aborted transaction) files.
 
 use super::segment::optional_long;
-use crate::cmd::dump_log::unreadable;
+use super::{SIDE_FILE_BYTES_MAX, unreadable};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use kq::record::batch::sub_sequence;
@@ -13,8 +13,7 @@ const TXN_ENTRY_BYTES: usize = 34;
 
 /// Prints a producer state snapshot.
 pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
-    let bytes = kqd::input::read_bytes(path, crate::cmd::dump_log::SIDE_FILE_BYTES_MAX)
-        .map_err(|error| unreadable(path, &error))?;
+    let bytes = kqd::input::read_bytes(path, SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
     let entries = Producers::decode_entries(&bytes).map_err(|error| unreadable(path, &error))?;
     for p in &entries {
         let txn = optional_long(p.txn_first_offset);
@@ -36,8 +35,7 @@ pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
 
 /// Prints an index of aborted transactions.
 pub fn dump_transactions(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
-    let bytes = kqd::input::read_bytes(path, crate::cmd::dump_log::SIDE_FILE_BYTES_MAX)
-        .map_err(|error| unreadable(path, &error))?;
+    let bytes = kqd::input::read_bytes(path, SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
     for entry in bytes.chunks_exact(TXN_ENTRY_BYTES) {
         ui.text(&transaction(entry).map_err(|error| unreadable(path, &error))?)?;
     }

@@ -1,8 +1,37 @@
 //! One sample of a cluster, with rates computed from earlier samples.
 
-use crate::cmd::top::Sort;
 use crate::output::Column;
 use serde_json::{Value, json};
+
+/// Sort order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Sort {
+    #[default]
+    BytesIn,
+    Lag,
+    Size,
+    Name,
+}
+
+impl Sort {
+    pub fn next(self) -> Sort {
+        match self {
+            Sort::BytesIn => Sort::Lag,
+            Sort::Lag => Sort::Size,
+            Sort::Size => Sort::Name,
+            Sort::Name => Sort::BytesIn,
+        }
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Sort::BytesIn => "bytes-in",
+            Sort::Lag => "lag",
+            Sort::Size => "size",
+            Sort::Name => "name",
+        }
+    }
+}
 
 #[derive(Clone, Debug, Default)]
 pub struct Sample {

@@ -7,7 +7,6 @@ use crate::client::brokers;
 use crate::client::brokers::Row;
 use crate::client::groups::positions::{GroupOffsets, fetch_group_offsets, log_end_offsets, named_or_all};
 use crate::client::offsets::TopicPartition;
-use crate::cmd::broker::logdirs;
 use crate::output::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -53,7 +52,7 @@ impl Sampler {
         let mut sizes: BTreeMap<TopicPartition, i64> = BTreeMap::new();
         for id in brokers.iter().filter(|row| !row.fenced).map(|row| row.broker.id) {
             // Skip a broker that just failed and keep the data from the others.
-            let Ok(dirs) = logdirs::dirs(kafka, id) else { continue };
+            let Ok(dirs) = brokers::log_dirs(kafka, id) else { continue };
             bytes.insert(id, 0);
             for (topic, partition, size) in dirs.into_iter().flat_map(|dir| dir.parts) {
                 *bytes.entry(id).or_default() += size;

@@ -1,8 +1,7 @@
 //! The live terminal view. A background thread samples the cluster, so that key presses are handled immediately.
 
-use super::sample::{BROKERS, GROUPS, Sample, TOPICS};
+use super::sample::{BROKERS, GROUPS, Sample, Sort, TOPICS};
 use super::sampler::Sampler;
-use crate::cmd::top::Sort;
 use crate::output::failure::Failure;
 use crate::output::{Section, section};
 use ratatui::Frame;

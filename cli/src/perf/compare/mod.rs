@@ -1,5 +1,6 @@
 //! The comparison of kqd with Apache Kafka.
 
+pub mod bench;
 pub mod broker;
 pub mod broker_config;
 pub mod child;

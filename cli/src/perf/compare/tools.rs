@@ -5,8 +5,8 @@ use super::child::{ChildOutput, last_lines, run};
 use super::load::{GB, LoadTarget};
 use super::measure::Measure::*;
 use super::target::Sample;
-use crate::cmd::bench::compare::Bench;
 use crate::output::failure::Failure;
+use crate::perf::compare::bench::Bench;
 use std::process::Command;
 use std::time::Duration;
 

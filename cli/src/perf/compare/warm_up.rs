@@ -6,8 +6,8 @@ use super::measure::Measure::Compiling;
 use super::plan::Produce;
 use super::readiness::with_new_topic;
 use super::target::Sample;
-use crate::cmd::bench::compare::Bench;
 use crate::output::failure::Failure;
+use crate::perf::compare::bench::Bench;
 use std::time::{Duration, Instant};
 
 /// Brokers are warm when JIT compilation takes less than this percentage of their CPU time.

@@ -6,10 +6,9 @@ use super::super::compare::disk::{sync_filesystem, warm_page_cache};
 use super::super::compare::load::{Length, produce};
 use super::super::compare::measure::Measure;
 use super::super::compare::plan::{Durability, Produce};
-use super::{idle_clients, sparse};
-use crate::cmd::bench::compare::Bench;
-use crate::cmd::bench::curves::Curve;
+use super::{Curve, idle_clients, sparse};
 use crate::output::failure::Failure;
+use crate::perf::compare::bench::Bench;
 use crate::perf::compare::readiness::{client, make_topic};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

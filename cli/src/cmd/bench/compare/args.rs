@@ -1,6 +1,7 @@
 //! Flags of `kq bench compare`, including those shared with `kq bench curves`.
 
 use crate::args::OutputArgs;
+use crate::perf::compare::bench::RunArgs;
 use crate::perf::compare::broker::Kind;
 use crate::perf::compare::rows::ROWS;
 use crate::perf::compare::trio;
@@ -42,27 +43,6 @@ pub struct Args {
     pub output: OutputArgs,
 }
 
-/// Flags that control how the benchmarked brokers are run.
-#[derive(clap::Args, Debug)]
-pub struct RunArgs {
-    /// Duration of each run in seconds. Above about 4, disk throughput affects the results
-    #[arg(long, value_name = "S", default_value_t = 3.0, value_parser = positive)]
-    pub seconds: f64,
-    /// Seconds of unmeasured warm-up load before each run. For Kafka it is repeated until JIT compilation settles (at
-    /// most 5 minutes); for kqd it is capped at 1 second
-    #[arg(long, value_name = "S", default_value_t = 8.0, value_parser = not_negative)]
-    pub warm_seconds: f64,
-    /// Bytes to write and delete before each run, to pre-fault the memory used by the page cache
-    #[arg(long, value_name = "BYTES", default_value_t = 4 << 30)]
-    pub warm_bytes: u64,
-    /// Directory for broker data, on the disk to measure [default: the system's temporary directory]
-    #[arg(long, value_name = "DIR")]
-    pub data_dir: Option<PathBuf>,
-    /// kqd binary to measure [default: the kqd built into kq]
-    #[arg(long, value_name = "FILE")]
-    pub kqd: Option<PathBuf>,
-}
-
 /// The distinct names of all single-broker and cluster rows.
 fn names() -> Vec<&'static str> {
     let mut names: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
@@ -72,13 +52,4 @@ fn names() -> Vec<&'static str> {
 
 fn brokers(text: &str) -> Result<u16, String> {
     text.parse().ok().filter(|count| [1, trio::BROKERS].contains(count)).ok_or_else(|| "expected 1 or 3".into())
-}
-
-fn not_negative(text: &str) -> Result<f64, String> {
-    let seconds = text.parse::<f64>().map_err(|_| "expected a number of seconds".to_string())?;
-    if (0.0..=3600.0).contains(&seconds) { Ok(seconds) } else { Err("expected 0 to 3600 seconds".into()) }
-}
-
-fn positive(text: &str) -> Result<f64, String> {
-    not_negative(text).and_then(|seconds| if seconds > 0.0 { Ok(seconds) } else { Err("expected more than 0".into()) })
 }

@@ -3,89 +3,22 @@
 
 mod args;
 
-use crate::perf::compare::disk;
 use crate::perf::compare::limits;
 use crate::perf::compare::report;
 use crate::perf::compare::svg;
 use crate::perf::compare::trio;
 use crate::perf::compare::work;
-pub use args::{Args, RunArgs};
+pub use args::Args;
 
-use crate::cmd::stop_flag;
 use crate::output::failure::{Failure, Kind as FailureKind};
 use crate::output::{Format, Ui};
+use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Kind;
-use crate::perf::compare::jars::Jars;
 use crate::perf::compare::report::Outcome;
 use crate::perf::compare::rows::{ROWS, Row};
 use crate::perf::compare::target::{Sample, findings};
 use crate::perf::compare::trio::LocalCluster;
 use crate::perf::compare::work::ReusedSetups;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-
-/// State shared by all runs. The work directory is deleted on drop.
-pub struct Bench<'a> {
-    kafka_jars: Option<&'a Path>,
-    /// The directory that holds all files of the benchmark.
-    pub work: PathBuf,
-    /// Path of the running `kq` binary.
-    pub program: PathBuf,
-    /// The binary given with `--kqd`.
-    pub kqd: Option<PathBuf>,
-    /// Set by Ctrl-C.
-    pub stop: Arc<AtomicBool>,
-    /// See [`RunArgs`].
-    pub seconds: f64,
-    warm_seconds: f64,
-    /// See [`RunArgs`].
-    pub warm_bytes: u64,
-}
-
-impl Drop for Bench<'_> {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.work);
-    }
-}
-
-impl<'a> Bench<'a> {
-    /// Creates the work directory. Kafka's jars are not looked up until they are needed.
-    ///
-    /// # Errors
-    /// Fails if the directory cannot be created.
-    pub fn new(args: &RunArgs, kafka_jars: Option<&'a Path>) -> Result<Bench<'a>, Failure> {
-        let failed = |error| Failure::new("PROGRAM", "cannot determine the path of the kq binary").because(error);
-        let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
-        let base = args.data_dir.as_ref().map_or_else(std::env::temp_dir, absolute);
-        let bench = Bench {
-            kafka_jars,
-            work: base.join(format!("kq-compare-{}", std::process::id())),
-            program: std::env::current_exe().map_err(failed)?,
-            kqd: args.kqd.as_ref().map(absolute),
-            stop: stop_flag()?,
-            seconds: args.seconds,
-            warm_seconds: args.warm_seconds,
-            warm_bytes: args.warm_bytes,
-        };
-        disk::recreate_dir(&bench.work)?;
-        Ok(bench)
-    }
-
-    /// Duration of the warm-up load, in seconds.
-    pub fn warm_seconds(&self, kind: Kind) -> f64 {
-        if kind == Kind::Kqd { self.warm_seconds.min(1.0) } else { self.warm_seconds }
-    }
-
-    /// Locates Apache Kafka's jars.
-    ///
-    /// # Errors
-    /// Fails if they are missing.
-    pub fn jars(&self) -> Result<Jars, Failure> {
-        let env = std::env::var_os("KAFKA_JARS").filter(|value| !value.is_empty()).map(PathBuf::from);
-        Jars::find(self.kafka_jars.or(env.as_deref()), &self.work)
-    }
-}
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {

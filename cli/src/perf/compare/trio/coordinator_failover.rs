@@ -4,8 +4,8 @@
 use super::cluster::LocalCluster;
 use super::kcat::{KcatProducer, longest_gap};
 use crate::client::To;
-use crate::cmd::bench::compare::Bench;
 use crate::output::failure::Failure;
+use crate::perf::compare::bench::Bench;
 use crate::perf::compare::child::{KillOnDrop, pause};
 use crate::perf::compare::load::LoadTarget;
 use crate::perf::compare::measure::Measure::*;

@@ -3,8 +3,8 @@
 
 use super::cluster::LocalCluster;
 use crate::client::{Kafka, To};
-use crate::cmd::bench::compare::Bench;
 use crate::output::failure::Failure;
+use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Broker;
 use crate::perf::compare::child::pause;
 use crate::perf::compare::load::LoadTarget;

@@ -18,8 +18,8 @@ use super::plan::{ClusterWorkload, Durability, Produce};
 use super::readiness::{make_topic, with_new_topic};
 use super::target::Sample;
 use super::warm_up::warm_up_producing;
-use crate::cmd::bench::compare::Bench;
 use crate::output::failure::Failure;
+use crate::perf::compare::bench::Bench;
 use kcat::{KcatProducer, longest_gap};
 use std::time::{Duration, Instant};
 

@@ -1,0 +1,49 @@
+//! The producer's settings.
+
+use kq::record::Codec;
+use std::time::Duration;
+
+/// The resolved producer settings.
+#[derive(Clone, Debug)]
+pub struct ProducerConfig {
+    pub compression: Compression,
+    pub acks: i16,
+    /// `enable.idempotence`
+    pub idempotent: bool,
+    /// `batch.size`
+    pub batch_bytes: usize,
+    /// `linger.ms`
+    pub linger: Duration,
+    /// Maximum number of retries per batch.
+    pub retries: u64,
+    /// `retry.backoff.ms`
+    pub backoff: Duration,
+    /// `delivery.timeout.ms`: a batch fails once it is this old.
+    pub delivery_timeout: Duration,
+    /// Maximum in-flight requests per connection.
+    pub in_flight_max: usize,
+    /// `buffer.memory`
+    pub memory_bytes: usize,
+    /// `max.request.size`, which also limits the batch size.
+    pub request_bytes_max: usize,
+}
+
+/// A compression codec and optional level, written as `CODEC[:LEVEL]`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Compression {
+    pub codec: Codec,
+    pub level: Option<i32>,
+}
+
+impl std::str::FromStr for Compression {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, level) = match text.split_once(':') {
+            Some((name, level)) => (name, Some(level.parse().map_err(|_| format!("level {level} is not a number"))?)),
+            None => (text, None),
+        };
+        let codec = Codec::from_name(name).ok_or("expected none, gzip, snappy, lz4 or zstd")?;
+        Ok(Compression { codec, level })
+    }
+}

@@ -1,0 +1,102 @@
+//! The settings and work directory shared by all runs of a benchmark.
+
+use super::broker::Kind;
+use super::disk;
+use super::jars::Jars;
+use crate::output::failure::Failure;
+use crate::signal::stop_flag;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+/// Flags that control how the benchmarked brokers are run.
+#[derive(clap::Args, Debug)]
+pub struct RunArgs {
+    /// Duration of each run in seconds. Above about 4, disk throughput affects the results
+    #[arg(long, value_name = "S", default_value_t = 3.0, value_parser = positive)]
+    pub seconds: f64,
+    /// Seconds of unmeasured warm-up load before each run. For Kafka it is repeated until JIT compilation settles (at
+    /// most 5 minutes); for kqd it is capped at 1 second
+    #[arg(long, value_name = "S", default_value_t = 8.0, value_parser = not_negative)]
+    pub warm_seconds: f64,
+    /// Bytes to write and delete before each run, to pre-fault the memory used by the page cache
+    #[arg(long, value_name = "BYTES", default_value_t = 4 << 30)]
+    pub warm_bytes: u64,
+    /// Directory for broker data, on the disk to measure [default: the system's temporary directory]
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+    /// kqd binary to measure [default: the kqd built into kq]
+    #[arg(long, value_name = "FILE")]
+    pub kqd: Option<PathBuf>,
+}
+
+fn not_negative(text: &str) -> Result<f64, String> {
+    let seconds = text.parse::<f64>().map_err(|_| "expected a number of seconds".to_string())?;
+    if (0.0..=3600.0).contains(&seconds) { Ok(seconds) } else { Err("expected 0 to 3600 seconds".into()) }
+}
+
+fn positive(text: &str) -> Result<f64, String> {
+    not_negative(text).and_then(|seconds| if seconds > 0.0 { Ok(seconds) } else { Err("expected more than 0".into()) })
+}
+
+/// State shared by all runs. The work directory is deleted on drop.
+pub struct Bench<'a> {
+    kafka_jars: Option<&'a Path>,
+    /// The directory that holds all files of the benchmark.
+    pub work: PathBuf,
+    /// Path of the running `kq` binary.
+    pub program: PathBuf,
+    /// The binary given with `--kqd`.
+    pub kqd: Option<PathBuf>,
+    /// Set by Ctrl-C.
+    pub stop: Arc<AtomicBool>,
+    /// See [`RunArgs`].
+    pub seconds: f64,
+    warm_seconds: f64,
+    /// See [`RunArgs`].
+    pub warm_bytes: u64,
+}
+
+impl Drop for Bench<'_> {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.work);
+    }
+}
+
+impl<'a> Bench<'a> {
+    /// Creates the work directory. Kafka's jars are not looked up until they are needed.
+    ///
+    /// # Errors
+    /// Fails if the directory cannot be created.
+    pub fn new(args: &RunArgs, kafka_jars: Option<&'a Path>) -> Result<Bench<'a>, Failure> {
+        let failed = |error| Failure::new("PROGRAM", "cannot determine the path of the kq binary").because(error);
+        let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
+        let base = args.data_dir.as_ref().map_or_else(std::env::temp_dir, absolute);
+        let bench = Bench {
+            kafka_jars,
+            work: base.join(format!("kq-compare-{}", std::process::id())),
+            program: std::env::current_exe().map_err(failed)?,
+            kqd: args.kqd.as_ref().map(absolute),
+            stop: stop_flag()?,
+            seconds: args.seconds,
+            warm_seconds: args.warm_seconds,
+            warm_bytes: args.warm_bytes,
+        };
+        disk::recreate_dir(&bench.work)?;
+        Ok(bench)
+    }
+
+    /// Duration of the warm-up load, in seconds.
+    pub fn warm_seconds(&self, kind: Kind) -> f64 {
+        if kind == Kind::Kqd { self.warm_seconds.min(1.0) } else { self.warm_seconds }
+    }
+
+    /// Locates Apache Kafka's jars.
+    ///
+    /// # Errors
+    /// Fails if they are missing.
+    pub fn jars(&self) -> Result<Jars, Failure> {
+        let env = std::env::var_os("KAFKA_JARS").filter(|value| !value.is_empty()).map(PathBuf::from);
+        Jars::find(self.kafka_jars.or(env.as_deref()), &self.work)
+    }
+}
