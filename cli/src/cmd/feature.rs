@@ -2,13 +2,11 @@
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs, key_value};
-use crate::client::{Kafka, To};
+use crate::client::Kafka;
+use crate::client::features::{Row, SAFE_DOWNGRADE, UPGRADE, fetch_features, update_features};
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::Subcommand;
-use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
-use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
-use kq::error::ErrorCode;
 use serde_json::json;
 
 /// Subcommands of `kq feature`.
@@ -72,13 +70,6 @@ impl Verb {
     }
 }
 
-struct Row {
-    name: String,
-    level: i16,
-    min: i16,
-    max: i16,
-}
-
 const FEATURES: &[Column<Row>] = &[
     Column::new("feature", "string: feature name", |r| json!(r.name)),
     Column::new("level", "integer: finalized level; 0 means disabled", |r| json!(r.level)),
@@ -99,10 +90,6 @@ const CHANGES: &[Column<Changed>] = &[
     Column::new("after", "integer: new level", |r| json!(r.after)),
     Column::new("result", "string: changed, or valid (--dry-run)", |r| json!(r.result)),
 ];
-
-/// Values of the `UpgradeType` field in UpdateFeatures.
-const UPGRADE: i8 = 1;
-const SAFE_DOWNGRADE: i8 = 2;
 
 fn list(ui: &mut Ui, ctx: &Ctx, args: &ListArgs) -> Result<(), Failure> {
     if ui.wants_schema() {
@@ -153,30 +140,6 @@ fn parse(updates: &[String]) -> Result<Vec<(String, i16)>, Failure> {
     updates.iter().map(one).collect()
 }
 
-fn fetch_features(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
-    let version = env!("CARGO_PKG_VERSION");
-    let request = ApiVersionsRequest { client_software_name: "kq".into(), client_software_version: version.into() };
-    let answer = kafka.call::<ApiVersions>(To::Any, &request)?;
-    let response = answer.read()?;
-    let code = ErrorCode::from_code(response.error_code);
-    if !code.is_none() {
-        return Err(Failure::from_error_code(code, "the cluster's features", None));
-    }
-    let level = |name: &str| {
-        let chosen = response.finalized_features.iter().find(|feature| feature.name == name);
-        chosen.map_or(0, |feature| feature.max_version_level)
-    };
-    let row = |feature: &kq::api::api_versions::SupportedFeatureKey<'_>| Row {
-        name: feature.name.to_string(),
-        level: level(&feature.name),
-        min: feature.min_version,
-        max: feature.max_version,
-    };
-    let mut rows: Vec<Row> = response.supported_features.iter().map(row).collect();
-    rows.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(rows)
-}
-
 fn change(
     ui: &mut Ui,
     kafka: &mut Kafka,
@@ -186,26 +149,7 @@ fn change(
     dry_run: bool,
 ) -> Result<(), Failure> {
     if !wanted.is_empty() {
-        let update = |(name, level): &(String, i16)| FeatureUpdateKey {
-            feature: name.clone().into(),
-            max_version_level: *level,
-            upgrade_type: way,
-            ..Default::default()
-        };
-        let request = UpdateFeaturesRequest {
-            timeout_ms: kafka.timeout_ms(),
-            feature_updates: wanted.iter().map(update).collect(),
-            validate_only: dry_run,
-        };
-        let answer = kafka.call::<UpdateFeatures>(To::Controller, &request)?;
-        let response = answer.read()?;
-        let one_by_one = response.results.iter().map(|r| (r.error_code, r.error_message.as_deref()));
-        let refused = std::iter::once((response.error_code, response.error_message.as_deref()))
-            .chain(one_by_one)
-            .find(|(code, _)| *code != 0);
-        if let Some((code, words)) = refused {
-            return Err(Failure::from_error_code(ErrorCode::from_code(code), "no features were changed", words));
-        }
+        update_features(kafka, &wanted, way, dry_run)?;
     }
     let result = if dry_run { "valid" } else { "changed" };
     let row = |(name, after): (String, i16)| {

@@ -3,6 +3,7 @@
 pub mod agent;
 pub mod check;
 pub mod config_change;
+pub mod distribute;
 pub mod host;
 pub mod logs;
 pub mod plan;
@@ -12,4 +13,5 @@ pub mod step;
 pub mod supervisor;
 pub mod sync;
 pub mod topology;
+pub mod upgrade;
 pub mod xcall;

@@ -5,7 +5,10 @@
 //! version allows it.
 
 mod describe;
+pub mod lag;
+pub mod offset_deletion;
 mod offsets;
+pub mod overwrite;
 pub mod positions;
 pub mod reset_plan;
 pub mod reset_target;

@@ -1,23 +1,17 @@
 //! `kq broker decommission`.
 
 use crate::args::CommonArgs;
-use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
+use crate::client::decommission::{
+    DecommissionState, await_leaders, cancel_moves, fetch_state, leaving, move_replicas, plan_remaining,
+};
+use crate::client::moves::Results;
 use crate::client::offsets::TopicPartition;
-use crate::client::placement::{Assignments, drain};
-use crate::client::reassignment;
+use crate::client::placement::Assignments;
 use crate::client::reassignment::{COLUMNS, Row, format_partitions};
-use crate::client::{Kafka, brokers, quorum, unknown_broker};
+use crate::client::{Kafka, quorum};
 use crate::cmd::Ctx;
 use crate::output::Ui;
 use crate::output::failure::Failure;
-use std::collections::BTreeMap;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
-/// How long to wait for leaderless partitions to get a leader.
-const LEADER_WAIT: Duration = Duration::from_secs(5);
-/// Poll interval during that wait.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]
@@ -47,29 +41,15 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-/// Current state of the broker's decommission.
-struct DecommissionState {
-    up: bool,
-    /// Target replicas of every partition in the cluster.
-    targets: Assignments,
-    /// Current replicas of every partition hosted on this broker.
-    hosted: Assignments,
-    /// Hosted partitions without a leader. A new replica would have no source to copy from.
-    leaderless: Vec<TopicPartition>,
-    moves: Reassignments,
-}
-
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut standing = fetch_state(&mut kafka, args.id)?;
-    let leader_deadline = Instant::now() + LEADER_WAIT;
-    while !standing.leaderless.is_empty() && !args.cancel && !args.status && Instant::now() < leader_deadline {
-        sleep(POLL_INTERVAL);
-        standing = fetch_state(&mut kafka, args.id)?;
-    }
+    let standing = match args.cancel || args.status {
+        true => fetch_state(&mut kafka, args.id)?,
+        false => await_leaders(&mut kafka, args.id)?,
+    };
     if args.cancel {
         return cancel(ui, &mut kafka, args, &standing);
     }
@@ -98,53 +78,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Ok(());
     }
     execute(ui, &mut kafka, args, standing)
-}
-
-/// Plans new replicas for the partitions that are not yet being moved off the broker.
-fn plan_remaining(kafka: &Kafka, standing: &DecommissionState, id: i32) -> Result<Assignments, Failure> {
-    drain(&standing.targets, id, &reassignment::live_brokers(kafka)).map_err(|stuck| {
-        Failure::new(
-            "INVALID_REPLICATION_FACTOR",
-            format!("no other broker is available for {}", format_partitions(&stuck)),
-        )
-        .hint(
-            "start another broker first, or reduce the replication factor of these partitions: kq topic move \
-                 NAME -p 0:1,2",
-        )
-    })
-}
-
-fn fetch_state(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Failure> {
-    // List reassignments first, so that one that completes between the two calls is not mistaken for extra replicas.
-    let moves = kafka.moves()?;
-    let brokers = brokers::rows(kafka)?;
-    let names: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
-    let all = reassignment::assignments(kafka, &names);
-    let mut here = all.clone();
-    here.retain(|_, replicas| replicas.contains(&id));
-    let known = brokers.iter().find(|row| row.broker.id == id);
-    // If the cluster does not report fenced brokers, this broker may be registered even though it is not listed.
-    if known.is_none() && here.is_empty() && brokers::reports_fenced_brokers(kafka)? {
-        return Err(unknown_broker(id));
-    }
-    let up = known.is_some_and(|row| !row.fenced);
-    let mut stranded = Vec::new();
-    for topic in kafka.cluster.topics.values() {
-        let alone = topic.partitions.iter().filter(|p| p.replicas.contains(&id) && p.leader.is_none());
-        stranded.extend(alone.map(|p| (topic.name.clone(), p.index)));
-    }
-    let mut goes = all;
-    goes.extend(moves.iter().map(|(place, moving)| (place.clone(), moving.target())));
-    Ok(DecommissionState { up, targets: goes, hosted: here, leaderless: stranded, moves })
-}
-
-/// The partitions still on the broker that are being moved off it, with their target replicas.
-fn leaving(standing: &DecommissionState, id: i32) -> Assignments {
-    let leaves = standing.hosted.keys().filter_map(|place| {
-        let target = standing.targets.get(place)?;
-        (!target.contains(&id)).then(|| (place.clone(), target.clone()))
-    });
-    leaves.collect()
 }
 
 fn show(
@@ -177,13 +110,7 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &DecommissionSt
         ui.note("dry run: nothing was changed; add -y to apply");
         return Ok(());
     }
-    let results = match origins.is_empty() {
-        true => Results::new(),
-        false => kafka.reassign(
-            &origins.keys().map(|place| (place.clone(), None)).collect(),
-            ReplicationFactorPolicy::MayChange,
-        )?,
-    };
+    let results = cancel_moves(kafka, &origins)?;
     show(ui, standing, &origins, &results, "called-off")?;
     let total = origins.len();
     Failure::of_many(results.into_values().filter_map(Result::err).collect(), total)
@@ -191,53 +118,7 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &DecommissionSt
 
 /// Moves all replicas off the broker, including any created meanwhile, then unregisters the broker if it is down.
 fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: DecommissionState) -> Result<(), Failure> {
-    let deadline = args.common.timeout.get().map(|timeout| Instant::now() + timeout);
-    let mut rows: BTreeMap<TopicPartition, Row> = BTreeMap::new();
-    let mut failures = Vec::new();
-    while !standing.hosted.is_empty() && failures.is_empty() {
-        let plan = plan_remaining(kafka, &standing, args.id)?;
-        let results = match plan.is_empty() {
-            true => Results::new(),
-            false => {
-                let orders = plan.iter().map(|(place, to)| (place.clone(), Some(to.clone())));
-                // A reassignment in progress may change the replication factor, and the plan is based on its target.
-                let replans = plan.keys().any(|place| standing.moves.contains_key(place));
-                kafka.reassign(
-                    &orders.collect(),
-                    if replans { ReplicationFactorPolicy::MayChange } else { ReplicationFactorPolicy::Fixed },
-                )?
-            }
-        };
-        let mut wanted = leaving(&standing, args.id);
-        wanted.extend(plan);
-        for (place, after) in &wanted {
-            let before = standing.hosted.get(place).cloned().unwrap_or_default();
-            let result = match results.get(place) {
-                Some(Err(failure)) => failure.code.clone(),
-                _ => "moving".into(),
-            };
-            rows.insert(place.clone(), Row { partition: place.clone(), before, after: after.clone(), result });
-        }
-        failures.extend(results.into_values().filter_map(Result::err));
-        wanted.retain(|place, _| rows.get(place).is_some_and(|row| row.result == "moving"));
-        match reassignment::wait(ui, kafka, &wanted, deadline) {
-            Ok(words) => {
-                for (place, word) in words {
-                    rows.entry(place).and_modify(|row| row.result = word.into());
-                }
-            }
-            Err(failure) => failures.push(failure),
-        }
-        if failures.is_empty() {
-            standing = fetch_state(kafka, args.id)?;
-            // Do not resubmit a reassignment that another client cancelled.
-            let is_off = |row: &&Row| row.result == "called-off" && standing.hosted.contains_key(&row.partition);
-            let off = rows.values().filter(is_off).filter(|row| !standing.moves.contains_key(&row.partition));
-            let text = |row: &Row| format!("topic {}, partition {} did not move", row.partition.0, row.partition.1);
-            failures.extend(off.map(|row| Failure::new("CALLED_OFF", text(row))));
-        }
-    }
-    let rows: Vec<Row> = rows.into_values().collect();
+    let (rows, failures) = move_replicas(ui, kafka, args.id, args.common.timeout.get(), &mut standing)?;
     ui.rows(COLUMNS, &rows)?;
     let total = rows.len();
     if !failures.is_empty() {

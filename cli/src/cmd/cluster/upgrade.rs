@@ -2,18 +2,15 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
-use crate::fleet::agent::service::{Probe, Releases, ServiceStatus, State};
-use crate::fleet::host::each;
-use crate::fleet::plan::{Plan, start_agent_read_only};
+use crate::fleet::plan::Plan;
 use crate::fleet::release::{Release, Version};
-use crate::fleet::step::{
-    ElectLeaders, Healthy, Hooks, PushRelease, Restart, RestartPolicy, Start, Stop, Switch, VerifyRelease,
+use crate::fleet::step::{Hooks, PushRelease, VerifyRelease};
+use crate::fleet::topology::{Node, Topology};
+use crate::fleet::upgrade::{
+    HostState, RestartOptions, add_restarts, describe_host, fetch_hosts, order, other_releases, previous_release,
 };
-use crate::fleet::topology::{Node, Role, Topology};
 use crate::output::Ui;
 use crate::output::failure::Failure;
-use std::collections::BTreeSet;
-use std::time::Duration;
 
 /// Upgrade the cluster to another release, one host at a time and without downtime
 #[derive(clap::Args, Debug)]
@@ -73,28 +70,11 @@ pub struct RollArgs {
     pub fleet: FleetArgs,
 }
 
-/// State of a host before the upgrade or rollback.
-struct HostState<'a> {
-    node: &'a Node,
-    service: ServiceStatus,
-    releases: Vec<Version>,
-    /// Partitions whose only replica is on this host.
-    single_replica_partitions: Vec<String>,
-}
-
-impl HostState<'_> {
-    /// Returns the running release, or the installed one if kqd is down.
-    fn version(&self) -> Option<Version> {
-        let running = self.service.running.as_ref().and_then(|running| running.release.as_ref());
-        running.or(self.service.release.as_ref())?.parse().ok()
-    }
-}
-
 pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
     let (roll, version) = (&args.roll, &args.version);
     let release = Release::find(Some(version.as_str()))?;
     let topology = roll.fleet.hosts.topology()?;
-    let mut seen = roll.fetch_hosts(ui, &topology)?;
+    let mut seen = fetch_hosts(ui, &roll.fleet.hosts, &topology)?;
     let push = PushRelease::new(release, &topology, seen.len())?;
     let plan = roll.begin(ui, ctx, &topology, &mut seen, "upgrade", version)?.all(push);
     roll.execute(ui, ctx, &topology, &seen, plan, version)
@@ -103,7 +83,7 @@ pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure
 pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failure> {
     let roll = &args.roll;
     let topology = roll.fleet.hosts.topology()?;
-    let mut seen = roll.fetch_hosts(ui, &topology)?;
+    let mut seen = fetch_hosts(ui, &roll.fleet.hosts, &topology)?;
     let version = args.version.clone().or_else(|| previous_release(&seen)).ok_or_else(|| {
         Failure::new("NO_RELEASE", "no older release is installed on all hosts")
             .hint("use `kq cluster upgrade VERSION` to switch to any release installed on this machine")
@@ -117,52 +97,7 @@ pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failu
     roll.execute(ui, ctx, &topology, &seen, plan, &version)
 }
 
-/// The newest release that all hosts have and that is older than the newest in use.
-fn previous_release(seen: &[HostState<'_>]) -> Option<Version> {
-    let newest = seen.iter().filter_map(HostState::version).max()?;
-    let (first, others) = seen.split_first()?;
-    let on_all = |version: &&Version| others.iter().all(|seen| seen.releases.contains(version));
-    first.releases.iter().filter(|version| **version < newest).find(on_all).cloned()
-}
-
 impl RollArgs {
-    /// Fetches the state of the selected hosts.
-    fn fetch_hosts<'a>(&self, ui: &Ui, topology: &'a Topology) -> Result<Vec<HostState<'a>>, Failure> {
-        let nodes = self.fleet.hosts.nodes(topology)?;
-        let seen = each(&nodes, self.fleet.hosts.concurrency(), |node| {
-            let (mut agent, place) = start_agent_read_only(topology, node, self.fleet.hosts.connect_options())?;
-            let standing = agent.call(&State(place.clone()))?;
-            let releases = agent.call(&Releases(place.clone()))?;
-            let asked = standing.running.is_some() && node.is(Role::Broker);
-            // A failed probe is ignored here. It is repeated before the node restarts.
-            let probe = if asked { agent.call(&Probe::before(&place, Duration::ZERO)).ok() } else { None };
-            let alone =
-                probe.and_then(|probe| serde_json::from_value(probe["single_replica"]["partitions"].clone()).ok());
-            Ok(HostState { node, service: standing, releases, single_replica_partitions: alone.unwrap_or_default() })
-        });
-        let (mut found, mut failures) = (Vec::new(), Vec::new());
-        for seen in seen {
-            match seen {
-                Ok(seen) => found.push(seen),
-                Err(failure) => failures.push(failure),
-            }
-        }
-        Failure::of_hosts(ui, failures, nodes.len())?;
-        Ok(found)
-    }
-
-    /// Sorts the hosts: stopped nodes first, then the canary, and the active controller last.
-    fn order(&self, seen: &mut [HostState<'_>], leader: Option<i32>) -> Result<(), Failure> {
-        if let Some(canary) = self.canary.filter(|canary| !seen.iter().any(|seen| seen.node.id == *canary)) {
-            return Err(Failure::usage(format!("--canary {canary}: this node is not among the selected nodes")));
-        }
-        seen.sort_by_key(|seen| {
-            let id = Some(seen.node.id);
-            (seen.service.running.is_some(), id != self.canary, id == leader)
-        });
-        Ok(())
-    }
-
     /// Orders the hosts, describes the operation and asks for confirmation.
     fn begin(
         &self,
@@ -174,9 +109,8 @@ impl RollArgs {
         version: &Version,
     ) -> Result<Plan, Failure> {
         let leader = self.fleet.cluster_state(topology).and_then(|picture| picture.health.controller);
-        self.order(seen, leader)?;
-        let from: BTreeSet<Version> =
-            seen.iter().filter_map(HostState::version).filter(|from| from != version).collect();
+        order(seen, self.canary, leader)?;
+        let from = other_releases(seen, version);
         let from: Vec<&str> = from.iter().map(Version::as_str).collect();
         let host_order: Vec<String> =
             seen.iter().enumerate().map(|(at, seen)| describe_host(seen, at, leader)).collect();
@@ -213,23 +147,13 @@ impl RollArgs {
         plan: Plan,
         version: &Version,
     ) -> Result<(), Failure> {
-        let within = self.wait.within;
-        let (count, mut plan) = (seen.len(), plan);
-        if self.offline {
-            let version = version.to_string();
-            let stop = Stop { within, force: false, unless: Some(version.clone()) };
-            plan = plan.all(stop).all(Switch { version }).all(Start { within });
-        }
-        for (number, seen) in (1..).zip(seen).filter(|_| !self.offline) {
-            let (release, place) = (Some(version.to_string()), Some(format!("{number}/{}", count)));
-            let (when, probes, hooks) = (RestartPolicy::OtherRelease, !self.skip_probe, self.hooks.clone());
-            plan =
-                plan.one(seen.node.id, Restart { when, probes, release, within, force: false, position: place, hooks });
-        }
-        if seen.len() == topology.nodes.len() {
-            plan = plan.one(seen[0].node.id, Healthy { within });
-        }
-        plan = plan.one(seen[0].node.id, ElectLeaders { within });
+        let options = RestartOptions {
+            offline: self.offline,
+            skip_probe: self.skip_probe,
+            hooks: &self.hooks,
+            within: self.wait.within,
+        };
+        let plan = add_restarts(plan, topology, seen, version, &options);
         self.fleet.execute(ui, ctx, &plan)?;
         let named = topology.version.as_deref().filter(|named| *named != version.as_str() && !self.fleet.dry_run);
         if let Some(named) = named {
@@ -240,17 +164,4 @@ impl RollArgs {
         }
         Ok(())
     }
-}
-
-/// Formats a host for the plan title, with its role in the restart order.
-fn describe_host(seen: &HostState<'_>, at: usize, leader: Option<i32>) -> String {
-    let what = match seen {
-        _ if seen.service.running.is_none() => " (down)",
-        // With ZooKeeper, the active controller is a broker and there is no quorum.
-        _ if Some(seen.node.id) == leader && !seen.node.is(Role::Controller) => " (active controller)",
-        _ if Some(seen.node.id) == leader => " (controller)",
-        _ if at == 0 => " (canary)",
-        _ => "",
-    };
-    format!("{}{what}", seen.node.host)
 }

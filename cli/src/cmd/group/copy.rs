@@ -1,9 +1,8 @@
 //! `kq group copy`.
 
-use super::seek::{commit_all, offsets_of_inactive_group};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::groups::Offsets;
-use crate::client::groups::select::{TopicSelection, filter_selected};
+use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group, offsets_to_copy};
+use crate::client::groups::select::TopicSelection;
 use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
@@ -55,15 +54,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Err(Failure::usage(format!("{} cannot be copied to itself", args.from)));
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let from = std::slice::from_ref(&args.from);
-    kafka.describe_groups(from)?.remove(&args.from).transpose()?;
-    let theirs = kafka.committed(from)?.remove(&args.from).unwrap_or_else(|| Ok(Offsets::new()))?;
-    let wanted = filter_selected(&args.topics, theirs.keys().cloned());
-    let offsets: Offsets = theirs.into_iter().filter(|(place, _)| wanted.contains(place)).collect();
-    if offsets.is_empty() {
-        return Err(Failure::new("NO_OFFSET", format!("group {} has no committed offsets to copy", args.from))
-            .hint(format!("run `kq group describe {}` to see its offsets", args.from)));
-    }
+    let offsets = offsets_to_copy(&mut kafka, &args.from, &args.topics)?;
     let current = offsets_of_inactive_group(&mut kafka, &args.to)?;
     let replaced = offsets.keys().filter(|place| current.contains_key(*place)).count();
     let mut failures = Vec::new();

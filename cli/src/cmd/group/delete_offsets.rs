@@ -3,14 +3,14 @@
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::groups::Offsets;
 use crate::client::groups::explain;
-use crate::client::groups::select::{TopicSelection, filter_selected};
+use crate::client::groups::offset_deletion::{partitions_to_delete, predict_error};
+use crate::client::groups::select::TopicSelection;
 use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
-use std::collections::BTreeSet;
 
 /// Delete a group's committed offsets for some topics or partitions
 #[derive(clap::Args, Debug)]
@@ -57,18 +57,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let names = std::slice::from_ref(group);
     let described = kafka.describe_groups(names)?.remove(group).transpose()?;
     let current = kafka.committed(names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))?;
-    // Explicitly listed partitions are always included. A whole topic selects only its partitions with a committed
-    // offset.
-    let mut places: BTreeSet<TopicPartition> =
-        filter_selected(&args.topics, current.keys().cloned()).into_iter().collect();
-    for selected in &args.topics {
-        places.extend(selected.partitions.iter().map(|partition| (selected.topic.clone(), *partition)));
-        if !places.iter().any(|place| place.0 == selected.topic) {
-            let what = format!("group {group} has no committed offsets for topic {}", selected.topic);
-            return Err(Failure::new("NO_OFFSET", what).hint("run `kq group describe` to see the committed offsets"));
-        }
-    }
-    let places: Vec<TopicPartition> = places.into_iter().collect();
+    let places = partitions_to_delete(group, &args.topics, &current)?;
     let mut failures = Vec::new();
     let offset = |place: &TopicPartition| current.get(place).map(|committed| committed.offset);
     let rows: Vec<Row> = if args.change.dry_run {
@@ -76,12 +65,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let members = described.map(|described| described.members).unwrap_or_default();
         let row = |place: &TopicPartition| {
             let (topic, partition) = place;
-            let exists = kafka.topic(topic).is_ok_and(|topic| topic.partitions.iter().any(|p| p.index == *partition));
-            let is_read = members.iter().any(|m| m.subscribed.contains(topic) || m.assigned.contains_key(topic));
-            let code = match exists {
-                false => Some(ErrorCode::UnknownTopicOrPartition),
-                true => is_read.then_some(ErrorCode::GroupSubscribedToTopic),
-            };
+            let code = predict_error(&kafka, &members, place);
             failures.extend(code.map(|code| explain(code, format!("topic {topic}, partition {partition}"), None)));
             Row {
                 partition: place.clone(),

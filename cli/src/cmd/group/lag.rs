@@ -2,16 +2,16 @@
 
 use crate::args::CommonArgs;
 use crate::client::Kafka;
+use crate::client::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum};
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::cmd::{Ctx, stop_flag_on};
 use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui};
 use crate::time::parse_duration;
 use clap::ValueEnum;
-use kq::error::ErrorCode;
 use serde_json::json;
 use signal_hook::consts::SIGINT;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -49,19 +49,6 @@ pub struct Args {
     interval: Duration,
     #[command(flatten)]
     pub common: CommonArgs,
-}
-
-/// Lag totals over some of a group's partitions.
-#[derive(Debug, PartialEq, Eq)]
-struct LagSummary {
-    group: String,
-    topic: Option<String>,
-    state: String,
-    members: usize,
-    partitions: usize,
-    uncommitted: usize,
-    lag: i64,
-    max_lag: i64,
 }
 
 const GROUPS: &[Column<LagSummary>] = &[
@@ -103,32 +90,6 @@ const PARTITIONS: &[Column<PartitionLag>] = &[
     Column::new("lag", "integer or null: records left to read", |l| json!(l.lag())),
 ];
 
-/// Sums the lag of a group, or of one of its topics.
-fn sum(standing: &GroupOffsets, topic: Option<&str>) -> LagSummary {
-    let mine =
-        |line: &&PartitionLag| line.partition.as_ref().is_some_and(|place| topic.is_none_or(|topic| topic == place.0));
-    let lines: Vec<&PartitionLag> = standing.partitions.iter().filter(mine).collect();
-    let lags = || lines.iter().filter_map(|line| line.lag());
-    let readers: BTreeSet<&str> =
-        lines.iter().filter_map(|line| line.member.as_ref()).map(|member| member.id.as_str()).collect();
-    LagSummary {
-        group: standing.described.group.clone(),
-        topic: topic.map(str::to_string),
-        state: standing.described.state.clone(),
-        members: if topic.is_some() { readers.len() } else { standing.described.members.len() },
-        partitions: lines.len(),
-        uncommitted: lines.len() - lags().count(),
-        lag: lags().fold(0, i64::saturating_add),
-        max_lag: lags().max().unwrap_or(0),
-    }
-}
-
-fn by_topic(standing: &GroupOffsets) -> Vec<LagSummary> {
-    let topics: BTreeSet<&str> =
-        standing.partitions.iter().filter_map(|line| line.partition.as_ref()).map(|place| place.0.as_str()).collect();
-    topics.into_iter().map(|topic| sum(standing, Some(topic))).collect()
-}
-
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return show(ui, args, Vec::new()).map(drop);
@@ -166,14 +127,7 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let mut failures = Vec::new();
     let standings = fetch_group_offsets(kafka, &groups, &mut failures)?;
     // A partition with unknown lag must not pass the --max-lag check.
-    let is_dark = |line: &&PartitionLag| {
-        let place = line.partition.as_ref().filter(|_| line.committed.is_some() && line.end.is_none());
-        place.is_some_and(|(topic, partition)| {
-            kafka.cluster.leader(topic, *partition).err() != Some(ErrorCode::UnknownTopicOrPartition)
-        })
-    };
-    let dark = standings.iter().flat_map(|standing| &standing.partitions).find(is_dark);
-    let dark = dark.filter(|_| args.max_lag.is_some()).and_then(|line| line.partition.clone());
+    let dark = first_unknown_lag(kafka, &standings).filter(|_| args.max_lag.is_some());
     let none = standings.is_empty() && !args.groups.is_empty() && ui.is_for_people();
     let over = if none { Vec::new() } else { show(ui, args, standings)? };
     Failure::of_many(failures, groups.len())?;

@@ -1,7 +1,7 @@
 //! `kq group seek`: the equivalent of `kafka-consumer-groups.sh --reset-offsets`.
 
 use crate::args::CommonArgs;
-use crate::client::Kafka;
+use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group};
 use crate::client::groups::reset_plan::{plan, to_csv};
 use crate::client::groups::reset_target::Target;
 use crate::client::groups::select::TopicSelection;
@@ -67,55 +67,6 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("new_offset", "integer: offset that -y commits", |r| json!(r.after)),
     Column::new("result", "string: moved, same, planned (without -y), or the Kafka error name", |r| json!(r.result)),
 ];
-
-/// Returns the committed offsets of a group that has no members. A group that does not exist has none.
-///
-/// # Errors
-/// If the group has members or cannot be described.
-pub fn offsets_of_inactive_group(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
-    let names = [group.to_string()];
-    match kafka.describe_groups(&names)?.remove(group) {
-        Some(Ok(described)) if !described.is_inactive() => {
-            return Err(Failure::new(
-                "NON_EMPTY_GROUP",
-                format!("group {group} has members: its state is {}", described.state),
-            )
-            .hint(format!("stop the consumers first; `kq group describe {group} --members` lists them")));
-        }
-        Some(Err(failure)) if failure.code != "GROUP_ID_NOT_FOUND" => return Err(failure),
-        _ => {}
-    }
-    kafka.committed(&names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))
-}
-
-/// Commits the offsets and returns each partition's result: `done`, or the Kafka error name.
-///
-/// # Errors
-/// If the coordinator is unreachable.
-pub fn commit_all(
-    kafka: &mut Kafka,
-    group: &str,
-    offsets: &Offsets,
-    done: &str,
-    failures: &mut Vec<Failure>,
-) -> Result<BTreeMap<TopicPartition, String>, Failure> {
-    let mut results = BTreeMap::new();
-    if offsets.is_empty() {
-        return Ok(results);
-    }
-    for (place, result) in kafka.commit(group, offsets)? {
-        let word = match result {
-            Ok(()) => done.to_string(),
-            Err(failure) => {
-                let code = failure.code.clone();
-                failures.push(failure);
-                code
-            }
-        };
-        results.insert(place, word);
-    }
-    Ok(results)
-}
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {

@@ -1,13 +1,11 @@
 //! `kq topic alter`.
 
 use crate::args::{CommonArgs, key_value};
-use crate::client::configs::{Change, Entity, ValidateOnly};
-use crate::client::{Kafka, To};
+use crate::client::configs::{Change, Entity};
+use crate::client::topic_admin::alter::alter;
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
-use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
-use kq::error::ErrorCode;
 use serde_json::json;
 
 /// Change the settings or partition count of topics
@@ -89,7 +87,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     args.names.iter().try_for_each(|name| kafka.topic(name).map(drop))?;
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     for name in &args.names {
-        let result = alter(&mut kafka, args, name, &changes);
+        let result = alter(&mut kafka, name, &changes, args.partitions, args.add_partitions, args.dry_run);
         let word = match &result {
             Ok(()) if args.dry_run => "valid".to_string(),
             Ok(()) => "altered".to_string(),
@@ -102,41 +100,4 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     kafka.warn_ineffective(ui, &Entity::Topic(String::new()), set);
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, args.names.len())
-}
-
-fn alter(
-    kafka: &mut Kafka,
-    args: &Args,
-    name: &str,
-    changes: &[(Change, String, Option<String>)],
-) -> Result<(), Failure> {
-    if !changes.is_empty() {
-        let validate = if args.dry_run { ValidateOnly::Yes } else { ValidateOnly::No };
-        kafka.alter_configs(&Entity::Topic(name.to_string()), changes, validate)?;
-    }
-    let now = kafka.cluster.topics.get(name).map_or(0, |topic| topic.partitions.len());
-    let now = i32::try_from(now).unwrap_or(i32::MAX);
-    let Some(count) = args.partitions.or(args.add_partitions.map(|add| now.saturating_add(add))) else { return Ok(()) };
-    let request = CreatePartitionsRequest {
-        topics: vec![CreatePartitionsTopic { name: name.into(), count, assignments: None }],
-        timeout_ms: kafka.timeout_ms(),
-        validate_only: args.dry_run,
-    };
-    let answer = kafka.call::<CreatePartitions>(To::Controller, &request)?;
-    for result in &answer.read()?.results {
-        let code = ErrorCode::from_code(result.error_code);
-        if !code.is_none() {
-            return Err(Failure::from_error_code(code, format!("topic {name}"), result.error_message.as_deref()));
-        }
-    }
-    // Wait until the new partitions appear in the metadata.
-    let mut retry = kafka.retry();
-    let wanted = usize::try_from(count).unwrap_or(0);
-    while !args.dry_run && kafka.cluster.topics.get(name).is_none_or(|topic| topic.partitions.len() < wanted) {
-        if !kafka.pause(&mut retry) {
-            return Err(Failure::timed_out(format!("topic {name}: the new partitions did not appear")));
-        }
-        kafka.refresh(&[name])?;
-    }
-    kafka.require_topics(&[name])
 }

@@ -1,16 +1,12 @@
 //! `kq topic create`.
 
 use crate::args::{CommonArgs, key_value};
-use crate::client::To;
 use crate::client::configs::Entity;
+use crate::client::topic_admin::create::{NewTopics, Row, create};
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
-use kq::api::create_topics::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
-};
-use kq::client::{Verdict, verdict};
-use kq::error::ErrorCode;
+use kq::api::create_topics::CreatableReplicaAssignment;
 use serde_json::json;
 
 /// Create topics
@@ -47,14 +43,6 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-struct Row {
-    topic: String,
-    id: Option<String>,
-    partitions: Option<i32>,
-    replication_factor: Option<i16>,
-    result: String,
-}
-
 const COLUMNS: &[Column<Row>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.topic)),
     Column::new("partitions", "integer or null: number of partitions", |r| json!(r.partitions)),
@@ -81,61 +69,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let assignments = args.replica_assignment.as_deref().map(assignment).transpose()?.unwrap_or_default();
     let configs = args.configs.iter().map(|text| key_value("-c", text)).collect::<Result<Vec<_>, _>>()?;
-    let topic = |name: &'_ String| CreatableTopic {
-        name: name.clone().into(),
-        num_partitions: args.partitions.filter(|_| assignments.is_empty()).unwrap_or(-1),
-        replication_factor: args.replication_factor.filter(|_| assignments.is_empty()).unwrap_or(-1),
-        assignments: assignments.clone(),
-        configs: configs
-            .iter()
-            .map(|(name, value)| CreatableTopicConfig { name: (*name).into(), value: Some((*value).into()) })
-            .collect(),
+    let new = NewTopics {
+        names: &args.names,
+        partitions: args.partitions,
+        replication_factor: args.replication_factor,
+        assignments: &assignments,
+        configs: &configs,
+        if_not_exists: args.if_not_exists,
+        dry_run: args.dry_run,
     };
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    kafka.refresh::<&str>(&[])?;
-    let mut retry = kafka.retry();
-    let (rows, failures) = loop {
-        let request = CreateTopicsRequest {
-            topics: args.names.iter().map(topic).collect(),
-            timeout_ms: kafka.timeout_ms(),
-            validate_only: args.dry_run,
-        };
-        let answer = kafka.call::<CreateTopics>(To::Controller, &request)?;
-        let response = answer.read()?;
-        let moved = |code: i16| verdict(ErrorCode::from_code(code)) == Verdict::Elsewhere;
-        if response.topics.iter().any(|topic| moved(topic.error_code)) && kafka.pause(&mut retry) {
-            kafka.refresh::<&str>(&[])?;
-            continue;
-        }
-        let (mut rows, mut failures) = (Vec::new(), Vec::new());
-        for topic in &response.topics {
-            let code = ErrorCode::from_code(topic.error_code);
-            let fine = code == ErrorCode::TopicAlreadyExists && args.if_not_exists;
-            let result = match code {
-                ErrorCode::None if args.dry_run => "valid",
-                ErrorCode::None => "created",
-                ErrorCode::TopicAlreadyExists if fine => "exists",
-                code => code.name(),
-            };
-            if !code.is_none() && !fine {
-                let mut failure =
-                    Failure::from_error_code(code, format!("topic {}", topic.name), topic.error_message.as_deref());
-                if code == ErrorCode::TopicAlreadyExists {
-                    failure = failure.hint("add --if-not-exists to ignore existing topics");
-                }
-                failures.push(failure);
-            }
-            rows.push(Row {
-                topic: topic.name.to_string(),
-                id: Some(topic.topic_id.to_text()).filter(|_| !topic.topic_id.is_zero()),
-                partitions: Some(topic.num_partitions).filter(|&n| n >= 0),
-                replication_factor: Some(topic.replication_factor).filter(|&n| n >= 0),
-                result: result.to_string(),
-            });
-        }
-        rows.sort_by_key(|row| args.names.iter().position(|name| *name == row.topic));
-        break (rows, failures);
-    };
+    let (rows, failures) = create(&mut kafka, &new)?;
     kafka.warn_ineffective(ui, &Entity::Topic(String::new()), configs.iter().map(|(name, _)| *name));
     if args.wait {
         let there = rows.iter().filter(|row| matches!(row.result.as_str(), "created" | "exists"));

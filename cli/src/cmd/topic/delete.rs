@@ -1,15 +1,11 @@
 //! `kq topic delete`.
 
-use super::matching;
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::Kafka;
-use crate::client::To;
-use crate::client::configs::{Documented, Entity};
+use crate::client::topic_admin::delete::{Row, delete, delete_failure, is_deletion_disabled};
+use crate::client::topic_admin::select::matching;
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
-use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
-use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
 use serde_json::json;
 
@@ -32,11 +28,6 @@ pub struct Args {
     change: ChangeArgs,
     #[command(flatten)]
     pub common: CommonArgs,
-}
-
-struct Row {
-    topic: String,
-    result: &'static str,
 }
 
 const COLUMNS: &[Column<Row>] = &[
@@ -77,68 +68,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
     kafka.reset_deadline();
-    let mut retry = kafka.retry();
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    let mut open = names.clone();
-    while !open.is_empty() {
-        let request = DeleteTopicsRequest {
-            topics: open
-                .iter()
-                .map(|name| DeleteTopicState { name: Some(name.as_str().into()), ..Default::default() })
-                .collect(),
-            topic_names: open.iter().map(|name| name.as_str().into()).collect(),
-            timeout_ms: kafka.timeout_ms(),
-        };
-        let answer = kafka.call::<DeleteTopics>(To::Controller, &request)?;
-        let response = answer.read()?;
-        let mut again = Vec::new();
-        for result in &response.responses {
-            let name = result.name.as_deref().unwrap_or_default().to_string();
-            let code = match ErrorCode::from_code(result.error_code) {
-                // If the controller fails over before responding, the retry finds the topic already deleted.
-                ErrorCode::UnknownTopicOrPartition if existed.contains(&&name) => ErrorCode::None,
-                code => code,
-            };
-            let missing = code == ErrorCode::UnknownTopicOrPartition;
-            if !missing && verdict(code) == Verdict::Elsewhere && kafka.pause(&mut retry) {
-                again.push(name);
-                continue;
-            }
-            let fine = code.is_none() || (missing && args.if_exists);
-            if !fine {
-                failures.push(delete_failure(code, &name));
-            }
-            let result = match code {
-                ErrorCode::None => "deleted",
-                _ if fine => "absent",
-                code => code.name(),
-            };
-            rows.push(Row { topic: name, result });
-        }
-        if !again.is_empty() {
-            kafka.refresh::<&str>(&[])?;
-        }
-        open = again;
-    }
-    rows.sort_by_key(|row| names.iter().position(|name| *name == row.topic));
+    let (rows, failures) = delete(&mut kafka, &names, &existed, args.if_exists)?;
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, names.len())
-}
-
-fn delete_failure(code: ErrorCode, topic: &str) -> Failure {
-    let failure = Failure::from_error_code(code, format!("topic {topic}"), None);
-    if code == ErrorCode::UnknownTopicOrPartition {
-        failure.hint("add --if-exists to ignore missing topics")
-    } else {
-        failure
-    }
-}
-
-/// Whether the first broker has `delete.topic.enable=false`. Returns false if its settings cannot be read.
-fn is_deletion_disabled(kafka: &mut Kafka) -> bool {
-    let brokers: Vec<Entity> = kafka.cluster.brokers.keys().take(1).map(|id| Entity::Broker(*id)).collect();
-    let mut settings = kafka.describe_configs(&brokers, Documented::No).into_iter().flatten().flatten().flatten();
-    settings.any(|setting| {
-        setting.name == "delete.topic.enable" && setting.value.is_some_and(|value| value.eq_ignore_ascii_case("false"))
-    })
 }

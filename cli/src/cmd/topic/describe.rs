@@ -1,20 +1,17 @@
 //! `kq topic describe`.
 
-use super::full_match_regex;
 use super::list::replication_factor;
-use super::offsets::split;
 use crate::args::CommonArgs;
-use crate::client::configs::{Documented, Entity, Setting, Source};
-use crate::client::eligible::Eligible;
-use crate::client::moves::{Reassignment, Reassignments, is_under_min_isr, is_under_replicated};
-use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
-use crate::client::{Kafka, To};
+use crate::client::configs::Setting;
+use crate::client::moves::Reassignments;
+use crate::client::offsets::TopicPartition;
+use crate::client::topic_admin::describe::{
+    Offsets, PartitionRow, Size, TopicDescription, describe, offsets, partition_rows, sizes,
+};
 use crate::cmd::{Ctx, quorum};
 use crate::output::failure::Failure;
 use crate::output::{Column, Format, Ui, section};
 use clap::ValueEnum;
-use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
-use kq::client::{Partition, Topic};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -75,64 +72,6 @@ impl Args {
     }
 }
 
-/// A topic's metadata and settings.
-struct TopicDescription {
-    topic: Topic,
-    settings: Option<Vec<Setting>>,
-}
-
-impl TopicDescription {
-    fn setting(&self, name: &str) -> Option<&Setting> {
-        self.settings.as_ref()?.iter().find(|setting| setting.name == name)
-    }
-
-    fn changed(&self) -> impl Iterator<Item = &Setting> {
-        self.settings.iter().flatten().filter(|setting| setting.source != Source::DEFAULT)
-    }
-
-    /// Describes what acks=all guarantees for this topic. A broker whose default is `flush.messages=1` uses group
-    /// commit.
-    fn durability(&self) -> Option<String> {
-        let flush = self.setting("flush.messages")?;
-        Some(match (flush.value.as_deref(), flush.default.as_deref()) {
-            (Some("1"), Some("1")) => "acks=all: on disk (group commit)".to_string(),
-            (Some("1"), _) => "acks=all: on disk (flush.messages=1)".to_string(),
-            _ => "acks=all: page cache".to_string(),
-        })
-    }
-}
-
-/// The data for one row of the partition table.
-struct PartitionRow {
-    topic: String,
-    partition: Partition,
-    /// `min.insync.replicas`, if known.
-    min_isr: Option<usize>,
-    eligible: Eligible,
-    moving: Option<Reassignment>,
-}
-
-impl PartitionRow {
-    fn is_under_replicated(&self) -> bool {
-        is_under_replicated(&self.partition, self.moving.as_ref())
-    }
-
-    fn is_under_min_isr(&self) -> bool {
-        self.min_isr.is_some_and(|min| is_under_min_isr(&self.partition, min))
-    }
-
-    /// Returns the most severe condition that applies.
-    fn health(&self) -> &'static str {
-        match self.partition.leader {
-            None => "unavailable",
-            _ if self.is_under_min_isr() => "under-min-isr",
-            _ if self.is_under_replicated() => "under-replicated",
-            _ if self.moving.is_some() => "moving",
-            _ => "ok",
-        }
-    }
-}
-
 const SUMMARY: &[Column<TopicDescription>] = &[
     Column::new("topic", "string: topic name", |d| json!(d.topic.name)),
     Column::new("id", "string: topic id, which never changes", |d| json!(d.topic.id.to_text())),
@@ -185,25 +124,12 @@ const PARTITIONS: &[Column<PartitionRow>] = &[
     }),
 ];
 
-struct Offsets {
-    key: TopicPartition,
-    start: Option<i64>,
-    end: Option<i64>,
-}
-
 const OFFSETS: &[Column<Offsets>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.key.0)),
     Column::new("partition", "integer: partition index", |r| json!(r.key.1)),
     Column::new("start", "integer or null: log start offset", |r| json!(r.start)),
     Column::new("end", "integer or null: the offset after the last record", |r| json!(r.end)),
 ];
-
-struct Size {
-    key: TopicPartition,
-    broker: i32,
-    bytes: i64,
-    dir: String,
-}
 
 const SIZES: &[Column<Size>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.key.0)),
@@ -227,26 +153,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut moves = Reassignments::new();
     if !ui.wants_schema() {
         let kafka = kafka.insert(ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?);
-        described = describe(kafka, args)?;
+        described = describe(kafka, &args.names, args.regex.as_deref(), args.with_overrides)?;
         let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
         eligible = kafka.eligible(&names)?;
         if quorum::check_leader(ui, kafka) {
             moves = kafka.moves_if_supported()?;
         }
     }
-    let mut lines: Vec<PartitionRow> = Vec::new();
-    for d in &described {
-        for partition in &d.topic.partitions {
-            let place = (d.topic.name.clone(), partition.index);
-            lines.push(PartitionRow {
-                partition: partition.clone(),
-                min_isr: d.setting("min.insync.replicas").and_then(|setting| setting.value.as_ref()?.parse().ok()),
-                eligible: eligible.get(&place).cloned().unwrap_or_default(),
-                moving: moves.get(&place).cloned(),
-                topic: place.0,
-            });
-        }
-    }
+    let mut lines = partition_rows(&described, &eligible, &moves);
     lines.retain(|line| matches_filters(args, line));
     if ui.format() == Format::Tsv && args.sections.is_empty() {
         return print_kafka_format(ui, args, &described, &lines);
@@ -289,92 +203,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, keys.len())
 }
 
-fn describe(kafka: &mut Kafka, args: &Args) -> Result<Vec<TopicDescription>, Failure> {
-    if args.names.is_empty() {
-        kafka.refresh_all()?;
-    } else {
-        kafka.refresh(&args.names)?;
-    }
-    let regex = args.regex.as_deref().map(full_match_regex).transpose()?;
-    let mut failures = Vec::new();
-    let mut topics = Vec::new();
-    let named: Vec<String> = if args.names.is_empty() {
-        let all = kafka.cluster.topics.values();
-        let shown = |topic: &&Topic| match &regex {
-            Some(regex) => regex.is_match(&topic.name),
-            None => !topic.internal,
-        };
-        all.filter(shown).map(|topic| topic.name.clone()).collect()
-    } else {
-        args.names.clone()
-    };
-    for name in &named {
-        match kafka.topic(name) {
-            Ok(topic) => topics.push(topic.clone()),
-            Err(failure) => failures.push(failure),
-        }
-    }
-    Failure::of_many(failures, named.len())?;
-    let entities: Vec<Entity> = topics.iter().map(|topic| Entity::Topic(topic.name.clone())).collect();
-    let settings = kafka.describe_configs(&entities, Documented::No)?;
-    let described =
-        topics.into_iter().zip(settings).map(|(topic, settings)| TopicDescription { topic, settings: settings.ok() });
-    Ok(described.filter(|d| !args.with_overrides || d.changed().any(|s| s.source == Source(1))).collect())
-}
-
 fn matches_filters(args: &Args, line: &PartitionRow) -> bool {
     !args.filters()
         || (args.under_replicated && line.is_under_replicated())
         || (args.unavailable && line.partition.leader.is_none())
         || (args.under_min_isr && line.is_under_min_isr())
         || (args.at_min_isr && line.min_isr == Some(line.partition.isr.len()))
-}
-
-/// Returns the start and end offsets of `keys`. They are known only for `led`, the partitions with a leader.
-fn offsets(
-    kafka: &mut Kafka,
-    keys: &[TopicPartition],
-    led: &[TopicPartition],
-    failures: &mut Vec<Failure>,
-) -> Result<Vec<Offsets>, Failure> {
-    let starts = split(kafka.list_offsets(led, EARLIEST)?, failures);
-    let ends = split(kafka.list_offsets(led, LATEST)?, &mut Vec::new());
-    let row = |key: &TopicPartition| Offsets {
-        key: key.clone(),
-        start: starts.get(key).map(|found| found.0),
-        end: ends.get(key).map(|found| found.0),
-    };
-    Ok(keys.iter().map(row).collect())
-}
-
-fn sizes(kafka: &mut Kafka, keys: &[TopicPartition]) -> Result<Vec<Size>, Failure> {
-    let mut asked: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for (topic, partition) in keys {
-        asked.entry(topic).or_default().push(*partition);
-    }
-    let mut rows = Vec::new();
-    for id in kafka.cluster.brokers.keys().copied().collect::<Vec<_>>() {
-        let topics = asked
-            .iter()
-            .map(|(topic, partitions)| DescribableLogDirTopic {
-                topic: (*topic).into(),
-                partitions: partitions.clone(),
-            })
-            .collect();
-        let answer = kafka.call::<DescribeLogDirs>(To::Broker(id), &DescribeLogDirsRequest { topics: Some(topics) })?;
-        for dir in &answer.read()?.results {
-            for topic in &dir.topics {
-                rows.extend(topic.partitions.iter().map(|partition| Size {
-                    key: (topic.name.to_string(), partition.partition_index),
-                    broker: id,
-                    bytes: partition.partition_size,
-                    dir: dir.log_dir.to_string(),
-                }));
-            }
-        }
-    }
-    rows.sort_by(|a, b| (&a.key, a.broker).cmp(&(&b.key, b.broker)));
-    Ok(rows)
 }
 
 /// Prints the tab-separated format of `kafka-topics.sh --describe`.

@@ -1,31 +1,14 @@
 //! `kq topic elect-leaders`.
 
-use super::offsets::select_partitions;
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::Kafka;
 use crate::client::moves::Results;
 use crate::client::offsets::TopicPartition;
+use crate::client::topic_admin::elect::{Kind, elect, leader_of, predict_failures, scope};
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
-use clap::ValueEnum;
-use kq::client::Partition;
 use kq::error::ErrorCode;
 use serde_json::json;
-use std::time::{Duration, Instant};
-
-/// Time allowed for a new leader to appear in broker metadata.
-const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Election type.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
-enum Kind {
-    /// Elect the first replica, if it is in sync
-    #[default]
-    Preferred,
-    /// For partitions without a leader, elect any live replica. Records may be lost
-    Unclean,
-}
 
 /// Run a preferred leader election, or an unclean election for partitions without a leader
 #[derive(clap::Args, Debug)]
@@ -75,13 +58,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Err(Failure::usage("-p requires exactly one topic"));
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let scope = scope(&mut kafka, args)?;
-    let needed = |partition: &Partition| match args.kind {
-        Kind::Preferred => partition.leader != partition.replicas.first().copied(),
-        Kind::Unclean => partition.leader.is_none(),
-    };
+    let scope = scope(&mut kafka, &args.names, &args.partitions)?;
     let wanted: Vec<TopicPartition> =
-        scope.iter().filter(|(_, partition)| needed(partition)).map(|(place, _)| place.clone()).collect();
+        scope.iter().filter(|(_, partition)| args.kind.is_needed(partition)).map(|(place, _)| place.clone()).collect();
     let mut results = Results::new();
     if !args.change.dry_run && !wanted.is_empty() {
         if args.kind == Kind::Unclean {
@@ -94,26 +73,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             args.change.confirm(ui, &what)?;
             kafka.reset_deadline();
         }
-        let kind = if args.kind == Kind::Unclean { 1 } else { 0 };
-        results = kafka.elect(kind, &wanted)?;
-        await_new_leaders(&mut kafka, &results)?;
+        results = elect(&mut kafka, args.kind, &wanted)?;
     }
-    for (place, partition) in scope.iter().filter(|(_, partition)| args.change.dry_run && needed(partition)) {
-        // ElectLeaders has no validate-only mode, so a dry run repeats the controller's check here.
-        let is_up = |id: &i32| kafka.cluster.brokers.contains_key(id) && !partition.offline.contains(id);
-        let code = match args.kind {
-            Kind::Preferred
-                if !partition.replicas.first().is_some_and(|id| is_up(id) && partition.isr.contains(id)) =>
-            {
-                ErrorCode::PreferredLeaderNotAvailable
-            }
-            Kind::Unclean if !partition.replicas.iter().any(is_up) => ErrorCode::EligibleLeadersNotAvailable,
-            _ => continue,
-        };
-        results.insert(
-            place.clone(),
-            Err(Failure::from_error_code(code, format!("topic {}, partition {}", place.0, place.1), None)),
-        );
+    if args.change.dry_run {
+        results = predict_failures(&kafka, args.kind, &scope);
     }
     let mut failures = Vec::new();
     let mut rows = Vec::new();
@@ -145,50 +108,4 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         });
     }
     Failure::of_many(failures, rows.len())
-}
-
-/// Returns the selected partitions.
-fn scope(kafka: &mut Kafka, args: &Args) -> Result<Vec<(TopicPartition, Partition)>, Failure> {
-    if args.names.is_empty() {
-        kafka.refresh_all()?;
-    } else {
-        kafka.refresh(&args.names)?;
-    }
-    let names: Vec<String> = match &args.names[..] {
-        [] => kafka.cluster.topics.keys().cloned().collect(),
-        names => names.to_vec(),
-    };
-    let mut scope = Vec::new();
-    for name in &names {
-        let partitions = kafka.topic(name)?.partitions.clone();
-        let places = select_partitions(kafka, name, &args.partitions)?;
-        let of = |place: &TopicPartition| partitions.iter().find(|partition| partition.index == place.1).cloned();
-        scope.extend(places.into_iter().filter_map(|place| Some((place.clone(), of(&place)?))));
-    }
-    Ok(scope)
-}
-
-fn leader_of(kafka: &Kafka, place: &TopicPartition) -> Option<i32> {
-    let topic = kafka.cluster.topics.get(&place.0)?;
-    topic.partitions.iter().find(|partition| partition.index == place.1)?.leader
-}
-
-/// Waits briefly for the new leaders to appear in the metadata.
-fn await_new_leaders(kafka: &mut Kafka, results: &Results) -> Result<(), Failure> {
-    let mut names: Vec<&String> = results.keys().map(|place| &place.0).collect();
-    names.dedup();
-    let before: Vec<(TopicPartition, Option<i32>)> = results
-        .iter()
-        .filter(|(_, result)| result.is_ok())
-        .map(|(place, _)| (place.clone(), leader_of(kafka, place)))
-        .collect();
-    let until = Instant::now() + METADATA_TIMEOUT;
-    loop {
-        kafka.refresh(&names)?;
-        let all_changed = before.iter().all(|(place, leader)| leader_of(kafka, place) != *leader);
-        if all_changed || Instant::now() >= until {
-            return Ok(());
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }

@@ -1,8 +1,8 @@
 //! `kq topic list`.
 
-use super::full_match_regex;
 use crate::args::CommonArgs;
 use crate::client::moves::{Reassignments, under_replicated};
+use crate::client::topic_admin::select::full_match_regex;
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Column, Format, Ui};

@@ -10,13 +10,8 @@ mod moves;
 mod offsets;
 mod trim;
 
-pub use offsets::select_partitions;
-
 use super::{Ctx, perform};
-use crate::client::Kafka;
-use crate::output::failure::Failure;
 use clap::Subcommand;
-use regex_lite::Regex;
 
 /// Subcommands of `kq topic`.
 #[derive(Subcommand, Debug)]
@@ -54,18 +49,4 @@ impl Verb {
             Verb::Move(args) => perform("topic.move", args.common.settings(), |ui| moves::run(ui, ctx, &args)),
         }
     }
-}
-
-/// Compiles a regex that must match the entire name.
-fn full_match_regex(pattern: &str) -> Result<Regex, Failure> {
-    Regex::new(&format!("^(?:{pattern})$"))
-        .map_err(|error| Failure::usage(format!("-r {pattern}: invalid regular expression")).because(error))
-}
-
-/// Returns the existing topics that match `pattern`. Internal topics never match, so `-r '.*'` does not affect them.
-fn matching(kafka: &mut Kafka, pattern: &str) -> Result<Vec<String>, Failure> {
-    let regex = full_match_regex(pattern)?;
-    kafka.refresh_all()?;
-    let topics = kafka.cluster.topics.values().filter(|topic| !topic.internal && regex.is_match(&topic.name));
-    Ok(topics.map(|topic| topic.name.clone()).collect())
 }

@@ -1,14 +1,13 @@
 //! `kq topic offsets`.
 
 use crate::args::CommonArgs;
-use crate::client::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, TopicPartition};
+use crate::client::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, TopicPartition, select_partitions};
+use crate::client::topic_admin::lookup::split;
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::{format_time, now_ms, parse_time};
-use kq::error::ErrorCode;
 use serde_json::json;
-use std::collections::BTreeMap;
 
 /// Show the start and end offset of each partition, or the offset at a given time
 #[derive(clap::Args, Debug)]
@@ -60,46 +59,6 @@ const AT: &[Column<OffsetAtTimeRow>] = &[
 
 fn found_offset(row: &OffsetAtTimeRow) -> Option<OffsetAndTimestamp> {
     row.found.filter(|found| found.0 >= 0)
-}
-
-/// Returns the partitions listed in `chosen`, or all partitions of `topic` if the list is empty.
-///
-/// # Errors
-/// If a listed partition does not exist.
-pub fn select_partitions(
-    kafka: &crate::client::Kafka,
-    topic: &str,
-    chosen: &[i32],
-) -> Result<Vec<TopicPartition>, Failure> {
-    let all: Vec<i32> =
-        kafka.cluster.topics.get(topic).map_or(Vec::new(), |t| t.partitions.iter().map(|p| p.index).collect());
-    if let Some(missing) = chosen.iter().find(|p| !all.contains(p)) {
-        let what = format!("topic {topic} has no partition {missing}");
-        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), what).hint(format!(
-            "the topic has {} partition(s), numbered 0 to {}",
-            all.len(),
-            all.len().saturating_sub(1)
-        )));
-    }
-    let wanted = all.iter().filter(|p| chosen.is_empty() || chosen.contains(p));
-    Ok(wanted.map(|&partition| (topic.to_string(), partition)).collect())
-}
-
-/// Returns the successful lookups and appends the errors to `failures`.
-pub fn split(
-    found: BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>,
-    failures: &mut Vec<Failure>,
-) -> BTreeMap<TopicPartition, OffsetAndTimestamp> {
-    let mut good = BTreeMap::new();
-    for ((topic, partition), result) in found {
-        match result {
-            Ok(found) => drop(good.insert((topic, partition), found)),
-            Err(code) => {
-                failures.push(Failure::from_error_code(code, format!("topic {topic}, partition {partition}"), None))
-            }
-        }
-    }
-    good
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {

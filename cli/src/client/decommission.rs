@@ -1,0 +1,157 @@
+//! Moves all replicas off a broker, or cancels those reassignments.
+
+use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
+use crate::client::offsets::TopicPartition;
+use crate::client::placement::{Assignments, drain};
+use crate::client::reassignment;
+use crate::client::reassignment::{Row, format_partitions};
+use crate::client::{Kafka, brokers, unknown_broker};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use std::collections::BTreeMap;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// How long to wait for leaderless partitions to get a leader.
+const LEADER_WAIT: Duration = Duration::from_secs(5);
+/// Poll interval during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Current state of the broker's decommission.
+pub struct DecommissionState {
+    pub up: bool,
+    /// Target replicas of every partition in the cluster.
+    targets: Assignments,
+    /// Current replicas of every partition hosted on this broker.
+    pub hosted: Assignments,
+    /// Hosted partitions without a leader. A new replica would have no source to copy from.
+    pub leaderless: Vec<TopicPartition>,
+    pub moves: Reassignments,
+}
+
+/// Fetches the state, and waits up to [`LEADER_WAIT`] for leaderless partitions to get a leader.
+pub fn await_leaders(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Failure> {
+    let mut standing = fetch_state(kafka, id)?;
+    let leader_deadline = Instant::now() + LEADER_WAIT;
+    while !standing.leaderless.is_empty() && Instant::now() < leader_deadline {
+        sleep(POLL_INTERVAL);
+        standing = fetch_state(kafka, id)?;
+    }
+    Ok(standing)
+}
+
+/// Plans new replicas for the partitions that are not yet being moved off the broker.
+pub fn plan_remaining(kafka: &Kafka, standing: &DecommissionState, id: i32) -> Result<Assignments, Failure> {
+    drain(&standing.targets, id, &reassignment::live_brokers(kafka)).map_err(|stuck| {
+        Failure::new(
+            "INVALID_REPLICATION_FACTOR",
+            format!("no other broker is available for {}", format_partitions(&stuck)),
+        )
+        .hint(
+            "start another broker first, or reduce the replication factor of these partitions: kq topic move \
+                 NAME -p 0:1,2",
+        )
+    })
+}
+
+/// Fetches the broker's replicas and the reassignments in progress.
+pub fn fetch_state(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Failure> {
+    // List reassignments first, so that one that completes between the two calls is not mistaken for extra replicas.
+    let moves = kafka.moves()?;
+    let brokers = brokers::rows(kafka)?;
+    let names: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
+    let all = reassignment::assignments(kafka, &names);
+    let mut here = all.clone();
+    here.retain(|_, replicas| replicas.contains(&id));
+    let known = brokers.iter().find(|row| row.broker.id == id);
+    // If the cluster does not report fenced brokers, this broker may be registered even though it is not listed.
+    if known.is_none() && here.is_empty() && brokers::reports_fenced_brokers(kafka)? {
+        return Err(unknown_broker(id));
+    }
+    let up = known.is_some_and(|row| !row.fenced);
+    let mut stranded = Vec::new();
+    for topic in kafka.cluster.topics.values() {
+        let alone = topic.partitions.iter().filter(|p| p.replicas.contains(&id) && p.leader.is_none());
+        stranded.extend(alone.map(|p| (topic.name.clone(), p.index)));
+    }
+    let mut goes = all;
+    goes.extend(moves.iter().map(|(place, moving)| (place.clone(), moving.target())));
+    Ok(DecommissionState { up, targets: goes, hosted: here, leaderless: stranded, moves })
+}
+
+/// The partitions still on the broker that are being moved off it, with their target replicas.
+pub fn leaving(standing: &DecommissionState, id: i32) -> Assignments {
+    let leaves = standing.hosted.keys().filter_map(|place| {
+        let target = standing.targets.get(place)?;
+        (!target.contains(&id)).then(|| (place.clone(), target.clone()))
+    });
+    leaves.collect()
+}
+
+/// Cancels the reassignments of these partitions.
+pub fn cancel_moves(kafka: &mut Kafka, origins: &Assignments) -> Result<Results, Failure> {
+    Ok(match origins.is_empty() {
+        true => Results::new(),
+        false => kafka.reassign(
+            &origins.keys().map(|place| (place.clone(), None)).collect(),
+            ReplicationFactorPolicy::MayChange,
+        )?,
+    })
+}
+
+/// Moves all replicas off the broker, including any created meanwhile, and keeps `standing` up to date.
+pub fn move_replicas(
+    ui: &mut Ui,
+    kafka: &mut Kafka,
+    id: i32,
+    timeout: Option<Duration>,
+    standing: &mut DecommissionState,
+) -> Result<(Vec<Row>, Vec<Failure>), Failure> {
+    let deadline = timeout.map(|timeout| Instant::now() + timeout);
+    let mut rows: BTreeMap<TopicPartition, Row> = BTreeMap::new();
+    let mut failures = Vec::new();
+    while !standing.hosted.is_empty() && failures.is_empty() {
+        let plan = plan_remaining(kafka, standing, id)?;
+        let results = match plan.is_empty() {
+            true => Results::new(),
+            false => {
+                let orders = plan.iter().map(|(place, to)| (place.clone(), Some(to.clone())));
+                // A reassignment in progress may change the replication factor, and the plan is based on its target.
+                let replans = plan.keys().any(|place| standing.moves.contains_key(place));
+                kafka.reassign(
+                    &orders.collect(),
+                    if replans { ReplicationFactorPolicy::MayChange } else { ReplicationFactorPolicy::Fixed },
+                )?
+            }
+        };
+        let mut wanted = leaving(standing, id);
+        wanted.extend(plan);
+        for (place, after) in &wanted {
+            let before = standing.hosted.get(place).cloned().unwrap_or_default();
+            let result = match results.get(place) {
+                Some(Err(failure)) => failure.code.clone(),
+                _ => "moving".into(),
+            };
+            rows.insert(place.clone(), Row { partition: place.clone(), before, after: after.clone(), result });
+        }
+        failures.extend(results.into_values().filter_map(Result::err));
+        wanted.retain(|place, _| rows.get(place).is_some_and(|row| row.result == "moving"));
+        match reassignment::wait(ui, kafka, &wanted, deadline) {
+            Ok(words) => {
+                for (place, word) in words {
+                    rows.entry(place).and_modify(|row| row.result = word.into());
+                }
+            }
+            Err(failure) => failures.push(failure),
+        }
+        if failures.is_empty() {
+            *standing = fetch_state(kafka, id)?;
+            // Do not resubmit a reassignment that another client cancelled.
+            let is_off = |row: &&Row| row.result == "called-off" && standing.hosted.contains_key(&row.partition);
+            let off = rows.values().filter(is_off).filter(|row| !standing.moves.contains_key(&row.partition));
+            let text = |row: &Row| format!("topic {}, partition {} did not move", row.partition.0, row.partition.1);
+            failures.extend(off.map(|row| Failure::new("CALLED_OFF", text(row))));
+        }
+    }
+    Ok((rows.into_values().collect(), failures))
+}

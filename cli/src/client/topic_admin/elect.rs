@@ -1,0 +1,115 @@
+//! Runs leader elections, or predicts their failures for a dry run.
+
+use crate::client::Kafka;
+use crate::client::moves::Results;
+use crate::client::offsets::{TopicPartition, select_partitions};
+use crate::output::failure::Failure;
+use clap::ValueEnum;
+use kq::client::Partition;
+use kq::error::ErrorCode;
+use std::time::{Duration, Instant};
+
+/// Time allowed for a new leader to appear in broker metadata.
+const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Election type.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
+pub enum Kind {
+    /// Elect the first replica, if it is in sync
+    #[default]
+    Preferred,
+    /// For partitions without a leader, elect any live replica. Records may be lost
+    Unclean,
+}
+
+impl Kind {
+    /// Whether the partition needs an election of this type.
+    pub fn is_needed(self, partition: &Partition) -> bool {
+        match self {
+            Kind::Preferred => partition.leader != partition.replicas.first().copied(),
+            Kind::Unclean => partition.leader.is_none(),
+        }
+    }
+}
+
+/// Runs the elections and waits briefly for the new leaders.
+pub fn elect(kafka: &mut Kafka, kind: Kind, wanted: &[TopicPartition]) -> Result<Results, Failure> {
+    let kind = if kind == Kind::Unclean { 1 } else { 0 };
+    let results = kafka.elect(kind, wanted)?;
+    await_new_leaders(kafka, &results)?;
+    Ok(results)
+}
+
+/// Returns the failures that the elections would have.
+pub fn predict_failures(kafka: &Kafka, kind: Kind, scope: &[(TopicPartition, Partition)]) -> Results {
+    let mut results = Results::new();
+    for (place, partition) in scope.iter().filter(|(_, partition)| kind.is_needed(partition)) {
+        // ElectLeaders has no validate-only mode, so a dry run repeats the controller's check here.
+        let is_up = |id: &i32| kafka.cluster.brokers.contains_key(id) && !partition.offline.contains(id);
+        let code = match kind {
+            Kind::Preferred
+                if !partition.replicas.first().is_some_and(|id| is_up(id) && partition.isr.contains(id)) =>
+            {
+                ErrorCode::PreferredLeaderNotAvailable
+            }
+            Kind::Unclean if !partition.replicas.iter().any(is_up) => ErrorCode::EligibleLeadersNotAvailable,
+            _ => continue,
+        };
+        results.insert(
+            place.clone(),
+            Err(Failure::from_error_code(code, format!("topic {}, partition {}", place.0, place.1), None)),
+        );
+    }
+    results
+}
+
+/// Returns the selected partitions.
+pub fn scope(
+    kafka: &mut Kafka,
+    topics: &[String],
+    chosen: &[i32],
+) -> Result<Vec<(TopicPartition, Partition)>, Failure> {
+    if topics.is_empty() {
+        kafka.refresh_all()?;
+    } else {
+        kafka.refresh(topics)?;
+    }
+    let names: Vec<String> = match topics {
+        [] => kafka.cluster.topics.keys().cloned().collect(),
+        names => names.to_vec(),
+    };
+    let mut scope = Vec::new();
+    for name in &names {
+        let partitions = kafka.topic(name)?.partitions.clone();
+        let places = select_partitions(kafka, name, chosen)?;
+        let of = |place: &TopicPartition| partitions.iter().find(|partition| partition.index == place.1).cloned();
+        scope.extend(places.into_iter().filter_map(|place| Some((place.clone(), of(&place)?))));
+    }
+    Ok(scope)
+}
+
+/// Returns the partition's leader from the cached metadata.
+pub fn leader_of(kafka: &Kafka, place: &TopicPartition) -> Option<i32> {
+    let topic = kafka.cluster.topics.get(&place.0)?;
+    topic.partitions.iter().find(|partition| partition.index == place.1)?.leader
+}
+
+/// Waits briefly for the new leaders to appear in the metadata.
+fn await_new_leaders(kafka: &mut Kafka, results: &Results) -> Result<(), Failure> {
+    let mut names: Vec<&String> = results.keys().map(|place| &place.0).collect();
+    names.dedup();
+    let before: Vec<(TopicPartition, Option<i32>)> = results
+        .iter()
+        .filter(|(_, result)| result.is_ok())
+        .map(|(place, _)| (place.clone(), leader_of(kafka, place)))
+        .collect();
+    let until = Instant::now() + METADATA_TIMEOUT;
+    loop {
+        kafka.refresh(&names)?;
+        let all_changed = before.iter().all(|(place, leader)| leader_of(kafka, place) != *leader);
+        if all_changed || Instant::now() >= until {
+            return Ok(());
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}

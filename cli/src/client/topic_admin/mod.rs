@@ -1,0 +1,11 @@
+//! Topic administration: the requests, planning and polling behind `kq topic`.
+
+pub mod alter;
+pub mod create;
+pub mod delete;
+pub mod describe;
+pub mod elect;
+pub mod lookup;
+pub mod reassign;
+pub mod select;
+pub mod trim;

@@ -1,0 +1,280 @@
+//! Plans, starts, awaits and cancels the reassignments of selected topics.
+
+use crate::client::Kafka;
+use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
+use crate::client::offsets::TopicPartition;
+use crate::client::placement::{Assignments, Load, spread};
+use crate::client::reassignment;
+use crate::client::reassignment::Row;
+use crate::client::reassignment_file;
+use crate::client::throttle::Throttle;
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// A partition and its replicas.
+#[derive(Clone, Debug)]
+pub struct PartitionAssignment {
+    pub index: i32,
+    pub replicas: Vec<i32>,
+}
+
+/// The reassignments to start or cancel.
+pub struct MoveRequest<'a> {
+    pub names: &'a [String],
+    /// Explicit replicas, used if there is no plan file and `brokers` is empty.
+    pub parts: &'a [PartitionAssignment],
+    /// Brokers to spread the partitions over.
+    pub brokers: &'a [i32],
+    pub plan: Option<&'a Path>,
+    pub cancel: bool,
+    /// File that receives the current assignment.
+    pub export: Option<&'a Path>,
+    pub wait: bool,
+    /// Replication limit in bytes per second for each broker.
+    pub throttle: Option<u64>,
+    /// Apply the plan. Otherwise it is only computed.
+    pub yes: bool,
+    /// Limit on the wait.
+    pub timeout: Option<Duration>,
+}
+
+/// The result of a [`MoveRequest`].
+pub struct MoveOutcome {
+    pub rows: Vec<Row>,
+    pub failures: Vec<Failure>,
+    /// The wait ended with a failure, such as a timeout.
+    pub wait_failed: bool,
+}
+
+/// A reassignment in progress.
+pub struct Ongoing {
+    pub topic: String,
+    pub partition: i32,
+    pub replicas: Vec<i32>,
+    pub target: Vec<i32>,
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
+    pub behind: Vec<i32>,
+}
+
+/// Plans the request and applies it if `yes` is set. Returns `None` if it selects no partitions.
+pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Result<Option<MoveOutcome>, Failure> {
+    let moves = kafka.moves()?;
+    let (before, wanted) =
+        if request.cancel { cancel_targets(request, &moves) } else { targets(kafka, request, &moves)? };
+    if wanted.is_empty() {
+        if request.cancel && request.yes {
+            // A cancelled or interrupted command may have left a throttle.
+            remove_leftover_throttle(ui, kafka, request.names.iter().cloned());
+        }
+        return Ok(None);
+    }
+    // A partition being reassigned has both old and new replicas. Only the old ones count as its origin.
+    let mut origins = before.clone();
+    origins.extend(moves.iter().filter(|(place, _)| before.contains_key(*place)).map(|(p, m)| (p.clone(), m.origin())));
+    if let Some(path) = request.export {
+        reassignment_file::write(path, &origins)?;
+    }
+    let moves_already =
+        |place: &TopicPartition, target: &Vec<i32>| moves.get(place).is_some_and(|moving| moving.target() == *target);
+    let same =
+        |place: &TopicPartition, target: &Vec<i32>| before.get(place) == Some(target) && !moves.contains_key(place);
+    let changed: Assignments = wanted
+        .iter()
+        .filter(|(place, target)| request.cancel || !(same(place, target) || moves_already(place, target)))
+        .map(|(place, target)| (place.clone(), target.clone()))
+        .collect();
+    let mut results: Results = BTreeMap::new();
+    // Set the throttle before any data is copied. Reassignments already in progress get the new rate.
+    let mut moving = wanted.clone();
+    moving.retain(|place, target| !same(place, target));
+    let rate = request.throttle.filter(|_| request.yes && !moving.is_empty());
+    let throttle = rate.map(|rate| Throttle::set(kafka, rate, &origins, &moving)).transpose()?;
+    if request.yes && request.throttle.is_some() && throttle.is_none() {
+        // An interrupted command may have left its throttle after all reassignments completed.
+        remove_leftover_throttle(ui, kafka, wanted.keys().map(|place| place.0.clone()));
+    }
+    if request.yes && !changed.is_empty() {
+        let orders = changed.iter().map(|(place, to)| (place.clone(), (!request.cancel).then(|| to.clone())));
+        let replans = changed.keys().any(|place| moves.contains_key(place));
+        let factor = if request.brokers.is_empty() || replans {
+            ReplicationFactorPolicy::MayChange
+        } else {
+            ReplicationFactorPolicy::Fixed
+        };
+        results = match kafka.reassign(&orders.collect(), factor) {
+            Ok(results) => results,
+            Err(failure) => {
+                // No reassignment started, so remove the throttle.
+                let _ = throttle.map(|throttle| throttle.remove(kafka));
+                return Err(failure);
+            }
+        };
+    }
+    if request.cancel && request.yes {
+        remove_leftover_throttle(ui, kafka, wanted.keys().map(|place| place.0.clone()));
+    }
+    let refused = |place: &TopicPartition| matches!(results.get(place), Some(Err(_)));
+    let mut awaited = wanted.clone();
+    awaited.retain(|place, target| !same(place, target) && !refused(place));
+    let mut late = None;
+    let mut arrived = BTreeMap::new();
+    if request.yes && request.wait && !awaited.is_empty() {
+        let deadline = request.timeout.map(|timeout| Instant::now() + timeout);
+        match reassignment::wait(ui, kafka, &awaited, deadline) {
+            Ok(words) => arrived = words,
+            Err(failure) => late = Some(failure),
+        }
+    }
+    match (throttle, &mut late) {
+        (Some(throttle), None) => throttle.remove(kafka)?,
+        (Some(_), Some(failure)) => {
+            failure.hint = Some(
+                "the reassignments continue and stay throttled: see the throttle with `kq config get`, and remove \
+                 it with `kq config unset`"
+                    .into(),
+            );
+        }
+        (None, _) => {}
+    }
+    let word = |place: &TopicPartition, target: &Vec<i32>| match results.get(place) {
+        Some(Err(failure)) => failure.code.clone(),
+        _ if request.cancel && request.yes => "called-off".to_string(),
+        _ if same(place, target) => "same".to_string(),
+        _ if arrived.contains_key(place) => arrived[place].to_string(),
+        Some(Ok(())) => "moving".to_string(),
+        None if moves_already(place, target) => "moving".to_string(),
+        None => "planned".to_string(),
+    };
+    let rows: Vec<Row> = wanted
+        .iter()
+        .map(|(place, target)| Row {
+            partition: place.clone(),
+            before: before.get(place).cloned().unwrap_or_default(),
+            after: target.clone(),
+            result: word(place, target),
+        })
+        .collect();
+    let wait_failed = late.is_some();
+    // Another client cancelled the reassignment or deleted the topic. `--wait` must not report success.
+    let off = arrived.iter().filter(|(_, word)| !request.cancel && **word == "called-off");
+    let off = off.map(|(p, _)| Failure::new("CALLED_OFF", format!("topic {}, partition {} did not move", p.0, p.1)));
+    let failures: Vec<Failure> = results.into_values().filter_map(Result::err).chain(late).chain(off).collect();
+    Ok(Some(MoveOutcome { rows, failures, wait_failed }))
+}
+
+/// Removes any throttle left by an earlier command. A failure is only a warning.
+fn remove_leftover_throttle(ui: &Ui, kafka: &mut Kafka, topics: impl Iterator<Item = String>) {
+    if let Err(failure) = Throttle::leftover(kafka, topics).and_then(|left| left.remove(kafka)) {
+        ui.warn(format!("a throttle may still be set: {}", failure.message));
+    }
+}
+
+/// Returns the current and the original replicas of the selected reassignments.
+fn cancel_targets(request: &MoveRequest<'_>, moves: &Reassignments) -> (Assignments, Assignments) {
+    let mine = || moves.iter().filter(|((topic, _), _)| request.names.is_empty() || request.names.contains(topic));
+    let before = mine().map(|(place, moving)| (place.clone(), moving.replicas.clone())).collect();
+    (before, mine().map(|(place, moving)| (place.clone(), moving.origin())).collect())
+}
+
+/// Returns the current and the target replicas. A partition that is already being reassigned is planned from its
+/// target.
+fn targets(
+    kafka: &mut Kafka,
+    request: &MoveRequest<'_>,
+    moves: &Reassignments,
+) -> Result<(Assignments, Assignments), Failure> {
+    let planned = request.plan.map(reassignment_file::read).transpose()?;
+    let mut names: Vec<String> = match &planned {
+        Some(plan) => plan.keys().map(|place| place.0.clone()).collect(),
+        None => request.names.to_vec(),
+    };
+    names.sort();
+    names.dedup();
+    kafka.refresh(&names)?;
+    for name in &names {
+        kafka.topic(name)?;
+    }
+    let mut now = reassignment::assignments(kafka, &names);
+    let wanted = if let Some(plan) = planned {
+        plan
+    } else if request.brokers.is_empty() {
+        let [name] = &names[..] else {
+            return Err(Failure::usage("-p requires exactly one topic"));
+        };
+        request.parts.iter().map(|part| ((name.clone(), part.index), part.replicas.clone())).collect()
+    } else {
+        let mut goes = now.clone();
+        goes.extend(moves.iter().filter(|(place, _)| now.contains_key(*place)).map(|(p, m)| (p.clone(), m.target())));
+        spread_all(kafka, request, &names, &goes)?
+    };
+    if let Some((place, _)) = wanted.iter().find(|(place, _)| !now.contains_key(*place)) {
+        return Err(Failure::usage(format!("topic {} has no partition {}", place.0, place.1)));
+    }
+    let known: Vec<i32> = kafka.cluster.brokers.keys().copied().collect();
+    if let Some(id) =
+        wanted.values().flatten().find(|id| !known.contains(id) && !now.values().flatten().any(|n| n == *id))
+    {
+        return Err(broker_unavailable(*id));
+    }
+    now.retain(|place, _| wanted.contains_key(place));
+    Ok((now, wanted))
+}
+
+fn broker_unavailable(id: i32) -> Failure {
+    Failure::usage(format!("broker {id} does not exist or is down")).hint("see `kq broker list`")
+}
+
+fn spread_all(
+    kafka: &Kafka,
+    request: &MoveRequest<'_>,
+    names: &[String],
+    goes: &Assignments,
+) -> Result<Assignments, Failure> {
+    let sites = reassignment::live_brokers(kafka);
+    let chosen: Vec<_> = sites.iter().filter(|site| request.brokers.contains(&site.id)).cloned().collect();
+    if let Some(id) = request.brokers.iter().find(|id| !chosen.iter().any(|site| site.id == **id)) {
+        return Err(broker_unavailable(*id));
+    }
+    let (mut wanted, mut load) = (Assignments::new(), Load::default());
+    for name in names {
+        let mine = goes.iter().filter(|(place, _)| place.0 == *name).map(|(place, to)| (place.clone(), to.clone()));
+        let spread = spread(&mine.collect(), &chosen, &mut load).map_err(|most| {
+            let (has, many) = (chosen.len(), if chosen.len() == 1 { "broker" } else { "brokers" });
+            Failure::usage(format!(
+                "topic {name} has a partition with {most} replicas, which do not fit on {has} {many}"
+            ))
+        })?;
+        wanted.extend(spread);
+    }
+    Ok(wanted)
+}
+
+/// Returns the reassignments in progress for these topics, or for all topics if the list is empty.
+pub fn ongoing(kafka: &mut Kafka, topics: &[String]) -> Result<Vec<Ongoing>, Failure> {
+    let mut moves = kafka.moves()?;
+    moves.retain(|(topic, _), _| topics.is_empty() || topics.contains(topic));
+    let mut names: Vec<&String> = moves.keys().map(|place| &place.0).collect();
+    names.dedup();
+    kafka.refresh(&names)?;
+    let isr = |topic: &str, index: i32| {
+        let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions)?;
+        Some(&partitions.iter().find(|partition| partition.index == index)?.isr)
+    };
+    let row = |((topic, partition), moving): (&(String, i32), &crate::client::moves::Reassignment)| Ongoing {
+        topic: topic.clone(),
+        partition: *partition,
+        replicas: moving.replicas.clone(),
+        target: moving.target(),
+        behind: match isr(topic, *partition) {
+            Some(isr) => moving.target().into_iter().filter(|id| !isr.contains(id)).collect(),
+            None => moving.target(),
+        },
+        adding: moving.adding.clone(),
+        removing: moving.removing.clone(),
+    };
+    Ok(moves.iter().map(row).collect())
+}

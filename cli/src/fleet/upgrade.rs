@@ -1,0 +1,127 @@
+//! Plans a switch to another release: the state of the hosts, their order and the restarts.
+
+use crate::fleet::agent::service::{Probe, Releases, ServiceStatus, State};
+use crate::fleet::host::each;
+use crate::fleet::plan::{Plan, start_agent_read_only};
+use crate::fleet::release::Version;
+use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
+use crate::fleet::topology::{HostArgs, Node, Role, Topology};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// State of a host before the upgrade or rollback.
+pub struct HostState<'a> {
+    pub node: &'a Node,
+    service: ServiceStatus,
+    releases: Vec<Version>,
+    /// Partitions whose only replica is on this host.
+    pub single_replica_partitions: Vec<String>,
+}
+
+impl HostState<'_> {
+    /// Returns the running release, or the installed one if kqd is down.
+    fn version(&self) -> Option<Version> {
+        let running = self.service.running.as_ref().and_then(|running| running.release.as_ref());
+        running.or(self.service.release.as_ref())?.parse().ok()
+    }
+}
+
+/// How the hosts are restarted.
+pub struct RestartOptions<'a> {
+    /// Stop all hosts at once instead of restarting one at a time.
+    pub offline: bool,
+    pub skip_probe: bool,
+    pub hooks: &'a Hooks,
+    /// Timeout of each step that waits.
+    pub within: Duration,
+}
+
+/// The newest release that all hosts have and that is older than the newest in use.
+pub fn previous_release(seen: &[HostState<'_>]) -> Option<Version> {
+    let newest = seen.iter().filter_map(HostState::version).max()?;
+    let (first, others) = seen.split_first()?;
+    let on_all = |version: &&Version| others.iter().all(|seen| seen.releases.contains(version));
+    first.releases.iter().filter(|version| **version < newest).find(on_all).cloned()
+}
+
+/// Fetches the state of the selected hosts.
+pub fn fetch_hosts<'a>(ui: &Ui, hosts: &HostArgs, topology: &'a Topology) -> Result<Vec<HostState<'a>>, Failure> {
+    let nodes = hosts.nodes(topology)?;
+    let seen = each(&nodes, hosts.concurrency(), |node| {
+        let (mut agent, place) = start_agent_read_only(topology, node, hosts.connect_options())?;
+        let standing = agent.call(&State(place.clone()))?;
+        let releases = agent.call(&Releases(place.clone()))?;
+        let asked = standing.running.is_some() && node.is(Role::Broker);
+        // A failed probe is ignored here. It is repeated before the node restarts.
+        let probe = if asked { agent.call(&Probe::before(&place, Duration::ZERO)).ok() } else { None };
+        let alone = probe.and_then(|probe| serde_json::from_value(probe["single_replica"]["partitions"].clone()).ok());
+        Ok(HostState { node, service: standing, releases, single_replica_partitions: alone.unwrap_or_default() })
+    });
+    let (mut found, mut failures) = (Vec::new(), Vec::new());
+    for seen in seen {
+        match seen {
+            Ok(seen) => found.push(seen),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    Failure::of_hosts(ui, failures, nodes.len())?;
+    Ok(found)
+}
+
+/// Sorts the hosts: stopped nodes first, then the canary, and the active controller last.
+pub fn order(seen: &mut [HostState<'_>], canary: Option<i32>, leader: Option<i32>) -> Result<(), Failure> {
+    if let Some(canary) = canary.filter(|canary| !seen.iter().any(|seen| seen.node.id == *canary)) {
+        return Err(Failure::usage(format!("--canary {canary}: this node is not among the selected nodes")));
+    }
+    seen.sort_by_key(|seen| {
+        let id = Some(seen.node.id);
+        (seen.service.running.is_some(), id != canary, id == leader)
+    });
+    Ok(())
+}
+
+/// Returns the releases in use, other than `version`.
+pub fn other_releases(seen: &[HostState<'_>], version: &Version) -> BTreeSet<Version> {
+    seen.iter().filter_map(HostState::version).filter(|from| from != version).collect()
+}
+
+/// Adds the steps that restart the hosts with the release.
+pub fn add_restarts(
+    plan: Plan,
+    topology: &Topology,
+    seen: &[HostState<'_>],
+    version: &Version,
+    options: &RestartOptions<'_>,
+) -> Plan {
+    let within = options.within;
+    let (count, mut plan) = (seen.len(), plan);
+    if options.offline {
+        let version = version.to_string();
+        let stop = Stop { within, force: false, unless: Some(version.clone()) };
+        plan = plan.all(stop).all(Switch { version }).all(Start { within });
+    }
+    for (number, seen) in (1..).zip(seen).filter(|_| !options.offline) {
+        let (release, place) = (Some(version.to_string()), Some(format!("{number}/{}", count)));
+        let (when, probes, hooks) = (RestartPolicy::OtherRelease, !options.skip_probe, options.hooks.clone());
+        plan = plan.one(seen.node.id, Restart { when, probes, release, within, force: false, position: place, hooks });
+    }
+    if seen.len() == topology.nodes.len() {
+        plan = plan.one(seen[0].node.id, Healthy { within });
+    }
+    plan.one(seen[0].node.id, ElectLeaders { within })
+}
+
+/// Formats a host for the plan title, with its role in the restart order.
+pub fn describe_host(seen: &HostState<'_>, at: usize, leader: Option<i32>) -> String {
+    let what = match seen {
+        _ if seen.service.running.is_none() => " (down)",
+        // With ZooKeeper, the active controller is a broker and there is no quorum.
+        _ if Some(seen.node.id) == leader && !seen.node.is(Role::Controller) => " (active controller)",
+        _ if Some(seen.node.id) == leader => " (controller)",
+        _ if at == 0 => " (canary)",
+        _ => "",
+    };
+    format!("{}{what}", seen.node.host)
+}
