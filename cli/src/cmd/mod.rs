@@ -32,8 +32,6 @@ mod uninstall;
 mod version;
 mod xcall;
 
-pub use crate::signal::stop_flag_on;
-
 use crate::args::ConnectArgs;
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, Settings, known_settings};
