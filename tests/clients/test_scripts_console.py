@@ -10,10 +10,10 @@ import subprocess
 import time
 
 import pytest
-
 import raw
-from broker import free_port
 from scripts import drop_in, kafka_tool, script_path
+
+from broker import free_port
 
 PRODUCER, CONSUMER = "console-producer", "console-consumer"
 SERIALIZATION = "org.apache.kafka.common.serialization."
