@@ -17,7 +17,7 @@ const DELETES_PER_REQUEST: usize = 500;
 /// The owner of the znodes under a chroot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Owner {
-    Nobody,
+    Unused,
     /// Apache Kafka, whose cluster kqd cannot join.
     Kafka,
     /// The kq cluster with this id.
@@ -106,7 +106,7 @@ async fn read_cluster_id(client: &Client, chroot: &str) -> Result<Owner, Error> 
             Some(id) => Ok(Owner::Cluster(id.to_text())),
             None => Err(Error::UnexpectedError(format!("{chroot}{CLUSTER_ID} holds no cluster id"))),
         },
-        Err(Error::NoNode) => Ok(Owner::Nobody),
+        Err(Error::NoNode) => Ok(Owner::Unused),
         Err(error) => Err(error),
     }
 }

@@ -1,6 +1,6 @@
-//! Arguments and helpers shared by the subcommands that change hosts.
+//! Arguments and helpers shared by the subcommands.
 
-use crate::args::OutputArgs;
+use crate::args::{ConnectArgs, OutputArgs};
 use crate::cmd::Ctx;
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::State;
@@ -10,6 +10,7 @@ use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::output::failure::Failure;
 use crate::output::{Settings, Ui};
 use crate::time::parse_duration;
+use std::path::Path;
 use std::time::Duration;
 
 /// Host selection, dry-run and output flags.
@@ -71,4 +72,15 @@ impl FleetArgs {
             Agent::start(&host).ok()?.call(&question).ok()
         })
     }
+}
+
+/// Points `connect` at the brokers of a topology file, if one is given. Also returns the ids of those brokers.
+///
+/// # Errors
+/// The topology is missing or invalid.
+pub fn connect_to_topology(connect: &ConnectArgs, path: Option<&Path>) -> Result<(ConnectArgs, Vec<i32>), Failure> {
+    let Some(path) = path else { return Ok((connect.clone(), Vec::new())) };
+    let topology = Topology::load(Some(path), None)?;
+    let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).map(|node| node.id).collect();
+    Ok((ConnectArgs { bootstrap_server: Some(topology.bootstrap()), ..connect.clone() }, brokers))
 }

@@ -1,10 +1,10 @@
 //! `kq cluster health`.
 
+use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
 use crate::client::health::{Health, fetch_health};
 use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::cmd::Ctx;
-use crate::fleet::topology::{Role, Topology};
 use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
 use crate::signal::stop_flag_on;
@@ -93,12 +93,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let again = args.watch || args.exit_when_healthy;
     // A single check installs no handler, so Ctrl-C ends it immediately.
     let stop = if again { stop_flag_on(&[SIGINT])? } else { Arc::default() };
-    let (mut connect, mut expected) = (args.common.connect.clone(), Vec::new());
-    if let Some(path) = &args.topology {
-        let topology = Topology::load(Some(path.as_path()), None)?;
-        connect.bootstrap_server = Some(topology.bootstrap());
-        expected.extend(topology.nodes.iter().filter(|node| node.is(Role::Broker)).map(|node| node.id));
-    }
+    let (connect, expected) = connect_to_topology(&args.common.connect, args.topology.as_deref())?;
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
     let mut shown = None;
     loop {

@@ -1,11 +1,11 @@
 //! `kq cluster rebalance`.
 
+use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
 use crate::client::offsets::TopicPartition;
 use crate::client::rebalance::{self, BrokerChange, Goal, Progress, RebalancePlan, THROTTLE_DEFAULT};
 use crate::client::{Kafka, reassignment_file};
 use crate::cmd::Ctx;
-use crate::fleet::topology::{Role, Topology};
 use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
 use crate::signal::stop_flag;
@@ -96,12 +96,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let (summary, brokers) = (section("summary", SUMMARY, &[]), section("brokers", BROKERS, &[]));
         return ui.sections(&[summary, brokers, section("moves", MOVES, &[])]);
     }
-    let (mut connect, mut expected) = (args.common.connect.clone(), Vec::new());
-    if let Some(path) = &args.topology {
-        let topology = Topology::load(Some(path.as_path()), None)?;
-        connect.bootstrap_server = Some(topology.bootstrap());
-        expected.extend(topology.nodes.iter().filter(|node| node.is(Role::Broker)).map(|node| node.id));
-    }
+    let (connect, expected) = connect_to_topology(&args.common.connect, args.topology.as_deref())?;
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
     let goal = Goal { drain: Vec::new(), throttle: Some(args.throttle).filter(|rate| *rate > 0) };
     let plan = rebalance::plan(&mut kafka, &goal)?;

@@ -288,8 +288,8 @@ mod tests {
         assert_eq!(verdicts(cluster(), Some("x"), "a:9092", &[]), "pass pass pass");
         assert_eq!(verdicts(cluster(), Some("y"), "a:9092", &[]), "pass fail pass");
         assert_eq!(verdicts(cluster(), None, "b:9092", &[]), "pass warn warn");
-        assert_eq!(verdicts(Owner::Nobody, None, "a:9092", &["z:2181".to_owned()]), "warn pass pass");
-        assert_eq!(verdicts(Owner::Nobody, Some("x"), "a:9092", &[]), "pass fail pass");
+        assert_eq!(verdicts(Owner::Unused, None, "a:9092", &["z:2181".to_owned()]), "warn pass pass");
+        assert_eq!(verdicts(Owner::Unused, Some("x"), "a:9092", &[]), "pass fail pass");
         assert_eq!(verdicts(Owner::Kafka, None, "a:9092", &[]), "pass fail pass");
     }
 

@@ -34,7 +34,7 @@ pub(super) fn evaluate(report: &mut HostReport<'_>, facts: &HostFacts, node: &No
     let correct = manual("correct zookeeper.connect, including its chroot");
     let (verdict, value, fix) = match (owner, cluster) {
         (Owner::Kafka, _) => (Fail, "Apache Kafka".to_owned(), manual(OWN_CHROOT_HINT)),
-        (Owner::Nobody, _) => (Fail.unless(cluster.is_none()), "none".to_owned(), correct),
+        (Owner::Unused, _) => (Fail.unless(cluster.is_none()), "none".to_owned(), correct),
         (Owner::Cluster(id), Some(own)) => (Fail.unless(id == own), id.clone(), correct),
         (Owner::Cluster(id), None) => {
             (Warn, id.clone(), manual("these hosts would join that cluster; for a new one, use another chroot"))

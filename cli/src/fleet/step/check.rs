@@ -50,7 +50,7 @@ impl Step for Check {
 
 fn check_zookeeper(host: &mut HostContext<'_>, connect: &str) -> Result<(), Failure> {
     let failure = match host.agent.call(&ReadOwner(connect.to_owned())) {
-        Ok(Owner::Nobody | Owner::Cluster(_)) => return Ok(()),
+        Ok(Owner::Unused | Owner::Cluster(_)) => return Ok(()),
         Ok(Owner::Kafka) => {
             let message = format!("ZooKeeper at {connect} holds an Apache Kafka cluster, which kqd cannot join");
             Failure::new("ZOOKEEPER", message).hint(OWN_CHROOT_HINT)

@@ -93,7 +93,7 @@ impl Step for RemoveZnodes {
                 format!("removed the znodes of cluster {id}")
             }
             ZnodesDeleted::UnknownCluster => "nothing removed: this host has no cluster id".to_owned(),
-            ZnodesDeleted::NotOwned(Owner::Nobody) => "ZooKeeper holds no cluster".to_owned(),
+            ZnodesDeleted::NotOwned(Owner::Unused) => "ZooKeeper holds no cluster".to_owned(),
             ZnodesDeleted::NotOwned(Owner::Kafka) => "kept the znodes: Apache Kafka has used this path".to_owned(),
             ZnodesDeleted::NotOwned(Owner::Cluster(id)) => format!("kept the znodes: they belong to cluster {id}"),
         })
