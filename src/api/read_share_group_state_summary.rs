@@ -1,0 +1,54 @@
+//! ReadShareGroupStateSummary (87), v0–v1. A group coordinator reads the start offsets of share-partitions.
+//!
+//! v1 adds the number of completed deliveries, from which lag is computed (KIP-1226).
+
+use super::Api;
+use crate::message;
+use crate::types::Uuid;
+use crate::wire::Str;
+
+pub enum ReadShareGroupStateSummary {}
+
+impl Api for ReadShareGroupStateSummary {
+    const KEY: i16 = 87;
+    const NAME: &'static str = "ReadShareGroupStateSummary";
+    const SERVED: (i16, i16) = (0, 1);
+    type Request<'a> = ReadShareGroupStateSummaryRequest<'a>;
+    type Response<'a> = ReadShareGroupStateSummaryResponse<'a>;
+}
+
+message! {
+    ReadShareGroupStateSummaryRequest<'a>: key 87, versions 0..=1, flexible 0;
+    struct ReadShareGroupStateSummaryRequest<'a> {
+        group_id: Str<'a> [0..],
+        topics: Vec<ReadStateSummaryData> [0..],
+    }
+    struct ReadStateSummaryData {
+        topic_id: Uuid [0..],
+        partitions: Vec<PartitionData> [0..],
+    }
+    struct PartitionData {
+        partition: i32 [0..],
+        leader_epoch: i32 [0..],
+    }
+}
+
+message! {
+    ReadShareGroupStateSummaryResponse<'a>: key 87, versions 0..=1, flexible 0;
+    struct ReadShareGroupStateSummaryResponse<'a> {
+        results: Vec<ReadStateSummaryResult<'a>> [0..],
+    }
+    struct ReadStateSummaryResult<'a> {
+        topic_id: Uuid [0..],
+        partitions: Vec<PartitionResult<'a>> [0..],
+    }
+    struct PartitionResult<'a> {
+        partition: i32 [0..],
+        error_code: i16 [0..],
+        error_message: Option<Str<'a>> [0.., null 0.., default None],
+        state_epoch: i32 [0..],
+        leader_epoch: i32 [0..],
+        start_offset: i64 [0..],
+        delivery_complete_count: i32 [1.., default -1],
+    }
+}
