@@ -8,7 +8,7 @@
 //!  6  node  client                           entry points
 //!  5  api                                    wire <-> domain; the only layer that sees API versions
 //!  4  broker  parked                         wiring
-//!  3  replica  group  txn  meta  storage     state machines; siblings never import each other
+//!  3  replica  group  txn  share  meta  storage  state machines; siblings never import each other
 //!  2  log  event  security  change_log       storage over Disk; Input and Effect; ACLs, SASL, quotas; summaries
 //!  1  wire  record  config                   formats
 //!  0  types  error  flaw  metrics  log_message
@@ -35,6 +35,7 @@ pub mod parked;
 pub mod record;
 pub mod replica;
 pub mod security;
+pub mod share;
 pub mod storage;
 pub mod txn;
 pub mod types;

@@ -6,7 +6,7 @@ use super::security::AuditLog;
 use super::txn::{MarkerWrite, TxnResult};
 use super::{Endpoint, GroupResult};
 use crate::change_log::{Change, ChangeLog};
-use crate::config::{BrokerSettings, TopicSettings};
+use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, PeerChannel, StorageQuery};
 use crate::log_message::LogMessage;
@@ -71,6 +71,11 @@ impl NodeState {
             return Arc::new(self.settings.topic.clone());
         }
         Arc::new(TopicSettings::in_force(&self.settings, overrides))
+    }
+
+    /// A share group's settings: its overrides over the broker's defaults.
+    pub fn share_group_settings(&self, group: &str) -> ShareGroupSettings {
+        ShareGroupSettings::in_force(&self.settings, self.image.overrides(ResourceType::Group, group))
     }
 
     /// The time by the broker's clock and by the wall clock, earlier one first: they may be hours apart.

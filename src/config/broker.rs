@@ -12,6 +12,7 @@ use super::listener::{Listener, SecurityProtocol, parse_listeners, parse_protoco
 use super::roles::Roles;
 use super::security::SecuritySettings;
 use super::setting::{list, parse_bool};
+use super::share::ShareSettings;
 use super::table;
 use super::topic::{self, TopicSettings};
 use super::transaction::TransactionSettings;
@@ -97,6 +98,8 @@ pub struct BrokerSettings {
     pub cluster: ClusterSettings,
     /// Consumer groups and their offsets.
     pub groups: GroupSettings,
+    /// Share groups, the share coordinator and dead letters.
+    pub share: ShareSettings,
     /// Transactions and their state log.
     pub transactions: TransactionSettings,
     /// TLS, SASL, the authorizer and quota windows.
@@ -292,6 +295,7 @@ impl BrokerSettings {
             producer_id_expiration_ms: reader.number("producer.id.expiration.ms")?,
             cluster,
             groups: GroupSettings::read(raw)?,
+            share: ShareSettings::read(raw)?,
             transactions: TransactionSettings::read(raw)?,
             security,
             topic: placeholder_topic_settings(),

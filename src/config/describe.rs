@@ -107,7 +107,8 @@ pub fn describe_group(settings: &BrokerSettings, own: &BTreeMap<String, String>)
         }
         described(setting, Some(group_config::value(settings, own, setting.name)), false, synonyms)
     };
-    group_config::all().iter().map(describe).collect()
+    let shown = |setting: &&Setting| setting.listed || own.contains_key(setting.name);
+    group_config::all().iter().filter(shown).map(describe).collect()
 }
 
 pub(super) fn described(

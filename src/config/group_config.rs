@@ -1,12 +1,13 @@
 //! Per-group config overrides, bounded by the broker's settings (Kafka's `GroupConfig`).
 //!
-//! Only consumer group configs have an effect. kq has no share or streams groups, but it validates, stores and
-//! describes their configs as Kafka does, so that scripts that set them keep working.
+//! kq has no streams groups, but it validates, stores and describes their configs as Kafka does, so that scripts that
+//! set them keep working.
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
 use super::group::GroupSettings;
 use super::setting::Setting;
+use super::share::DEAD_LETTER_TOPIC;
 use super::table::group::{BOUNDS, GROUP, synonym};
 use super::table::{self, row};
 use std::collections::BTreeMap;
@@ -56,7 +57,10 @@ pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<
             return Err(ConfigError::new(format!("{session} must be greater than {heartbeat}")));
         }
     }
-    Ok(())
+    match own.get(DEAD_LETTER_TOPIC).map(|topic| topic.trim()) {
+        None | Some("") => Ok(()),
+        Some(topic) => broker.share.check_dead_letter_topic(topic),
+    }
 }
 
 /// The effective settings of a group with these overrides. The broker's bounds may have changed since the overrides

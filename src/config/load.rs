@@ -15,7 +15,12 @@ use std::collections::BTreeMap;
 
 /// Upper limit for the derived `offsets.topic.replication.factor` of a cluster (Kafka's default).
 const OFFSETS_REPLICAS_MAX: usize = 3;
-/// The derived `transaction.state.log.min.isr` of a topic with more replicas than this (Kafka's default).
+/// The replication factor and minimum ISR settings of `__transaction_state` and `__share_group_state`.
+pub(super) const STATE_LOGS: [[&str; 2]; 2] = [
+    ["transaction.state.log.replication.factor", "transaction.state.log.min.isr"],
+    ["share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr"],
+];
+/// The derived minimum ISR of a state log with more replicas than this (Kafka's default).
 const STATE_LOG_MIN_ISR: i16 = 2;
 /// Checking stops after this many problems, because such a file is probably not a broker configuration.
 const PROBLEMS_MAX: usize = 500;
@@ -134,7 +139,7 @@ impl BrokerSettings {
         }
         report.warnings.extend(default_listeners(&mut values));
         let replicated = derive_offsets_replication_factor(&mut values);
-        let state_log = derive_state_log_replication(&mut values);
+        let state_logs = STATE_LOGS.map(|names| derive_state_log_replication(&mut values, names));
         let at_line = |error: ConfigError| match error.name.as_deref().and_then(|name| last.get(name)) {
             Some(entry) => error.at(entry.line),
             None => error,
@@ -144,7 +149,7 @@ impl BrokerSettings {
             Ok(settings) => {
                 report.notes.extend(settings.cluster.notes());
                 report.notes.extend(replicated);
-                report.notes.extend(state_log);
+                report.notes.extend(state_logs.into_iter().flatten());
                 report.notes.extend(settings.controller_notes());
                 for entry in settings.unused_security_keys().into_iter().filter_map(|key| last.get(key)) {
                     report.add_unused(entry);
@@ -297,11 +302,10 @@ fn derive_offsets_replication_factor(values: &mut Values) -> Option<String> {
     Some(format!("{name} is {factor}: {from} has {voters} nodes"))
 }
 
-/// Derives the replication factor and minimum ISR of `__transaction_state` if the file does not set them. Returns
-/// messages to log. The topic gets as many replicas as `__consumer_offsets`, so transactions work wherever groups do.
-fn derive_state_log_replication(values: &mut Values) -> Vec<String> {
-    let (offsets, factor) = ("offsets.topic.replication.factor", "transaction.state.log.replication.factor");
-    let min_isr = "transaction.state.log.min.isr";
+/// Derives the replication factor and minimum ISR of a state log if the file does not set them. Returns messages to
+/// log. The topic gets as many replicas as `__consumer_offsets`, so its coordinator works wherever groups do.
+fn derive_state_log_replication(values: &mut Values, [factor, min_isr]: [&str; 2]) -> Vec<String> {
+    let offsets = "offsets.topic.replication.factor";
     let number = |values: &Values, name: &str| values.get(name).and_then(|text| text.parse::<i16>().ok()).unwrap_or(1);
     let mut notes = Vec::new();
     if !Roles::read(values.get("process.roles").unwrap_or_default()).broker {
@@ -312,7 +316,7 @@ fn derive_state_log_replication(values: &mut Values) -> Vec<String> {
         values.insert(factor, replicas.to_string());
         notes.push(format!("{factor} is {replicas}: it follows {offsets}"));
     }
-    // With two replicas, requiring both would stop all transactions whenever one broker restarts.
+    // With two replicas, requiring both would stop all writes whenever one broker restarts.
     let replicas = number(values, factor);
     if values.get(min_isr).is_none() && replicas > STATE_LOG_MIN_ISR {
         values.insert(min_isr, STATE_LOG_MIN_ISR.to_string());
@@ -367,6 +371,12 @@ mod tests {
             let derived = (settings.state_log_replication_factor, settings.state_log_min_isr);
             assert_eq!(derived, (factor, min_isr), "{text}");
         }
+    }
+
+    #[test]
+    fn the_share_state_topic_is_replicated_like_the_offsets() {
+        let share = check("offsets.topic.replication.factor=3").settings.unwrap().share;
+        assert_eq!((share.state_topic_replication_factor, share.state_topic_min_isr), (3, 2));
     }
 
     #[test]

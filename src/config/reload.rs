@@ -3,6 +3,7 @@
 use super::broker::BrokerSettings;
 use super::cluster::Voter;
 use super::cordon::CORDONED_LOG_DIRS;
+use super::load::STATE_LOGS;
 use super::setting::Dynamic;
 use super::table;
 use std::collections::BTreeSet;
@@ -10,9 +11,6 @@ use std::collections::BTreeSet;
 const VOTERS: &str = "controller.quorum.voters";
 /// Its default is derived from the number of voters. It is read only when the offsets topic is created.
 const OFFSETS_REPLICATION_FACTOR: &str = "offsets.topic.replication.factor";
-/// These two defaults follow [`OFFSETS_REPLICATION_FACTOR`]. They are read only when the state log is created.
-const STATE_LOG_REPLICATION_FACTOR: &str = "transaction.state.log.replication.factor";
-const STATE_LOG_MIN_ISR: &str = "transaction.state.log.min.isr";
 /// Dynamic settings whose static value a broker registers with the controller at startup. The controller bases leader
 /// eligibility and replica placement on the registered value, so the broker must keep using it.
 const REGISTERED: [&str; 3] = ["min.insync.replicas", "log.flush.interval.messages", CORDONED_LOG_DIRS];
@@ -35,7 +33,9 @@ impl BrokerSettings {
         let changed: BTreeSet<&str> = names.filter(|name| old.get(name) != new.get(name)).collect();
         let voters_are_live = changed.contains(VOTERS) && is_resized(&self.cluster.voters, &file.cluster.voters);
         let is_live = |name: &str| match name {
-            VOTERS | OFFSETS_REPLICATION_FACTOR | STATE_LOG_REPLICATION_FACTOR | STATE_LOG_MIN_ISR => voters_are_live,
+            VOTERS | OFFSETS_REPLICATION_FACTOR => voters_are_live,
+            // These defaults follow the offsets topic's. They are read only when their state log is created.
+            _ if STATE_LOGS.as_flattened().contains(&name) => voters_are_live,
             // Synonyms change together. If `log.retention.ms` were removed before its replacement `log.retention.hours`
             // takes effect, the default retention would delete data in the meantime.
             _ => {
@@ -123,7 +123,8 @@ mod tests {
         let three = file("2@b:9093,3@c:9093");
         let four = check(&three, &file("2@b:9093,3@c:9093,4@d:9093"), &[VOTERS], &[]);
         assert_eq!(four.cluster.voter_ids(), [1, 2, 3, 4]);
-        let derived = [VOTERS, OFFSETS_REPLICATION_FACTOR, STATE_LOG_MIN_ISR, STATE_LOG_REPLICATION_FACTOR];
+        let [[txn_factor, txn_min_isr], [share_factor, share_min_isr]] = STATE_LOGS;
+        let derived = [VOTERS, OFFSETS_REPLICATION_FACTOR, share_min_isr, share_factor, txn_min_isr, txn_factor];
         let two = check(&three, &file("2@b:9093"), &derived, &[]);
         assert_eq!(two.groups.offsets_topic_replication_factor, 2);
         assert_eq!((two.transactions.state_log_replication_factor, two.transactions.state_log_min_isr), (2, 1));

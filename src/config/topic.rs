@@ -3,6 +3,7 @@
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
 use super::setting::{Setting, list, parse_bool};
+use super::share::DEAD_LETTERS_ENABLE;
 use super::table::topic::TOPIC;
 use super::table::{self, row};
 use super::throttled::ThrottledReplicas;
@@ -87,6 +88,8 @@ pub struct TopicSettings {
     pub unclean_leader_election_enable: bool,
     /// `validate.compressed.batches`: compressed batches are decompressed and checked before they are appended.
     pub validate_compressed_batches: bool,
+    /// `errors.deadletterqueue.group.enable`: share groups may write dead letters to the topic.
+    pub accepts_dead_letters: bool,
     /// `leader.replication.throttled.replicas`, identified by the leader's broker id.
     pub leader_throttled: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`, identified by the follower's broker id.
@@ -165,6 +168,7 @@ impl TopicSettings {
             flush_ms: number(&value, "flush.ms")?,
             unclean_leader_election_enable: parse_bool(&value("unclean.leader.election.enable")).unwrap_or(false),
             validate_compressed_batches: parse_bool(&value("validate.compressed.batches")).unwrap_or(true),
+            accepts_dead_letters: parse_bool(&value(DEAD_LETTERS_ENABLE)).unwrap_or(false),
             leader_throttled: ThrottledReplicas::read(&value("leader.replication.throttled.replicas")),
             follower_throttled: ThrottledReplicas::read(&value("follower.replication.throttled.replicas")),
         })
@@ -267,6 +271,7 @@ mod tests {
             ("cleanup.policy", "compact"),
             ("compression.type", "snappy"),
             ("delete.retention.ms", "5"),
+            ("errors.deadletterqueue.group.enable", "true"),
             ("file.delete.delay.ms", "5"),
             ("flush.messages", "5"),
             ("flush.ms", "5"),

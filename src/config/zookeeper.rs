@@ -107,7 +107,7 @@ mod tests {
         assert_eq!(cluster.zookeeper.as_ref().map(|ensemble| ensemble.connection_timeout_ms), Some(6000));
         assert_eq!(settings.groups.offsets_topic_replication_factor, 3);
         assert_eq!(notes[0], "offsets.topic.replication.factor is 3: zookeeper.connect is set");
-        assert!(notes[3].contains("kqd listens on all interfaces"), "{notes:?}");
+        assert!(notes[5].contains("kqd listens on all interfaces"), "{notes:?}");
         assert!(settings.is_shared_with_nodes(0) && !settings.is_shared_with_nodes(1));
         for (authorizer, is_shared) in [("", false), ("kafka.security.authorizer.AclAuthorizer", true)] {
             let text = format!(

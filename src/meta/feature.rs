@@ -21,12 +21,15 @@ pub const GROUP: Feature = Feature { name: "group.version", min: 0, max: 1 };
 /// The Kafka release whose behaviour kqd follows, 4.3-IV0. Tools ask for it; it has one level, and nothing depends on it.
 pub const METADATA: Feature = Feature { name: "metadata.version", min: 30, max: 30 };
 
+/// Share groups (KIP-932). Level 0 disables them. The level is recorded when they are first used.
+pub const SHARE: Feature = Feature { name: "share.version", min: 0, max: 1 };
+
 /// Transactions. Level 2 offers the protocol of KIP-890, and level 0 keeps the state log in its oldest format. The
 /// level is recorded when transactions are first used.
 pub const TRANSACTION: Feature = Feature { name: "transaction.version", min: 0, max: 2 };
 
 /// All supported features, sorted by name.
-pub const SUPPORTED: &[Feature] = &[ELIGIBLE_LEADER_REPLICAS, GROUP, METADATA, TRANSACTION];
+pub const SUPPORTED: &[Feature] = &[ELIGIBLE_LEADER_REPLICAS, GROUP, METADATA, SHARE, TRANSACTION];
 /// The features of release 0.1.0.
 #[deprecated(note = "use SUPPORTED, which lists every feature")]
 pub const FEATURES: [Feature; 2] = [ELIGIBLE_LEADER_REPLICAS, GROUP];

@@ -107,6 +107,8 @@ const EFFECTS: &[(&str, &str)] = &[
     ("default.replication.factor", "3"),
     ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
     ("delete.topic.enable", "false"),
+    ("errors.deadletterqueue.auto.create.topics.enable", "true"),
+    ("errors.deadletterqueue.topic.name.prefix", "dead."),
     ("fetch.max.bytes", "2048"),
     ("follower.replication.throttled.rate", "5"),
     ("group.consumer.assignment.interval.ms", "5"),
@@ -127,6 +129,27 @@ const EFFECTS: &[(&str, &str)] = &[
     ("group.max.session.timeout.ms", "5"),
     ("group.max.size", "5"),
     ("group.min.session.timeout.ms", "5"),
+    ("group.share.assignment.interval.ms", "5"),
+    ("group.share.delivery.count.limit", "3"),
+    ("group.share.heartbeat.interval.ms", "6000"),
+    ("group.share.initialize.retry.interval.ms", "5"),
+    ("group.share.max.assignment.interval.ms", "2000"),
+    ("group.share.max.delivery.count.limit", "6"),
+    ("group.share.max.heartbeat.interval.ms", "6000"),
+    ("group.share.max.partition.max.record.locks", "3000"),
+    ("group.share.max.record.lock.duration.ms", "40000"),
+    ("group.share.max.session.timeout.ms", "50000"),
+    ("group.share.max.share.sessions", "500"),
+    ("group.share.max.size", "5"),
+    ("group.share.min.assignment.interval.ms", "5"),
+    ("group.share.min.delivery.count.limit", "3"),
+    ("group.share.min.heartbeat.interval.ms", "5"),
+    ("group.share.min.partition.max.record.locks", "500"),
+    ("group.share.min.record.lock.duration.ms", "1000"),
+    ("group.share.min.session.timeout.ms", "5"),
+    ("group.share.partition.max.record.locks", "500"),
+    ("group.share.record.lock.duration.ms", "20000"),
+    ("group.share.session.timeout.ms", "50000"),
     ("http.listener", ""),
     ("leader.imbalance.check.interval.seconds", "5"),
     ("leader.replication.throttled.rate", "5"),
@@ -201,6 +224,16 @@ const EFFECTS: &[(&str, &str)] = &[
     ("server.log.files", "5"),
     ("server.log.format", "json"),
     ("server.log.max.bytes", "65536"),
+    ("share.coordinator.cold.partition.snapshot.interval.ms", "5"),
+    ("share.coordinator.load.buffer.size", "5"),
+    ("share.coordinator.snapshot.update.records.per.snapshot", "5"),
+    ("share.coordinator.state.topic.compression.codec", "2"),
+    ("share.coordinator.state.topic.min.isr", "5"),
+    ("share.coordinator.state.topic.num.partitions", "5"),
+    ("share.coordinator.state.topic.prune.interval.ms", "5"),
+    ("share.coordinator.state.topic.replication.factor", "5"),
+    ("share.coordinator.state.topic.segment.bytes", "5"),
+    ("share.coordinator.write.timeout.ms", "5"),
     ("socket.listen.backlog.size", "5"),
     ("socket.receive.buffer.bytes", "5"),
     ("socket.request.max.bytes", "5"),
@@ -306,11 +339,10 @@ fn a_file_like_kafkas_example_is_accepted() {
     assert_eq!(settings.cluster.controller_listeners[0].url(), "CONTROLLER://:9093");
     assert_eq!(settings.cluster.founders(3), [3], "it is its own only bootstrap server");
     assert!(
-        notes.iter().any(|note| note
-            .starts_with("line 19: share.coordinator.state.topic.replication.factor is accepted and not used: ")),
+        notes.iter().any(|note| note.starts_with("line 10: num.network.threads is accepted and not used: ")),
         "{notes:#?}"
     );
-    assert_eq!(notes.len(), 3, "{notes:#?}");
+    assert_eq!(notes.len(), 1, "{notes:#?}");
 }
 
 #[test]
@@ -326,7 +358,9 @@ fn an_older_file_is_accepted() {
         [
             "offsets.topic.replication.factor is 3: zookeeper.connect is set",
             "transaction.state.log.replication.factor is 3: it follows offsets.topic.replication.factor",
-            "transaction.state.log.min.isr is 2: the topic has 3 replicas"
+            "transaction.state.log.min.isr is 2: the topic has 3 replicas",
+            "share.coordinator.state.topic.replication.factor is 3: it follows offsets.topic.replication.factor",
+            "share.coordinator.state.topic.min.isr is 2: the topic has 3 replicas"
         ]
     );
 }

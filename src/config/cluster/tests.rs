@@ -28,7 +28,9 @@ fn three_nodes() {
         [
             "offsets.topic.replication.factor is 3: controller.quorum.voters has 3 nodes",
             "transaction.state.log.replication.factor is 3: it follows offsets.topic.replication.factor",
-            "transaction.state.log.min.isr is 2: the topic has 3 replicas"
+            "transaction.state.log.min.isr is 2: the topic has 3 replicas",
+            "share.coordinator.state.topic.replication.factor is 3: it follows offsets.topic.replication.factor",
+            "share.coordinator.state.topic.min.isr is 2: the topic has 3 replicas"
         ]
     );
     let id = cluster.new_cluster_id().expect("a cluster");
@@ -36,7 +38,8 @@ fn three_nodes() {
     assert_eq!(other.cluster.new_cluster_id(), Some(id), "every node derives the same id");
     let (settings, notes) = node("offsets.topic.replication.factor=2").expect("valid");
     assert_eq!(settings.groups.offsets_topic_replication_factor, 2);
-    assert_eq!(notes, ["transaction.state.log.replication.factor is 2: it follows offsets.topic.replication.factor"]);
+    let follows = |topic: &str| format!("{topic}.replication.factor is 2: it follows offsets.topic.replication.factor");
+    assert_eq!(notes, ["transaction.state.log", "share.coordinator.state.topic"].map(follows));
 }
 
 #[test]

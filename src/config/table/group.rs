@@ -1,6 +1,6 @@
-//! Per-group configs (KIP-848, KIP-932, KIP-1071), and the broker settings that provide their defaults and bounds.
+//! Per-group configs (KIP-848, KIP-932, KIP-1071, KIP-1191), and the broker settings that provide their defaults and bounds.
 
-use super::ignore_reasons::{SHARE, STREAMS};
+use super::ignore_reasons::STREAMS;
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
@@ -9,15 +9,17 @@ pub const GROUP: &[Setting] = &[
     Setting::new("consumer.assignment.interval.ms", Kind::Int, Some("1000"), Rule::AtLeast(0), "Minimum time between assignment computations for a consumer group.").cluster_wide(),
     Setting::new("consumer.heartbeat.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(1), "How often members of a consumer group send heartbeats.").cluster_wide(),
     Setting::new("consumer.session.timeout.ms", Kind::Int, Some("45000"), Rule::AtLeast(1), "Time without a heartbeat after which a member is removed from a consumer group.").cluster_wide(),
-    Setting::new("share.assignment.interval.ms", Kind::Int, Some("1000"), Rule::AtLeast(0), "Minimum time between assignment computations for a share group.").cluster_wide().ignored(SHARE),
-    Setting::new("share.auto.offset.reset", Kind::String, Some("latest"), Rule::OffsetReset, "Where a share group starts reading: earliest, latest or by_duration:PnDTnHnMn.nS.").cluster_wide().ignored(SHARE),
-    Setting::new("share.delivery.count.limit", Kind::Int, Some("5"), Rule::AtLeast(2), "Maximum number of times that a record is delivered to a share group.").cluster_wide().ignored(SHARE),
-    Setting::new("share.heartbeat.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(1), "How often members of a share group send heartbeats.").cluster_wide().ignored(SHARE),
-    Setting::new("share.isolation.level", Kind::String, Some("read_uncommitted"), Rule::OneOf(&["read_committed", "read_uncommitted"]), "Whether a share group reads all records or only those of committed transactions.").cluster_wide().ignored(SHARE),
-    Setting::new("share.partition.max.record.locks", Kind::Int, Some("2000"), Rule::AtLeast(100), "Maximum number of locked records per share partition.").cluster_wide().ignored(SHARE),
-    Setting::new("share.record.lock.duration.ms", Kind::Int, Some("30000"), Rule::AtLeast(1000), "How long a delivered record stays locked before it can be delivered again.").cluster_wide().ignored(SHARE),
-    Setting::new("share.renew.acknowledge.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether a member of a share group may renew a record lock.").cluster_wide().ignored(SHARE),
-    Setting::new("share.session.timeout.ms", Kind::Int, Some("45000"), Rule::AtLeast(1), "Time without a heartbeat after which a member is removed from a share group.").cluster_wide().ignored(SHARE),
+    Setting::new("errors.deadletterqueue.copy.record.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether a dead letter contains the key and value of the original record.").cluster_wide().unlisted(),
+    Setting::new("errors.deadletterqueue.topic.name", Kind::String, Some(""), Rule::Any, "Topic for the records that a share group rejects or that reach the delivery limit; empty for none.").cluster_wide().unlisted(),
+    Setting::new("share.assignment.interval.ms", Kind::Int, Some("1000"), Rule::AtLeast(0), "Minimum time between assignment computations for a share group.").cluster_wide(),
+    Setting::new("share.auto.offset.reset", Kind::String, Some("latest"), Rule::OffsetReset, "Where a share group starts reading: earliest, latest or by_duration:PnDTnHnMn.nS.").cluster_wide(),
+    Setting::new("share.delivery.count.limit", Kind::Int, Some("5"), Rule::AtLeast(2), "Maximum number of times that a record is delivered to a share group.").cluster_wide(),
+    Setting::new("share.heartbeat.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(1), "How often members of a share group send heartbeats.").cluster_wide(),
+    Setting::new("share.isolation.level", Kind::String, Some("read_uncommitted"), Rule::OneOf(&["read_committed", "read_uncommitted"]), "Whether a share group reads all records or only those of committed transactions.").cluster_wide(),
+    Setting::new("share.partition.max.record.locks", Kind::Int, Some("2000"), Rule::AtLeast(100), "Maximum number of locked records per share partition.").cluster_wide(),
+    Setting::new("share.record.lock.duration.ms", Kind::Int, Some("30000"), Rule::AtLeast(1000), "How long a delivered record stays locked before it can be delivered again.").cluster_wide(),
+    Setting::new("share.renew.acknowledge.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether a member of a share group may renew a record lock.").cluster_wide(),
+    Setting::new("share.session.timeout.ms", Kind::Int, Some("45000"), Rule::AtLeast(1), "Time without a heartbeat after which a member is removed from a share group.").cluster_wide(),
     Setting::new("streams.assignment.interval.ms", Kind::Int, Some("1000"), Rule::AtLeast(0), "Minimum time between assignment computations for a streams group.").cluster_wide().ignored(STREAMS),
     Setting::new("streams.heartbeat.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(1), "How often members of a streams group send heartbeats.").cluster_wide().ignored(STREAMS),
     Setting::new("streams.initial.rebalance.delay.ms", Kind::Int, Some("3000"), Rule::AtLeast(0), "How long a new streams group waits for more members before its first rebalance.").cluster_wide().ignored(STREAMS),

@@ -32,7 +32,9 @@ pub(super) const REPLICATION_QUOTAS: &str = "kq's replication throttles do not u
 
 pub(super) const RETIRED: &str = "it was removed in Kafka 4 or earlier";
 
-pub(super) const SHARE: &str = "share groups are not supported yet";
+pub(super) const SHARE_ASSIGNOR: &str = "share groups always use the simple assignor";
+
+pub(super) const SHARE_PERSISTER: &str = "the state of share groups is always stored in __share_group_state";
 
 pub(super) const STREAMS: &str = "streams groups are not supported yet";
 

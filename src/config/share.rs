@@ -1,0 +1,289 @@
+//! The settings of share groups (KIP-932) and their dead-letter topics (KIP-1191), typed.
+
+use super::broker::BrokerSettings;
+use super::duration::duration_ms;
+use super::error::ConfigError;
+use super::setting::parse_bool;
+use crate::types::Millis;
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+/// The group config that names the dead-letter topic.
+pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+/// The topic config that allows share groups to write dead letters to the topic.
+pub(crate) const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+
+/// A broker's default for a group config, and the inclusive range in which a group may override it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Bounded {
+    default: i32,
+    min: i32,
+    max: i32,
+}
+
+/// The broker's settings of share groups. Those that a group can override are read through [`ShareGroupSettings`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct ShareSettings {
+    /// `group.share.max.size`: the number of members per group.
+    pub max_size: i32,
+    /// `group.share.max.share.sessions`: the number of share sessions per broker.
+    pub max_share_sessions: i32,
+    /// `group.share.initialize.retry.interval.ms`.
+    pub initialize_retry_interval_ms: Millis,
+    /// `share.coordinator.state.topic.num.partitions`, used when `__share_group_state` is created.
+    pub state_topic_num_partitions: i32,
+    /// `share.coordinator.state.topic.replication.factor`, used when the topic is created.
+    pub state_topic_replication_factor: i16,
+    /// `share.coordinator.state.topic.min.isr`, used when the topic is created.
+    pub state_topic_min_isr: i32,
+    /// `share.coordinator.state.topic.segment.bytes`, used when the topic is created.
+    pub state_topic_segment_bytes: i32,
+    /// `share.coordinator.state.topic.compression.codec`: a numeric codec id.
+    pub state_topic_codec: i16,
+    /// `share.coordinator.state.topic.prune.interval.ms`.
+    pub prune_interval_ms: Millis,
+    /// `share.coordinator.cold.partition.snapshot.interval.ms`.
+    pub cold_snapshot_interval_ms: Millis,
+    /// `share.coordinator.snapshot.update.records.per.snapshot`.
+    pub updates_per_snapshot: i32,
+    /// `share.coordinator.load.buffer.size`: the read size when a coordinator loads a partition.
+    pub load_buffer_bytes: i32,
+    /// `share.coordinator.write.timeout.ms`.
+    pub write_timeout_ms: Millis,
+    /// `errors.deadletterqueue.auto.create.topics.enable`.
+    pub dead_letter_auto_create: bool,
+    /// `errors.deadletterqueue.topic.name.prefix`. If it is empty, any name is allowed.
+    pub dead_letter_prefix: String,
+    session_timeout_ms: Bounded,
+    heartbeat_interval_ms: Bounded,
+    assignment_interval_ms: Bounded,
+    record_lock_duration_ms: Bounded,
+    delivery_count_limit: Bounded,
+    partition_max_record_locks: Bounded,
+}
+
+/// Where a share group starts to read a partition (`share.auto.offset.reset`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShareOffsetReset {
+    Earliest,
+    Latest,
+    /// At the first record that is at most this old, in ms.
+    ByDuration(Millis),
+}
+
+/// The effective settings of one share group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShareGroupSettings {
+    /// `share.session.timeout.ms`.
+    pub session_timeout_ms: i32,
+    /// `share.heartbeat.interval.ms`.
+    pub heartbeat_interval_ms: i32,
+    /// `share.assignment.interval.ms`.
+    pub assignment_interval_ms: i32,
+    /// `share.record.lock.duration.ms`.
+    pub record_lock_duration_ms: i32,
+    /// `share.delivery.count.limit`.
+    pub delivery_count_limit: i16,
+    /// `share.partition.max.record.locks`.
+    pub partition_max_record_locks: i32,
+    /// `share.renew.acknowledge.enable`.
+    pub renew_acknowledge_enable: bool,
+    /// `share.auto.offset.reset`.
+    pub auto_offset_reset: ShareOffsetReset,
+    /// Whether `share.isolation.level` is `read_committed`.
+    pub read_committed: bool,
+    /// `errors.deadletterqueue.topic.name`, unless it is empty.
+    pub dead_letter_topic: Option<String>,
+    /// `errors.deadletterqueue.copy.record.enable`.
+    pub dead_letter_copy_record: bool,
+}
+
+impl ShareSettings {
+    /// Reads the settings and checks them against each other, as Kafka does. `raw` returns the text of a setting.
+    pub(super) fn read<'v>(raw: impl Fn(&str) -> &'v str) -> Result<ShareSettings, ConfigError> {
+        fn number<T: FromStr>(name: &str, text: &str) -> Result<T, ConfigError> {
+            text.trim().parse().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
+        }
+        let int = |name: &str| number::<i32>(name, raw(name));
+        let millis = |name: &str| int(name).map(Millis::from);
+        let require = |holds: bool, name: &str, relation: &str, other: &str| {
+            let why = || format!("It must be {relation} {other}, which is {}", raw(other));
+            if holds { Ok(()) } else { Err(ConfigError::invalid(name, raw(name), why())) }
+        };
+        let bounded = |suffix: &str| -> Result<Bounded, ConfigError> {
+            let [name, min, max] = ["", "min.", "max."].map(|bound| format!("group.share.{bound}{suffix}"));
+            let value = Bounded { default: int(&name)?, min: int(&min)?, max: int(&max)? };
+            require(value.default >= value.min, &name, "greater than or equal to", &min)?;
+            require(value.default <= value.max, &name, "less than or equal to", &max)?;
+            Ok(value)
+        };
+        let factor = "share.coordinator.state.topic.replication.factor";
+        let codec = "share.coordinator.state.topic.compression.codec";
+        let (size, sessions) = ("group.share.max.size", "group.share.max.share.sessions");
+        let settings = ShareSettings {
+            max_size: int(size)?,
+            max_share_sessions: int(sessions)?,
+            initialize_retry_interval_ms: millis("group.share.initialize.retry.interval.ms")?,
+            state_topic_num_partitions: int("share.coordinator.state.topic.num.partitions")?,
+            state_topic_replication_factor: number(factor, raw(factor))?,
+            state_topic_min_isr: int("share.coordinator.state.topic.min.isr")?,
+            state_topic_segment_bytes: int("share.coordinator.state.topic.segment.bytes")?,
+            state_topic_codec: number(codec, raw(codec))?,
+            prune_interval_ms: millis("share.coordinator.state.topic.prune.interval.ms")?,
+            cold_snapshot_interval_ms: millis("share.coordinator.cold.partition.snapshot.interval.ms")?,
+            updates_per_snapshot: int("share.coordinator.snapshot.update.records.per.snapshot")?,
+            load_buffer_bytes: int("share.coordinator.load.buffer.size")?,
+            write_timeout_ms: millis("share.coordinator.write.timeout.ms")?,
+            dead_letter_auto_create: parse_bool(raw("errors.deadletterqueue.auto.create.topics.enable")) == Some(true),
+            dead_letter_prefix: raw("errors.deadletterqueue.topic.name.prefix").to_owned(),
+            session_timeout_ms: bounded("session.timeout.ms")?,
+            heartbeat_interval_ms: bounded("heartbeat.interval.ms")?,
+            assignment_interval_ms: bounded("assignment.interval.ms")?,
+            record_lock_duration_ms: bounded("record.lock.duration.ms")?,
+            delivery_count_limit: bounded("delivery.count.limit")?,
+            partition_max_record_locks: bounded("partition.max.record.locks")?,
+        };
+        let is_frequent = settings.heartbeat_interval_ms.default < settings.session_timeout_ms.default;
+        require(is_frequent, "group.share.heartbeat.interval.ms", "less than", "group.share.session.timeout.ms")?;
+        require(settings.max_share_sessions >= settings.max_size, sessions, "greater than or equal to", size)?;
+        Ok(settings)
+    }
+
+    /// Checks the name of a group's dead-letter topic.
+    pub(crate) fn check_dead_letter_topic(&self, topic: &str) -> Result<(), ConfigError> {
+        let invalid = |why: &str| Err(ConfigError::invalid(DEAD_LETTER_TOPIC, topic, why));
+        let prefix = &self.dead_letter_prefix;
+        if topic.starts_with("__") {
+            return invalid("The name must not start with __, which is reserved for internal topics");
+        }
+        if !topic.starts_with(prefix.as_str()) {
+            return invalid(&format!("The name must start with {prefix} (errors.deadletterqueue.topic.name.prefix)"));
+        }
+        Ok(())
+    }
+}
+
+impl ShareGroupSettings {
+    /// The settings of a group with these stored overrides. The broker's bounds may have changed since the overrides
+    /// were validated, so each is clamped to the current range, as in Kafka.
+    pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> ShareGroupSettings {
+        let share = &broker.share;
+        let text = |name: &str| overrides.get(name).map_or("", |value| value.trim());
+        let number = |name: &str, bounded: Bounded| {
+            text(name).parse::<i32>().map_or(bounded.default, |value| value.clamp(bounded.min, bounded.max))
+        };
+        let delivery_count_limit = number("share.delivery.count.limit", share.delivery_count_limit);
+        ShareGroupSettings {
+            session_timeout_ms: number("share.session.timeout.ms", share.session_timeout_ms),
+            heartbeat_interval_ms: number("share.heartbeat.interval.ms", share.heartbeat_interval_ms),
+            assignment_interval_ms: number("share.assignment.interval.ms", share.assignment_interval_ms),
+            record_lock_duration_ms: number("share.record.lock.duration.ms", share.record_lock_duration_ms),
+            delivery_count_limit: i16::try_from(delivery_count_limit).unwrap_or(i16::MAX),
+            partition_max_record_locks: number("share.partition.max.record.locks", share.partition_max_record_locks),
+            renew_acknowledge_enable: parse_bool(text("share.renew.acknowledge.enable")).unwrap_or(true),
+            auto_offset_reset: match text("share.auto.offset.reset") {
+                "earliest" => ShareOffsetReset::Earliest,
+                other => {
+                    let duration = other.strip_prefix("by_duration:").and_then(duration_ms);
+                    duration.map_or(ShareOffsetReset::Latest, ShareOffsetReset::ByDuration)
+                }
+            },
+            read_committed: text("share.isolation.level") == "read_committed",
+            dead_letter_topic: Some(text(DEAD_LETTER_TOPIC)).filter(|name| !name.is_empty()).map(str::to_owned),
+            dead_letter_copy_record: parse_bool(text("errors.deadletterqueue.copy.record.enable")).unwrap_or(false),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{group_config, parse_properties};
+
+    fn load(text: &str) -> Result<BrokerSettings, ConfigError> {
+        Ok(BrokerSettings::load(&parse_properties(text)?)?.0)
+    }
+
+    fn overrides(text: &str) -> BTreeMap<String, String> {
+        parse_properties(text).unwrap().into_iter().map(|entry| (entry.key, entry.value)).collect()
+    }
+
+    fn in_force(broker: &str, group: &str) -> ShareGroupSettings {
+        ShareGroupSettings::in_force(&load(broker).unwrap(), &overrides(group))
+    }
+
+    #[test]
+    fn the_defaults_are_kafkas() {
+        let expected = ShareGroupSettings {
+            session_timeout_ms: 45_000,
+            heartbeat_interval_ms: 5_000,
+            assignment_interval_ms: 1_000,
+            record_lock_duration_ms: 30_000,
+            delivery_count_limit: 5,
+            partition_max_record_locks: 2_000,
+            renew_acknowledge_enable: true,
+            auto_offset_reset: ShareOffsetReset::Latest,
+            read_committed: false,
+            dead_letter_topic: None,
+            dead_letter_copy_record: false,
+        };
+        assert_eq!(in_force("", ""), expected);
+        assert_eq!(in_force("", "errors.deadletterqueue.topic.name="), expected);
+    }
+
+    #[test]
+    fn overrides_apply_within_the_brokers_bounds() {
+        let group = "share.session.timeout.ms=50000\nshare.heartbeat.interval.ms=1\nshare.assignment.interval.ms=0\n\
+                     share.record.lock.duration.ms=1000\nshare.delivery.count.limit=10\n\
+                     share.partition.max.record.locks=9000\nshare.renew.acknowledge.enable=FALSE\n\
+                     share.auto.offset.reset=by_duration:PT1M\nshare.isolation.level=read_committed\n\
+                     errors.deadletterqueue.topic.name=dlq.a\nerrors.deadletterqueue.copy.record.enable=true";
+        let expected = ShareGroupSettings {
+            session_timeout_ms: 50_000,
+            heartbeat_interval_ms: 5_000,
+            assignment_interval_ms: 0,
+            record_lock_duration_ms: 2_000,
+            delivery_count_limit: 7,
+            partition_max_record_locks: 4_000,
+            renew_acknowledge_enable: false,
+            auto_offset_reset: ShareOffsetReset::ByDuration(60_000),
+            read_committed: true,
+            dead_letter_topic: Some("dlq.a".to_owned()),
+            dead_letter_copy_record: true,
+        };
+        let broker = "group.share.min.record.lock.duration.ms=2000\ngroup.share.max.delivery.count.limit=7";
+        assert_eq!(in_force(broker, group), expected);
+        assert_eq!(in_force("", "share.auto.offset.reset=earliest").auto_offset_reset, ShareOffsetReset::Earliest);
+    }
+
+    #[test]
+    fn conflicting_broker_settings_are_rejected() {
+        for (text, expected) in [
+            ("record.lock.duration.ms=1000", "or equal to group.share.min.record.lock.duration.ms, which is 15000"),
+            ("partition.max.record.locks=5000", "less than or equal to group.share.max.partition.max.record.locks"),
+            ("min.session.timeout.ms=1\ngroup.share.session.timeout.ms=5000", "less than group.share.session.timeout"),
+            ("max.share.sessions=199", "greater than or equal to group.share.max.size"),
+        ] {
+            let message = load(&format!("group.share.{text}")).unwrap_err().message;
+            assert!(message.contains(expected), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_dead_letter_topic_needs_a_legal_name_with_the_prefix() {
+        let any = "errors.deadletterqueue.topic.name.prefix=";
+        for (broker, topic, is_valid) in [
+            ("", "dlq.a", true),
+            ("", "", true),
+            ("", "a", false),
+            ("", "dlq.a/b", false),
+            (any, "a", true),
+            (any, "__consumer_offsets", false),
+        ] {
+            let result =
+                group_config::check(&load(broker).unwrap(), &overrides(&format!("{DEAD_LETTER_TOPIC}={topic}")));
+            assert_eq!(result.is_ok(), is_valid, "{topic}: {result:?}");
+        }
+    }
+}
