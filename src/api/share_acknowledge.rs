@@ -21,7 +21,7 @@ message! {
     ShareAcknowledgeRequest<'a>: key 79, versions 1..=2, flexible 0;
     struct ShareAcknowledgeRequest<'a> {
         group_id: Option<Str<'a>> [0.., null 0..],
-        member_id: Option<Str<'a>> [0.., null 0.., default Some("".into())],
+        member_id: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
         share_session_epoch: i32 [0..],
         is_renew_ack: bool [2..],
         topics: Vec<AcknowledgeTopic> [0..],

@@ -21,7 +21,7 @@ message! {
     ShareFetchRequest<'a>: key 78, versions 1..=2, flexible 0;
     struct ShareFetchRequest<'a> {
         group_id: Option<Str<'a>> [0.., null 0..],
-        member_id: Option<Str<'a>> [0.., null 0.., default Some("".into())],
+        member_id: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
         share_session_epoch: i32 [0..],
         max_wait_ms: i32 [0..],
         min_bytes: i32 [0..],
@@ -73,7 +73,7 @@ message! {
         acknowledge_error_code: i16 [0..],
         acknowledge_error_message: Option<Str<'a>> [0.., null 0..],
         current_leader: LeaderIdAndEpoch [0..],
-        records: Records<'a> [0..],
+        records: Option<Records<'a>> [0.., null 0..=0, default Some(Records::Bytes(Vec::new().into()))],
         acquired_records: Vec<AcquiredRecords> [0..],
     }
     struct LeaderIdAndEpoch {
