@@ -360,6 +360,10 @@ pub enum PeerChannel {
     Verify,
     /// A transaction coordinator's markers for a partition leader.
     Markers,
+    /// Requests to a share coordinator, from partition leaders and group coordinators.
+    Share,
+    /// Records that a share-partition's leader produces to a dead-letter topic.
+    DeadLetters,
 }
 
 /// Why a peer channel was lost, and what that implies about the node.

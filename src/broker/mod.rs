@@ -15,6 +15,7 @@ mod inputs;
 mod metadata_changes;
 mod metadata_log;
 mod metrics;
+mod peer_queue;
 mod publish;
 mod purgatory;
 mod replica_manager;
@@ -38,12 +39,13 @@ pub(crate) use context::{Cx, NodeState, cx};
 pub(crate) use coordinator::GroupCoordinator;
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
 pub(crate) use metrics::report_errors;
+pub(crate) use peer_queue::PeerQueue;
 pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, wait_ms};
 pub(crate) use replica_manager::{
     AppendInfo, BatchRejection, TxnProducer, VerificationGuard, WaitFor, validation_rules,
 };
 pub(crate) use security::{Access, Caller};
-pub(crate) use txn::{MarkerWrite, PeerQueue, TxnCoordinator, Verification, write_markers};
+pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 
 use crate::config::BrokerSettings;
 use crate::event::{Effect, Level};

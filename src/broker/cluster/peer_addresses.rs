@@ -74,10 +74,11 @@ impl PeerAddresses {
                 Some((broker.id, (host.to_owned(), port)))
             })
             .collect();
+        use PeerChannel::{Control, DeadLetters, Fetch, Markers, Share, Verify};
         // In ZooKeeper mode the controller is reached on its inter-broker listener.
         let channels: &[PeerChannel] = match cx.settings.cluster.zookeeper {
-            Some(_) => &[PeerChannel::Fetch, PeerChannel::Verify, PeerChannel::Markers, PeerChannel::Control],
-            None => &[PeerChannel::Fetch, PeerChannel::Verify, PeerChannel::Markers],
+            Some(_) => &[Fetch, Verify, Markers, Share, DeadLetters, Control],
+            None => &[Fetch, Verify, Markers, Share, DeadLetters],
         };
         let gone =
             self.published.keys().filter(|(node, channel)| channels.contains(channel) && !current.contains_key(node));

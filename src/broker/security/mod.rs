@@ -190,6 +190,8 @@ impl Security {
             PeerChannel::Control => "controller",
             PeerChannel::Fetch => "replica fetch",
             PeerChannel::Verify | PeerChannel::Markers => "transaction",
+            PeerChannel::Share => "share group state",
+            PeerChannel::DeadLetters => "dead-letter",
         };
         let message = format!(
             "node {node} does not authorize this node's {requests} requests (hint: add this node's principal to \

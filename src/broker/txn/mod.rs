@@ -9,4 +9,4 @@ mod peers;
 pub use coordinator::{TxnCoordinator, TxnResult};
 pub use marker_sender::MarkerDelivery;
 pub use marker_writer::{MarkerWrite, write_markers};
-pub use peers::{PeerQueue, TxnPeers, Verification};
+pub use peers::{TxnPeers, Verification};

@@ -121,6 +121,8 @@ impl PeerConnection {
             PeerChannel::Fetch => "fetch",
             PeerChannel::Verify => "transaction verification",
             PeerChannel::Markers => "transaction markers",
+            PeerChannel::Share => "share group state",
+            PeerChannel::DeadLetters => "dead letters",
         };
         format!("node {} at {}:{} ({channel})", self.node, self.host, self.port)
     }
@@ -159,10 +161,11 @@ impl PeerConnection {
         matches!(self.state, State::Idle) && self.waiting.is_empty() && self.unanswered.is_empty()
     }
 
-    /// Whether this is a transaction channel with no request in flight. It is silent between transactions, so the other
-    /// node closes it after `connections.max.idle.ms`.
+    /// Whether this is a channel of transactions or share groups with no request in flight. It is silent while they
+    /// are idle, so the other node closes it after `connections.max.idle.ms`.
     pub fn is_unused(&self) -> bool {
-        matches!(self.channel, PeerChannel::Verify | PeerChannel::Markers) && self.unanswered.is_empty()
+        use PeerChannel::{DeadLetters, Markers, Share, Verify};
+        matches!(self.channel, Verify | Markers | Share | DeadLetters) && self.unanswered.is_empty()
     }
 
     /// Records that the other node has closed the connection or has moved to another address.

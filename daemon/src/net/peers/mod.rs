@@ -82,7 +82,7 @@ fn request_timeout_ms(channel: PeerChannel, settings: &BrokerSettings) -> i64 {
         // These channels may be silent indefinitely. TCP keepalive detects a dead host.
         PeerChannel::Quorum | PeerChannel::Observe => i64::MAX,
         // The core times out these requests, and resets the channel.
-        PeerChannel::Verify | PeerChannel::Markers => i64::MAX,
+        PeerChannel::Verify | PeerChannel::Markers | PeerChannel::Share | PeerChannel::DeadLetters => i64::MAX,
         PeerChannel::Control => settings.cluster.controller_socket_timeout_ms.max(1),
         PeerChannel::Fetch => settings.cluster.replica.socket_timeout_ms.max(1),
     }

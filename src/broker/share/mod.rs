@@ -1,0 +1,7 @@
+//! Share groups on this broker (KIP-932): the share coordinator, its client, and the share-partitions that it leads.
+
+mod coordinator;
+mod persister;
+
+pub use coordinator::ShareCoordinator;
+pub use persister::{Attempt, Persister, StateCall};
