@@ -1,7 +1,7 @@
 //! Bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
 //! feature. Without it, [`Flaw::is_planted`] is a constant `false` and the code is compiled out.
 
-/// An injectable violation of a replication, storage or transaction rule.
+/// An injectable violation of a replication, storage, transaction or share group rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A restarted node keeps leading in a leader epoch in which its previous incarnation may have led. Disables both
@@ -33,6 +33,10 @@ pub enum Flaw {
     MarkersNotResent,
     /// A transaction is completed although one of its markers failed.
     MarkerNotRetried,
+    /// A share-partition's leader answers an acknowledgement before its state write has succeeded.
+    AcceptAnsweredBeforeWrite,
+    /// A share-partition that is loaded takes offsets without stored state, up to its last stored batch, as archived.
+    UnstoredOffsetsSkipped,
 }
 
 impl Flaw {

@@ -1,0 +1,165 @@
+//! The record states and acquisition locks of one share-partition, as its leader keeps them in memory.
+//!
+//! No method performs a write. Changes accumulate, and [`SharePartition::start_write`] collects them, so that the
+//! changes of several requests can share one write. After a call that changes the state, the owner checks
+//! [`needs_write`](SharePartition::needs_write), [`take_dead_letters`](SharePartition::take_dead_letters),
+//! [`deadline`](SharePartition::deadline) and [`next_fetch_offset`](SharePartition::next_fetch_offset).
+//!
+//! | Change | Takes effect | If its write fails |
+//! |---|---|---|
+//! | Acquisition, renewal | At once | It is never written |
+//! | Acknowledgement | When its write has succeeded | The records are Acquired again |
+//! | Any other | At once | It is written again |
+
+mod acknowledge;
+mod acquire;
+mod backoff;
+mod dead_letters;
+mod ranges;
+mod types;
+mod writes;
+
+pub use acknowledge::validate_acknowledgements;
+pub use types::{
+    AcknowledgeType, Acknowledged, AcknowledgementBatch, AcquireLimits, AcquireMode, AcquiredRange, DeadLetterRange,
+    DeliverySettings, LogBatch, WriteId,
+};
+
+use crate::flaw::Flaw;
+use crate::share::{RecordState, ShareState};
+use crate::types::{Epoch, Millis, Offset};
+use backoff::Backoff;
+use ranges::{Delivery, Ranges};
+use writes::Summary;
+
+/// One group's view of one partition.
+#[derive(Debug)]
+pub struct SharePartition {
+    state_epoch: i32,
+    leader_epoch: Epoch,
+    ranges: Ranges,
+    /// False from an offset reset until a write has succeeded. Until then the next leader could resolve the reset to a
+    /// later offset, so nothing is delivered.
+    start_offset_stored: bool,
+    next_write: WriteId,
+    /// Whether a request waits for the next write.
+    acknowledgements_queued: bool,
+    writes_in_flight: usize,
+    /// What the share coordinator has once the writes in flight have succeeded. `None` if that depends on their order,
+    /// or after a failure.
+    written_summary: Option<Summary>,
+    write_backoff: Backoff,
+    dead_letters_in_flight: usize,
+    dead_letter_backoff: Backoff,
+}
+
+impl SharePartition {
+    /// Restores a share-partition from the share coordinator's state. `reset_offset` is the result of the group's
+    /// `share.auto.offset.reset`, and is used only if no start offset is stored.
+    pub fn load(stored: &ShareState, leader_epoch: Epoch, reset_offset: Offset, settings: &DeliverySettings) -> Self {
+        let start_offset_stored = stored.start_offset >= 0;
+        let mut ranges = Ranges::new(if start_offset_stored { stored.start_offset } else { reset_offset.max(0) });
+        for batch in &stored.batches {
+            let state = if batch.state == RecordState::Acquired { RecordState::Available } else { batch.state };
+            let count = batch.delivery_count.max(0);
+            let offsets = batch.first_offset.max(0)..batch.last_offset.saturating_add(1);
+            ranges.update(offsets.clone(), |delivery| {
+                if (count, state) > (delivery.count, delivery.state) {
+                    delivery.state = state;
+                    delivery.count = count;
+                    delivery.first_delivery = offsets.clone();
+                    // The cause is not stored, so a record rejected in its last attempt counts as exhausted.
+                    delivery.rejected = state == RecordState::Archiving && count < settings.delivery_count_limit;
+                }
+            });
+        }
+        if Flaw::UnstoredOffsetsSkipped.is_planted() {
+            ranges.update_all(|_, delivery| {
+                if delivery.count == 0 {
+                    delivery.state = RecordState::Archived;
+                }
+            });
+        }
+        ranges.normalize();
+        let summary = Summary { start_offset: stored.start_offset, complete_count: stored.delivery_complete_count };
+        SharePartition {
+            state_epoch: stored.state_epoch,
+            leader_epoch,
+            ranges,
+            start_offset_stored,
+            next_write: WriteId(0),
+            acknowledgements_queued: false,
+            writes_in_flight: 0,
+            written_summary: Some(summary),
+            write_backoff: Backoff::default(),
+            dead_letters_in_flight: 0,
+            dead_letter_backoff: Backoff::default(),
+        }
+    }
+
+    /// The first offset whose delivery is not complete.
+    pub fn start_offset(&self) -> Offset {
+        self.ranges.start()
+    }
+
+    /// The number of offsets above the start offset whose delivery is complete (KIP-1226).
+    pub fn delivery_complete_count(&self) -> i32 {
+        self.summary(Delivery::is_complete).complete_count
+    }
+
+    /// Archives the offsets that have been deleted from the log. Their holders' acknowledgements are skipped from now
+    /// on. A dead letter that is still to be written keeps the start offset back.
+    pub fn advance_log_start(&mut self, log_start_offset: Offset) {
+        if log_start_offset <= self.ranges.start() {
+            return;
+        }
+        let write = self.next_write;
+        self.ranges.update(0..log_start_offset, |delivery| match delivery.state {
+            RecordState::Available | RecordState::Acquired => delivery.transition(RecordState::Archived, write),
+            _ => delivery.lock = None,
+        });
+        self.ranges.normalize();
+    }
+
+    /// Ends the delivery attempts of a member whose share session has closed.
+    pub fn release_member(&mut self, now: Millis, member: &str, settings: &DeliverySettings) {
+        let write = self.next_write;
+        self.ranges.update_all(|_, delivery| {
+            if delivery.is_held_by(member) {
+                delivery.transition(delivery.released_state(settings), write);
+            } else if let Some(lock) = delivery.lock.as_mut().filter(|lock| *lock.member == *member) {
+                // If the pending acknowledgement is rolled back, the lock expires at once.
+                lock.deadline = now;
+            }
+        });
+    }
+
+    /// When [`Self::tick`] is due: the earliest lock expiry or end of a backoff.
+    pub fn deadline(&self) -> Option<Millis> {
+        let locks = self.ranges.deliveries().filter_map(Delivery::active_lock).map(|lock| lock.deadline);
+        locks.chain(self.write_backoff.deadline()).chain(self.dead_letter_backoff.deadline()).min()
+    }
+
+    /// Expires locks and backoffs. Returns the number of offsets whose lock expired.
+    pub fn tick(&mut self, now: Millis, settings: &DeliverySettings) -> u64 {
+        self.write_backoff.tick(now);
+        self.dead_letter_backoff.tick(now);
+        let (write, mut expired) = (self.next_write, 0);
+        self.ranges.update_all(|offsets, delivery| {
+            if delivery.active_lock().is_some_and(|lock| lock.deadline <= now) {
+                delivery.transition(delivery.released_state(settings), write);
+                expired += offsets.unsigned_abs();
+            }
+        });
+        expired
+    }
+
+    /// Whether no record is locked and nothing remains to be written, so that dropping this value loses nothing.
+    pub fn is_idle(&self) -> bool {
+        let settled = |delivery: &Delivery| delivery.lock.is_none() && delivery.state != RecordState::Archiving;
+        self.writes_in_flight == 0 && !self.has_unwritten_changes() && self.ranges.deliveries().all(settled)
+    }
+}
+
+#[cfg(test)]
+mod tests;
