@@ -20,6 +20,7 @@ pub mod alter_configs;
 pub mod alter_partition;
 pub mod alter_partition_reassignments;
 pub mod alter_replica_log_dirs;
+pub mod alter_share_group_offsets;
 pub mod alter_user_scram_credentials;
 pub mod api_versions;
 pub mod assign_replicas_to_dirs;
@@ -35,6 +36,8 @@ pub mod create_topics;
 pub mod delete_acls;
 pub mod delete_groups;
 pub mod delete_records;
+pub mod delete_share_group_offsets;
+pub mod delete_share_group_state;
 pub mod delete_topics;
 pub mod describe_acls;
 pub mod describe_client_quotas;
@@ -44,6 +47,7 @@ pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
+pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
@@ -56,6 +60,7 @@ pub mod find_coordinator;
 pub mod heartbeat;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
+pub mod initialize_share_group_state;
 pub mod join_group;
 pub mod leave_group;
 pub mod list_config_resources;
@@ -73,10 +78,16 @@ pub mod offset_for_leader_epoch;
 pub mod peer;
 pub mod produce;
 pub mod quorum_message;
+pub mod read_share_group_state;
+pub mod read_share_group_state_summary;
 pub mod remove_raft_voter;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
 mod security_changes;
+pub mod share_acknowledge;
+pub mod share_fetch;
+pub mod share_group_describe;
+pub mod share_group_heartbeat;
 pub mod sync_group;
 mod throttle;
 pub mod transfer_quorum_leader;
@@ -85,6 +96,7 @@ pub mod txn_offset_commit;
 mod txn_partitions;
 pub mod unregister_broker;
 pub mod update_features;
+pub mod write_share_group_state;
 pub mod write_txn_markers;
 
 pub(crate) use dispatch::finish_replies;
@@ -346,8 +358,20 @@ table! {
     assign_replicas_to_dirs::AssignReplicasToDirs,
     list_config_resources::ListConfigResources,
     describe_topic_partitions::DescribeTopicPartitions,
+    share_group_heartbeat::ShareGroupHeartbeat,
+    share_group_describe::ShareGroupDescribe,
+    share_fetch::ShareFetch,
+    share_acknowledge::ShareAcknowledge,
     add_raft_voter::AddRaftVoter,
-    remove_raft_voter::RemoveRaftVoter;
+    remove_raft_voter::RemoveRaftVoter,
+    initialize_share_group_state::InitializeShareGroupState,
+    read_share_group_state::ReadShareGroupState,
+    write_share_group_state::WriteShareGroupState,
+    delete_share_group_state::DeleteShareGroupState,
+    read_share_group_state_summary::ReadShareGroupStateSummary,
+    describe_share_group_offsets::DescribeShareGroupOffsets,
+    alter_share_group_offsets::AlterShareGroupOffsets,
+    delete_share_group_offsets::DeleteShareGroupOffsets;
     own transfer_quorum_leader::TransferQuorumLeader,
 }
 

@@ -11,10 +11,16 @@ pub(super) use mutations::{admit_deletion, admit_new_partitions, admit_new_topic
 use super::add_partitions_to_txn::AddPartitionsToTxn;
 use super::create_partitions::CreatePartitions;
 use super::create_topics::CreateTopics;
+use super::delete_share_group_state::DeleteShareGroupState;
 use super::delete_topics::DeleteTopics;
 use super::fetch::{Fetch, FetchRequest};
+use super::initialize_share_group_state::InitializeShareGroupState;
 use super::offset_for_leader_epoch::{OffsetForLeaderEpoch, OffsetForLeaderEpochRequest};
 use super::produce::Produce;
+use super::read_share_group_state::ReadShareGroupState;
+use super::read_share_group_state_summary::ReadShareGroupStateSummary;
+use super::share_fetch::ShareFetch;
+use super::write_share_group_state::WriteShareGroupState;
 use super::write_txn_markers::WriteTxnMarkers;
 use super::{Api, Context, Row, ServedBy};
 use crate::broker::security::quotas::{ClientRequest, Throttle, Usage};
@@ -47,7 +53,7 @@ pub(super) fn before_handler(broker: &mut Broker, cx: &Context<'_>, row: &Row, b
     }
     let usage = match row.key {
         Produce::KEY => Usage::Produce { bytes: HEADER_BYTES + cx.client_id.len() + body.len() },
-        Fetch::KEY => Usage::Fetch,
+        Fetch::KEY | ShareFetch::KEY => Usage::Fetch,
         // The versions that know THROTTLING_QUOTA_EXCEEDED (KIP-599).
         CreateTopics::KEY => Usage::Mutations { is_strict: to.version >= 6 },
         DeleteTopics::KEY => Usage::Mutations { is_strict: to.version >= 5 },
@@ -118,6 +124,13 @@ fn looks_like_node(broker: &Broker, cx: &Context<'_>, row: &Row, body: &[u8]) ->
         }
         AddPartitionsToTxn::KEY => to.version >= 4,
         WriteTxnMarkers::KEY => true,
+        InitializeShareGroupState::KEY
+        | ReadShareGroupState::KEY
+        | WriteShareGroupState::KEY
+        | DeleteShareGroupState::KEY
+        | ReadShareGroupStateSummary::KEY => true,
+        // Dead letters.
+        Produce::KEY if cx.client_id == super::peer::CLIENT_ID => true,
         // In ZooKeeper mode, brokers send their requests for the controller to this listener.
         _ => row.at == ServedBy::Internal || broker.connections.is_broker_connection(to.conn),
     }

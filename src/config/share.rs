@@ -271,13 +271,12 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_letter_topic_needs_a_legal_name_with_the_prefix() {
+    fn a_dead_letter_topic_needs_the_prefix_and_is_not_internal() {
         let any = "errors.deadletterqueue.topic.name.prefix=";
         for (broker, topic, is_valid) in [
             ("", "dlq.a", true),
             ("", "", true),
             ("", "a", false),
-            ("", "dlq.a/b", false),
             (any, "a", true),
             (any, "__consumer_offsets", false),
         ] {

@@ -53,6 +53,7 @@ def rows(topic_id):
     subscription = {"RebalanceTimeoutMs": 1000, "SubscribedTopicNames": [TOPIC]}
     quorum = {"TopicName": "__cluster_metadata", "Partitions": [{}]}
     voter = {"ClusterId": None, "VoterId": 9, "VoterDirectoryId": b"d" * 16}
+    share_partitions = {"Topics": [{"TopicId": topic_id, "Partitions": [{}]}]}
     return [Row(*row) for row in [
         ("Produce", None, produce(), [29], CLOSED),
         ("Produce", 9, produce(), [29], CLOSED),
@@ -70,6 +71,7 @@ def rows(topic_id):
         ("OffsetFetch", 7, group | {"Topics": indexes}, [30], CLOSED),
         ("FindCoordinator", None, {"CoordinatorKeys": [GROUP]}, [30], CLOSED),
         ("FindCoordinator", 3, {"KeyType": 1, "Key": TRANSACTIONAL_ID}, [53], CLOSED),
+        ("FindCoordinator", None, {"KeyType": 2, "CoordinatorKeys": [f"{GROUP}:{'A' * 22}:0"]}, [31], CLOSED),
         ("JoinGroup", None, group, [30], CLOSED),
         ("Heartbeat", None, member, [30], CLOSED),
         ("LeaveGroup", None, group | {"Members": [{"MemberId": "m"}]}, [30], CLOSED),
@@ -133,8 +135,20 @@ def rows(topic_id):
         ("ListConfigResources", None, {}, [31], CLOSED),
         ("DescribeTopicPartitions", None, {"Topics": [{"Name": TOPIC}]}, [29], CLOSED),
         ("DescribeTopicPartitions", None, {}, [], CLOSED),
+        ("ShareGroupHeartbeat", None, member | {"SubscribedTopicNames": [TOPIC]}, [30], CLOSED),
+        ("ShareGroupDescribe", None, {"GroupIds": [GROUP]}, [30], CLOSED),
+        ("ShareFetch", None, member | share_partitions, [30], CLOSED),
+        ("ShareAcknowledge", None, member | share_partitions, [30], CLOSED),
         ("AddRaftVoter", None, voter | timeout, [31], [31]),
         ("RemoveRaftVoter", None, voter, [31], [31]),
+        ("InitializeShareGroupState", None, group | share_partitions, [31], CLOSED),
+        ("ReadShareGroupState", None, group | share_partitions, [31], CLOSED),
+        ("WriteShareGroupState", None, group | share_partitions, [31], CLOSED),
+        ("DeleteShareGroupState", None, group | share_partitions, [31], CLOSED),
+        ("ReadShareGroupStateSummary", None, group | share_partitions, [31], CLOSED),
+        ("DescribeShareGroupOffsets", None, {"Groups": [group | {"Topics": None}]}, [30], CLOSED),
+        ("AlterShareGroupOffsets", None, group | {"Topics": topics("TopicName", each={})}, [30], CLOSED),
+        ("DeleteShareGroupOffsets", None, group | {"Topics": [{"TopicName": TOPIC}]}, [30], CLOSED),
         ("QuorumMessage", None, {}, CLOSED, CLOSED),
         ("ObserveQuorum", None, {"Observer": 9}, CLOSED, CLOSED),
         ("TransferQuorumLeader", None, {"VoterId": 1}, CLOSED, CLOSED),

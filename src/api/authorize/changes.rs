@@ -7,6 +7,7 @@ use crate::api::alter_client_quotas::AlterClientQuotas;
 use crate::api::alter_configs::AlterConfigs;
 use crate::api::alter_partition_reassignments::AlterPartitionReassignments;
 use crate::api::alter_replica_log_dirs::AlterReplicaLogDirs;
+use crate::api::alter_share_group_offsets::AlterShareGroupOffsets;
 use crate::api::alter_user_scram_credentials::AlterUserScramCredentials;
 use crate::api::create_acls::CreateAcls;
 use crate::api::create_partitions::CreatePartitions;
@@ -14,6 +15,7 @@ use crate::api::create_topics::CreateTopics;
 use crate::api::delete_acls::DeleteAcls;
 use crate::api::delete_groups::DeleteGroups;
 use crate::api::delete_records::DeleteRecords;
+use crate::api::delete_share_group_offsets::DeleteShareGroupOffsets;
 use crate::api::delete_topics::DeleteTopics;
 use crate::api::elect_leaders::ElectLeaders;
 use crate::api::incremental_alter_configs::IncrementalAlterConfigs;
@@ -135,6 +137,14 @@ changes! {
     UnregisterBroker: request => Some(format!("broker={}", request.broker_id)),
     AddRaftVoter: request => Some(format!("voter={}", request.voter_id)),
     RemoveRaftVoter: request => Some(format!("voter={}", request.voter_id)),
+    AlterShareGroupOffsets: request => {
+        let topics = names("topics", request.topics.iter().map(|topic| &*topic.topic_name))?;
+        Some(format!("group={} {topics}", Quoted(&request.group_id)))
+    },
+    DeleteShareGroupOffsets: request => {
+        let topics = names("topics", request.topics.iter().map(|topic| &*topic.topic_name))?;
+        Some(format!("group={} {topics}", Quoted(&request.group_id)))
+    },
     TransferQuorumLeader: request => Some(format!("voter={}", request.voter_id)),
 }
 

@@ -30,12 +30,13 @@ use crate::security::acl::Operation::{ClusterAction, Delete, Describe, Read};
 use crate::security::acl::ResourceKind::{Group, Topic, TransactionalId};
 use crate::types::Uuid;
 
-const GROUP_DENIED: ErrorCode = ErrorCode::GroupAuthorizationFailed;
-const TOPIC_DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
+pub(super) const GROUP_DENIED: ErrorCode = ErrorCode::GroupAuthorizationFailed;
+pub(super) const TOPIC_DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 
 /// The first version of OffsetCommit and OffsetFetch that has topic ids instead of names.
 const TOPIC_IDS_FROM: i16 = 10;
-const HIDDEN_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
+pub(super) const HIDDEN_TOPICS: &str =
+    "The group has described topic(s) that the client is not authorized to describe.";
 
 /// The name of a topic in OffsetCommit or OffsetFetch; `None` for an unknown id, which the handler reports.
 fn topic_name<'n>(access: &'n Access<'_>, version: i16, name: &'n str, id: Uuid) -> Option<&'n str> {
@@ -43,7 +44,7 @@ fn topic_name<'n>(access: &'n Access<'_>, version: i16, name: &'n str, id: Uuid)
 }
 
 /// Requires READ on the group. `refusal` builds the response from the error code.
-fn member_verdict<R>(access: &Access<'_>, group_id: &str, refusal: impl FnOnce(i16) -> R) -> Verdict<R> {
+pub(super) fn member_verdict<R>(access: &Access<'_>, group_id: &str, refusal: impl FnOnce(i16) -> R) -> Verdict<R> {
     if access.allows(Read, Group, group_id) { Verdict::Allow } else { Verdict::Refuse(refusal(GROUP_DENIED.code())) }
 }
 
@@ -284,7 +285,7 @@ impl Authorize for OffsetDelete {
 }
 
 /// The authorized operations of a described group (KIP-430). A group with an error has none.
-fn group_operations(access: &Access<'_>, error_code: i16, group_id: &str) -> i32 {
+pub(super) fn group_operations(access: &Access<'_>, error_code: i16, group_id: &str) -> i32 {
     if error_code == 0 { access.operations(Group, group_id) } else { i32::MIN }
 }
 

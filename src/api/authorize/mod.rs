@@ -9,6 +9,7 @@ mod configs;
 mod denied;
 mod groups;
 mod records;
+mod share;
 mod topics;
 mod transactions;
 

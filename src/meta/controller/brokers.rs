@@ -172,7 +172,7 @@ impl Controller {
                 return (Vec::new(), Reply::Refused(Refusal::new(ErrorCode::DuplicateBrokerRegistration, message)));
             }
         }
-        let supported = self.check_transaction_support(&registration);
+        let supported = self.check_feature_support(&registration);
         if let Err(refusal) = supported.and_then(|()| self.check_security_support(&registration)) {
             return (Vec::new(), Reply::Refused(refusal));
         }

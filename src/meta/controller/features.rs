@@ -3,7 +3,7 @@
 use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
 use crate::error::ErrorCode;
-use crate::meta::feature::{Feature, TRANSACTION, unsupported_reason};
+use crate::meta::feature::{Feature, SHARE, TRANSACTION, unsupported_reason};
 use crate::meta::record::Record;
 
 impl Controller {
@@ -26,10 +26,14 @@ impl Controller {
         (records, Reply::Features(checked.into_iter().map(|(update, result)| (update.name, result)).collect()))
     }
 
-    /// Refuses a broker that predates transactions once they are in use. It would serve aborted records to
-    /// `read_committed` consumers, and take no markers.
-    pub(super) fn check_transaction_support(&self, registration: &Registration) -> Result<(), Refusal> {
-        let name = TRANSACTION.name;
+    /// Refuses a broker that predates transactions or share groups once they are in use. It would serve aborted records
+    /// to `read_committed` consumers, take no markers, and leave its partitions of `__share_group_state` unserved.
+    pub(super) fn check_feature_support(&self, registration: &Registration) -> Result<(), Refusal> {
+        self.check_recorded_level(TRANSACTION.name, registration)?;
+        self.check_recorded_level(SHARE.name, registration)
+    }
+
+    fn check_recorded_level(&self, name: &str, registration: &Registration) -> Result<(), Refusal> {
         let Some(level) = self.state.feature_level(name) else { return Ok(()) };
         let range =
             registration.features.iter().find(|(feature, ..)| feature == name).map(|(_, min, max)| (*min, *max));

@@ -54,6 +54,31 @@ fn a_feature_is_raised_when_every_broker_knows_its_level() {
 }
 
 #[test]
+fn share_groups_and_brokers_without_them_exclude_each_other() {
+    check(
+        "register 1 share; register 2; feature share.version=1; unregister 2; feature share.version=1; register 2; \
+         register 2 share",
+        expect![[r#"
+            > register 1 share
+            broker 1 under epoch 1
+            > register 2
+            broker 2 under epoch 2
+            > feature share.version=1
+            = share.version INVALID_UPDATE_VERSION: Invalid update version 1 for feature share.version. Broker 2 does not support this feature.
+            > unregister 2
+            no broker 2 any more
+            > feature share.version=1
+            share.version is at level 1
+            = share.version ok
+            > register 2
+            = UNSUPPORTED_VERSION: The cluster uses share.version 1. Broker 2 does not support this feature. Upgrade the broker.
+            > register 2 share
+            broker 2 under epoch 3
+        "#]],
+    );
+}
+
+#[test]
 fn transactions_and_brokers_without_them_exclude_each_other() {
     check(
         "register 1 transactions; register 2; feature transaction.version=0 down; unregister 2; \

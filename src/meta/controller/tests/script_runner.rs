@@ -92,6 +92,7 @@ impl ScriptRunner {
                         .map(|level| ("group.version".to_owned(), 0, number(level)))
                         .into_iter()
                         .chain(has("transactions").then(|| ("transaction.version".to_owned(), 0, 2)))
+                        .chain(has("share").then(|| ("share.version".to_owned(), 0, 1)))
                         .chain(value("file").into_iter().flat_map(|text| static_config_features(&file(text))))
                         .collect(),
                     ..Registration::default()
