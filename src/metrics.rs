@@ -74,6 +74,15 @@ metrics! {
     GROUP_LAG: Gauge "kqd_group_lag", "Records after a group's committed offsets, summed over a topic.";
     GROUP_REBALANCES: Counter "kqd_group_rebalances_total", "Rebalances of the groups coordinated here.";
 
+    SHARE_GROUP_LAG: Gauge "kqd_share_group_lag",
+        "Records that a share group has not completed, summed over a topic's partitions led here.";
+    SHARE_ACKNOWLEDGED: Counter "kqd_share_acknowledged_records_total", "Acknowledged share group records, by type.";
+    SHARE_EXPIRED_LOCKS: Counter "kqd_share_expired_locks_total", "Records whose acquisition lock expired.";
+    SHARE_SESSIONS: Gauge "kqd_share_sessions", "Open share sessions.";
+    SHARE_PARTITIONS: Gauge "kqd_share_partitions", "Share-partitions whose state this broker holds as their leader.";
+    SHARE_DEAD_LETTERS: Counter "kqd_share_dead_letters_total", "Records written to dead-letter topics.";
+    SHARE_DEAD_LETTER_FAILURES: Counter "kqd_share_dead_letter_failures_total", "Failed writes of dead letters.";
+
     OPEN_TRANSACTIONS: Gauge "kqd_open_transactions", "Unfinished transactions coordinated here.";
     OLDEST_TRANSACTION: Gauge "kqd_oldest_open_transaction_seconds", "Age of the oldest unfinished transaction.";
 

@@ -3,6 +3,7 @@
 use super::continuation::{ControllerCall, StorageCall};
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
 use super::security::AuditLog;
+use super::share::dead_letter::DeadLetters;
 use super::txn::{MarkerWrite, TxnResult};
 use super::{Endpoint, GroupResult};
 use crate::change_log::{Change, ChangeLog};
@@ -11,6 +12,7 @@ use crate::error::ErrorCode;
 use crate::event::{Effect, Level, PeerChannel, StorageQuery};
 use crate::log_message::LogMessage;
 use crate::meta::{Command, Image, Reply, ResourceType};
+use crate::share::ShareError;
 use crate::txn::Markers;
 use crate::types::{LogId, Millis, NodeId, Offset, Uuid};
 use std::cell::RefCell;
@@ -154,6 +156,9 @@ pub enum Event {
     /// The local transaction coordinator has markers for partitions that this broker leads.
     WriteMarkers(Box<(MarkerWrite, Callback<Vec<ErrorCode>>)>),
 
+    /// A share-partition has records for its group's dead-letter topic.
+    WriteDeadLetters(Box<DeadLetters>, Callback<Result<(), ShareError>>),
+
     /// The metadata log has work to do.
     DriveQuorum,
     /// The initial image is loaded.
@@ -264,6 +269,12 @@ impl<'s, 'a> Cx<'s, 'a> {
         if let Some(Waiting::Fetch { operation, .. }) = self.purgatory.take(token) {
             self.complete(operation, reason);
         }
+    }
+
+    /// Writes a dead letter for each offset. `operation` succeeds once they are committed, or at once if the group has
+    /// no dead-letter topic.
+    pub fn write_dead_letters(&mut self, range: DeadLetters, operation: Callback<Result<(), ShareError>>) {
+        self.emit(Event::WriteDeadLetters(Box::new(range), operation));
     }
 
     pub fn query_storage(&mut self, question: StorageQuery, call: StorageCall) {

@@ -3,12 +3,14 @@
 use super::cluster::{ControllerRequest, NodeView};
 use super::coordinator::ShardRead;
 use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
+use super::share::dead_letter::DeadLetterJob;
 use super::txn::MarkerDelivery;
 use super::{Broker, cx};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, QueryResult};
 use crate::meta::Reply;
 use crate::replica::IsrChange;
+use crate::share::ShareError;
 use crate::types::{ConnId, LogId, NodeId, Uuid};
 
 /// Why a command was sent to the controller.
@@ -40,6 +42,8 @@ pub enum ControllerCall {
     EnableTransactions(Callback<()>),
     /// A block of producer ids for the transaction coordinator.
     ProducerIds,
+    /// Creates the dead-letter topic that a job needs.
+    DeadLetterTopic(Box<DeadLetterJob>),
     /// A queued request that the local controller executes.
     Local(Box<ControllerRequest>),
     /// A client's request. The channel relays the response, so this call only ever ends in a failure.
@@ -83,6 +87,7 @@ impl Delayed<Option<Reply>> for ControllerCall {
             }
             ControllerCall::EnableTransactions(operation) => txns.on_enabled(cx, reply, operation),
             ControllerCall::ProducerIds => txns.on_producer_ids(cx, reply),
+            ControllerCall::DeadLetterTopic(job) => broker.dead_letters.on_topic_created(cx, replicas, job, reply),
             ControllerCall::Local(request) => cluster.channel.on_local_reply(cx, *request, reply),
             ControllerCall::Forwarded(conn) => {
                 let reason = "forwarded request timed out: there is no active controller, or it is changing";
@@ -98,6 +103,8 @@ impl Delayed<Option<Reply>> for ControllerCall {
 pub enum StorageCall {
     /// Marks the end of this pass's writes, after which a follower's fetch is answered.
     WakeFollower(NodeId),
+    /// Reads or decompresses the records that dead letters copy.
+    DeadLetters(Box<DeadLetterJob>),
     LoadGroups(ShardRead),
     LoadTransactions(ShardRead),
 }
@@ -107,6 +114,9 @@ impl Delayed<QueryResult> for StorageCall {
         let cx = cx!(broker, out);
         match *self {
             StorageCall::WakeFollower(node) => broker.fetch.followers.wake_follower_fetch(cx, node),
+            StorageCall::DeadLetters(job) => {
+                broker.dead_letters.on_storage_result(cx, &mut broker.replicas, job, result);
+            }
             StorageCall::LoadGroups(read) => broker.groups.on_read(cx, &mut broker.replicas, read, result),
             StorageCall::LoadTransactions(read) => broker.txns.on_read(cx, &broker.replicas, read, result),
         }
@@ -116,6 +126,12 @@ impl Delayed<QueryResult> for StorageCall {
 impl Delayed<Vec<ErrorCode>> for MarkerDelivery {
     fn complete(self: Box<Self>, broker: &mut Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>) {
         broker.txns.on_markers_written(cx!(broker, out), &mut broker.replicas, *self, &codes);
+    }
+}
+
+impl Delayed<Result<(), ShareError>> for DeadLetterJob {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: Result<(), ShareError>, out: &mut Vec<Effect<'_>>) {
+        broker.dead_letters.on_written(cx!(broker, out), &mut broker.replicas, self, result);
     }
 }
 

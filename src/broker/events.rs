@@ -66,6 +66,9 @@ impl Broker {
                 let (write, operation) = *call;
                 write_markers(cx!(self, out), &mut self.replicas, &mut self.groups, &write, operation);
             }
+            Event::WriteDeadLetters(range, operation) => {
+                self.dead_letters.submit(cx!(self, out), &mut self.replicas, *range, operation);
+            }
             Event::DriveQuorum => self.drive_quorum(out),
             Event::ImageLoaded(image) => self.load_image(*image, out),
             Event::ControllerResigned => self.cluster.checks.abort(cx!(self, out)),
@@ -169,6 +172,10 @@ impl Broker {
             PeerChannel::Verify => {
                 let cx = cx!(self, out);
                 self.txn_peers.verifications().on_disconnect(cx, node);
+            }
+            PeerChannel::DeadLetters => {
+                let cx = cx!(self, out);
+                self.dead_letters.peers().on_disconnect(cx, node);
             }
             PeerChannel::Markers => {
                 self.end_offsets.on_disconnect(node);

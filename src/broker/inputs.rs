@@ -90,6 +90,7 @@ impl Broker {
             self.groups.deadline(),
             self.txns.deadline(),
             self.txn_peers.deadline(),
+            self.dead_letters.deadline(),
             self.metadata.deadline(),
             self.security.sessions.deadline(),
             self.state.audit.borrow().deadline(),
@@ -142,6 +143,11 @@ impl Broker {
         let timeout_ms = self.state.settings.cluster.replica.socket_timeout_ms.max(1);
         for node in self.fetch.fetcher.timed_out(self.state.now, timeout_ms) {
             self.reset_channel(node, PeerChannel::Fetch, out);
+        }
+        let has_address = |node| self.cluster.peers.has_address(node, PeerChannel::DeadLetters);
+        let stalled = self.dead_letters.stalled(cx!(self, out), has_address);
+        for node in stalled {
+            self.reset_channel(node, PeerChannel::DeadLetters, out);
         }
         if let Some(node) = self.end_offsets.timed_out(self.state.now) {
             self.reset_channel(node, PeerChannel::Markers, out);

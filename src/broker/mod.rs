@@ -45,6 +45,7 @@ pub(crate) use replica_manager::{
     AppendInfo, BatchRejection, TxnProducer, VerificationGuard, WaitFor, validation_rules,
 };
 pub(crate) use security::{Access, Caller};
+pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};
 pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 
 use crate::config::BrokerSettings;
@@ -121,6 +122,7 @@ pub struct Broker {
     pub(crate) groups: GroupCoordinator,
     pub(crate) txns: TxnCoordinator,
     pub(crate) txn_peers: txn::TxnPeers,
+    pub(crate) dead_letters: share::dead_letter::DeadLetterWriter,
     pub(crate) cluster: Cluster,
     pub(crate) metadata: MetadataLog,
     pub(crate) security: Security,
@@ -147,6 +149,7 @@ impl Broker {
             groups: GroupCoordinator::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
             txns: TxnCoordinator::default(),
             txn_peers: txn::TxnPeers::default(),
+            dead_letters: share::dead_letter::DeadLetterWriter::default(),
             cluster: Cluster {
                 lifecycle: cluster::BrokerLifecycle::new(),
                 channel: cluster::ControllerChannel::default(),
@@ -191,7 +194,18 @@ impl Broker {
     pub(crate) fn collect_metrics(&mut self, cursor: &mut MetricsCursor, sink: &mut dyn Sink) -> Option<Millis> {
         let is_controller = self.status().is_controller;
         let Broker { state, counters, replicas, metadata, groups, txns, end_offsets, .. } = self;
-        let mut sources = Sources { state, is_controller, counters, replicas, metadata, groups, txns, end_offsets };
+        let mut sources = Sources {
+            state,
+            is_controller,
+            counters,
+            replicas,
+            metadata,
+            groups,
+            txns,
+            end_offsets,
+            share_partitions: &self.share_partitions,
+            dead_letters: &self.dead_letters,
+        };
         cursor.collect(&mut sources, sink)
     }
 

@@ -23,6 +23,7 @@ fn features_of_the_cluster() {
             eligible.leader.replicas.version  1      1    1
             group.version                     1      0    1
             metadata.version                  30     30   30
+            share.version                     1      0    1
             transaction.version               2      0    2
             exit 0
             $ kq feature downgrade group.version=0 --dry-run
@@ -41,6 +42,7 @@ fn features_of_the_cluster() {
             eligible.leader.replicas.version	1	1	1
             group.version	0	0	1
             metadata.version	30	30	30
+            share.version	1	0	1
             transaction.version	2	0	2
             exit 0
             $ kq feature upgrade

@@ -10,20 +10,24 @@ const ROUTING: [&str; 4] =
 /// Files that define how a delayed operation continues, which it does with the whole broker.
 const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
 
-const COMPONENTS: [&str; 15] = [
+const COMPONENTS: [&str; 19] = [
     "BrokerLifecycle",
     "Connection",
     "Connections",
     "ControllerChannel",
     "CoordinatorRuntime",
+    "DeadLetterWriter",
     "FollowerFetchSessions",
     "GroupCoordinator",
     "LeadershipChecks",
     "MetadataLog",
     "PeerAddresses",
+    "Persister",
     "Purgatory",
     "ReplicaFetcher",
     "ReplicaManager",
+    "ShareCoordinator",
+    "SharePartitionManager",
     "TxnCoordinator",
     "TxnPeers",
 ];

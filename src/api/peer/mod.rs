@@ -4,8 +4,10 @@
 //! `broker` holds the state of queued and in-flight requests.
 
 mod control;
+mod dead_letters;
 mod end_offsets;
 mod fetch;
+mod share;
 mod txn;
 
 use super::{Api, observe_quorum, quorum_message};
@@ -16,7 +18,7 @@ use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Message, Reader, Writer};
 
 /// The client id in requests to other nodes.
-const CLIENT_ID: &str = "kqd";
+pub(super) const CLIENT_ID: &str = "kqd";
 
 /// Sends the requests that are due. Called after every step.
 pub fn pump(broker: &mut Broker, _now: Millis, out: &mut Vec<Effect<'_>>) {
@@ -28,6 +30,8 @@ pub fn pump(broker: &mut Broker, _now: Millis, out: &mut Vec<Effect<'_>>) {
     control::pump(broker, out);
     fetch::pump(broker, out);
     txn::pump(broker, out);
+    share::pump(broker, out);
+    dead_letters::pump(broker, out);
     end_offsets::pump(broker, out);
 }
 
@@ -45,6 +49,8 @@ pub fn reply<'a>(
         PeerChannel::Observe => observe_quorum::reply(broker, node, bytes, out),
         PeerChannel::Control => control::reply(broker, now, node, bytes, out),
         PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, out),
+        PeerChannel::Share => share::reply(broker, node, bytes, out),
+        PeerChannel::DeadLetters => dead_letters::reply(broker, node, bytes, out),
         PeerChannel::Markers if end_offsets::is_response(bytes) => end_offsets::reply(broker, node, bytes, out),
         PeerChannel::Verify | PeerChannel::Markers => txn::reply(broker, node, channel, bytes, out),
     }

@@ -13,7 +13,7 @@ use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::BTreeMap;
 
 /// Groups with a longer id get no series of their own. An id may have 32,767 bytes.
-const GROUP_ID_BYTES_MAX: usize = 255;
+pub(super) const GROUP_ID_BYTES_MAX: usize = 255;
 /// The states that are reported even if no group is in them.
 const STATES: [&str; 6] = ["Empty", "Stable", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"];
 

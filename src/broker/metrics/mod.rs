@@ -7,16 +7,20 @@ mod counters;
 mod end_offsets;
 mod groups;
 mod partitions;
+mod share;
 
 pub(crate) use counters::{Counters, report_errors};
 pub(crate) use end_offsets::EndOffsets;
 
 use super::context::NodeState;
+use super::share::SharePartitionManager;
+use super::share::dead_letter::DeadLetterWriter;
 use super::{GroupCoordinator, MetadataLog, ReplicaManager, TxnCoordinator};
 use crate::metrics::{self, Metric, Sink};
 use crate::types::{Millis, Partition};
 use groups::GroupScan;
 use partitions::PartitionScan;
+use share::ShareScan;
 
 /// The work in one slice: visiting a partition, an offset or a transactional id counts one, and so does a sample.
 const SLICE_WORK_MAX: usize = 500;
@@ -33,6 +37,7 @@ pub struct MetricsCursor {
     phase: Phase,
     partitions: PartitionScan,
     groups: GroupScan,
+    share: ShareScan,
     transactions: TransactionScan,
 }
 
@@ -42,6 +47,7 @@ enum Phase {
     Start,
     Groups,
     Partitions,
+    Share,
     Transactions,
     EndOffsets {
         until: Millis,
@@ -59,6 +65,8 @@ pub(super) struct Sources<'a> {
     pub metadata: &'a MetadataLog,
     pub groups: &'a GroupCoordinator,
     pub txns: &'a TxnCoordinator,
+    pub share_partitions: &'a SharePartitionManager,
+    pub dead_letters: &'a DeadLetterWriter,
     pub end_offsets: &'a mut EndOffsets,
 }
 
@@ -98,7 +106,8 @@ impl MetricsCursor {
                 }
                 // Groups come first, so that the other brokers answer while the rest is collected.
                 Phase::Groups if self.groups.scan(sources, slice) => Phase::Partitions,
-                Phase::Partitions if self.partitions.scan(sources, slice) => Phase::Transactions,
+                Phase::Partitions if self.partitions.scan(sources, slice) => Phase::Share,
+                Phase::Share if self.share.scan(sources, slice) => Phase::Transactions,
                 Phase::Transactions if self.transactions.scan(sources, slice) => {
                     Phase::EndOffsets { until: now.saturating_add(END_OFFSETS_WAIT_MS) }
                 }
@@ -108,7 +117,7 @@ impl MetricsCursor {
                 Phase::EndOffsets { .. } => Phase::Lag,
                 Phase::Lag if self.groups.report_lag(sources, slice) => Phase::Done,
                 Phase::Done => return None,
-                Phase::Groups | Phase::Partitions | Phase::Transactions | Phase::Lag => break,
+                Phase::Groups | Phase::Partitions | Phase::Share | Phase::Transactions | Phase::Lag => break,
             };
         }
         Some(now)

@@ -1,0 +1,197 @@
+//! Builds the dead letters of a range of offsets, one batch at a time. Every offset gets one, with or without its record.
+
+use super::{DeadLetterCause, DeadLetters};
+use crate::record::builder::HeaderRef;
+use crate::record::{Builder, Codec, HEADER_BYTES, decode};
+use crate::types::{Millis, Offset};
+
+/// A batch takes no further dead letter at this size.
+const BATCH_BYTES_MAX: usize = 1 << 20;
+/// Maximum size to which a source batch is decompressed on the event loop.
+const INLINE_DECOMPRESSION_BYTES_MAX: usize = 4 << 20;
+
+#[derive(Debug)]
+pub(super) struct Batcher {
+    topic: String,
+    partition: String,
+    group: String,
+    delivery_count: String,
+    message: &'static str,
+    next_offset: Offset,
+    last_offset: Offset,
+    builder: Builder,
+    timestamp: Millis,
+    /// The dead-letter topic's `max.message.bytes`.
+    max_bytes: usize,
+    is_full: bool,
+}
+
+impl Batcher {
+    /// `topic` is the name of the source topic.
+    pub fn new(topic: &str, range: &DeadLetters) -> Batcher {
+        Batcher {
+            topic: topic.to_owned(),
+            partition: range.key.partition.to_string(),
+            group: range.key.group.to_string(),
+            delivery_count: range.delivery_count.to_string(),
+            // Kafka's texts, which applications match on.
+            message: match range.cause {
+                DeadLetterCause::Rejected => "Offset rejected by client.",
+                DeadLetterCause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
+            },
+            next_offset: range.first_offset,
+            last_offset: range.last_offset,
+            builder: Builder::new(Codec::None, None),
+            timestamp: 0,
+            max_bytes: 0,
+            is_full: false,
+        }
+    }
+
+    /// The first offset without a dead letter.
+    pub fn next_offset(&self) -> Offset {
+        self.next_offset
+    }
+
+    /// Whether every offset of the range has a dead letter.
+    pub fn is_done(&self) -> bool {
+        self.next_offset > self.last_offset
+    }
+
+    /// Whether the current batch takes no more dead letters.
+    pub fn is_batch_complete(&self) -> bool {
+        self.is_full || self.is_done()
+    }
+
+    pub fn begin_batch(&mut self, timestamp: Millis, max_bytes: usize) {
+        (self.timestamp, self.max_bytes, self.is_full) = (timestamp, max_bytes, false);
+    }
+
+    pub fn take_batch(&mut self) -> Vec<u8> {
+        std::mem::replace(&mut self.builder, Builder::new(Codec::None, None)).finish()
+    }
+
+    /// Adds dead letters with only headers for the offsets below `end`, as far as they fit.
+    pub fn push_headers_until(&mut self, end: Offset) {
+        while self.next_offset < end && !self.is_batch_complete() {
+            self.push(None, None);
+        }
+    }
+
+    /// Adds dead letters for the offsets below `end`, as far as they fit, with the keys and values that `source` has.
+    pub fn push_records(&mut self, source: &[u8], end: Offset) {
+        if let Ok(decoded) = decode(source, INLINE_DECOMPRESSION_BYTES_MAX)
+            && !decoded.header.is_control()
+        {
+            for record in decoded.iter().map_while(Result::ok) {
+                self.push_headers_until(record.offset);
+                if self.is_batch_complete() {
+                    return;
+                }
+                if record.offset == self.next_offset {
+                    self.push(record.key, record.value);
+                }
+            }
+        }
+        self.push_headers_until(end);
+    }
+
+    /// Adds the next dead letter, or marks the batch as full. A record that the topic would refuse is left out.
+    fn push(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
+        let offset = self.next_offset.to_string();
+        let headers: [HeaderRef<'_>; 6] = [
+            ("__dlq.errors.topic", self.topic.as_str()),
+            ("__dlq.errors.partition", self.partition.as_str()),
+            ("__dlq.errors.offset", offset.as_str()),
+            ("__dlq.errors.group", self.group.as_str()),
+            ("__dlq.errors.delivery.count", self.delivery_count.as_str()),
+            ("__dlq.errors.message", self.message),
+        ]
+        .map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
+        let fits = HEADER_BYTES + Builder::size_of(key, value, &headers) <= self.max_bytes;
+        let (key, value) = if fits { (key, value) } else { (None, None) };
+        let size = self.builder.size() + Builder::size_of(key, value, &headers);
+        if size > self.max_bytes.min(BATCH_BYTES_MAX) && !self.builder.is_empty() {
+            self.is_full = true;
+            return;
+        }
+        self.builder.push(self.timestamp, key, value, &headers);
+        self.next_offset += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::share::SharePartitionKey;
+    use crate::types::Uuid;
+
+    fn batcher(first_offset: Offset, last_offset: Offset) -> Batcher {
+        let key = SharePartitionKey { group: "g".into(), topic_id: Uuid::ZERO, partition: 3 };
+        let cause = DeadLetterCause::Rejected;
+        Batcher::new("t", &DeadLetters { key, first_offset, last_offset, delivery_count: 2, cause })
+    }
+
+    /// A batch at offset 10, from the offset delta and the value size of each record.
+    fn source(codec: Codec, records: &[(i32, usize)]) -> Vec<u8> {
+        let mut builder = Builder::new(codec, None);
+        builder.set_position(10, 0);
+        for &(delta, size) in records {
+            builder.push_at(delta, 0, Some("k".as_bytes()), Some(vec![0; size].as_slice()), &[]);
+        }
+        builder.finish()
+    }
+
+    /// The value sizes of the dead letters for offsets 9 to 14, by batch.
+    fn value_sizes(source: &[u8], max_bytes: usize) -> Vec<Vec<Option<usize>>> {
+        let (mut batcher, mut batches) = (batcher(9, 14), Vec::new());
+        while !batcher.is_done() {
+            batcher.begin_batch(0, max_bytes);
+            batcher.push_records(source, 15);
+            let batch = batcher.take_batch();
+            assert!(batch.len() <= max_bytes);
+            let decoded = decode(&batch, 0).unwrap();
+            batches.push(decoded.iter().map(|record| record.unwrap().value.map(<[u8]>::len)).collect());
+        }
+        batches
+    }
+
+    #[test]
+    fn a_dead_letter_has_its_origin_and_a_copy_of_only_its_record() {
+        let mut batcher = batcher(11, 11);
+        batcher.begin_batch(77, 1_000);
+        batcher.push_records(&source(Codec::None, &[(0, 1), (1, 2), (2, 3)]), 13);
+        let batch = batcher.take_batch();
+        let decoded = decode(&batch, 0).unwrap();
+        let record = decoded.iter().next().unwrap().unwrap();
+        assert_eq!((decoded.header.count, record.timestamp), (1, 77));
+        assert_eq!((record.key, record.value), (Some("k".as_bytes()), Some([0_u8; 2].as_slice())));
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let headers: Vec<String> =
+            record.headers.map(|(name, value)| format!("{}={}", text(name), text(value.unwrap()))).collect();
+        let expected = [
+            "topic=t",
+            "partition=3",
+            "offset=11",
+            "group=g",
+            "delivery.count=2",
+            "message=Offset rejected by client.",
+        ];
+        assert_eq!(headers, expected.map(|header| format!("__dlq.errors.{header}")));
+    }
+
+    #[test]
+    fn missing_and_unreadable_records_get_headers_only() {
+        for codec in Codec::ALL {
+            let compacted = source(codec, &[(0, 5), (3, 6)]);
+            assert_eq!(value_sizes(&compacted, 9_000), [[None, Some(5), None, None, Some(6), None]]);
+        }
+        assert_eq!(value_sizes(&[0; 100], 9_000), [[None; 6]]);
+    }
+
+    #[test]
+    fn batches_stay_within_the_topics_limit() {
+        let large = source(Codec::None, &[(0, 3_000), (1, 3_001), (2, 5_000)]);
+        assert_eq!(value_sizes(&large, 5_000), [vec![None, Some(3_000)], vec![Some(3_001), None, None, None]]);
+    }
+}
