@@ -177,6 +177,15 @@ groups:
             Group {{ $labels.group }} is {{ $value }} records behind on {{ $labels.topic }}, and the lag is growing.
           description: "`kq group describe` shows its members and the lag of each partition."
 
+      - alert: KqDeadLettersFailing
+        expr: increase(kqd_share_dead_letter_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the dead letters of a share group."
+          description: >-
+            The group stops once its record locks are used up. Search server.log for `cannot write dead letters`.
+
       - alert: KqTransactionOpenTooLong
         expr: kqd_oldest_open_transaction_seconds > 1200
         for: 5m

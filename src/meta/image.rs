@@ -240,6 +240,11 @@ impl Image {
         self.security.credentials.keys().map(|(user, _)| user.as_str())
     }
 
+    /// The number of stored ACLs, quotas, SCRAM credentials and markers of initial users.
+    pub(crate) fn security_entries(&self) -> usize {
+        self.security.entries
+    }
+
     pub(super) fn security(&self) -> &SecurityImage {
         &self.security
     }
