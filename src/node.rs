@@ -2,7 +2,7 @@
 
 use crate::api;
 use crate::broker::security::Quotas;
-use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint, cx};
+use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint, ShareCoordinator, cx};
 use crate::config::{BrokerSettings, Reload};
 use crate::event::{Effect, Input, Level};
 use crate::group::CoordinatorStats;
@@ -11,6 +11,7 @@ use crate::meta::feature;
 use crate::metrics::Sink;
 use crate::security::principal::Principal;
 use crate::security::sasl::TokenValidator;
+use crate::share::SHARE_STATE_TOPIC;
 use crate::types::{ConnId, Millis, Uuid};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -197,6 +198,17 @@ impl Node {
         self.broker.state.image.feature_level(feature::TRANSACTION.name).is_some()
     }
 
+    /// Whether the cluster may have stored share groups, for metrics. Disabling the feature does not delete them.
+    pub fn share_groups_enabled(&self) -> bool {
+        let image = &self.broker.state.image;
+        ShareCoordinator::is_enabled(image) || image.topic(SHARE_STATE_TOPIC).is_some()
+    }
+
+    /// Number of ACLs, quotas and SCRAM entries in this node's metadata, for metrics.
+    pub fn security_entries(&self) -> usize {
+        self.broker.state.image.security_entries()
+    }
+
     /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.
     pub fn deferred_request_bytes(&self) -> usize {
         self.broker.connections.bytes()
@@ -283,6 +295,7 @@ impl Node {
             broker.expire_all(broker.purgatory.fetches(), out);
             broker.groups.drain(cx!(broker, out));
             broker.txns.drain(cx!(broker, out));
+            broker.persister.drain(cx!(broker, out));
             broker.route(out);
         }
         let ShutdownPhase::Draining { until } = self.stop else { return };

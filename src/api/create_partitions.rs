@@ -9,6 +9,7 @@ use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, DryRun, MorePartitions, Refusal, Reply};
+use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::STATE_TOPIC;
 use crate::wire::Str;
 
@@ -64,6 +65,7 @@ pub(super) fn handle(
     let refused = internal.into_iter().map(|topic| {
         let loss = match &*topic.name {
             STATE_TOPIC => "transactional ids would lose their state",
+            SHARE_STATE_TOPIC => "share groups would lose their state",
             _ => "groups would lose their committed offsets",
         };
         let message = format!("Cannot add partitions to internal topic {}: {loss}.", topic.name);

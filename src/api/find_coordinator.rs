@@ -1,15 +1,18 @@
-//! FindCoordinator (10), v0–v6. Returns the coordinator of a group or transactional id.
+//! FindCoordinator (10), v0–v6. Returns the coordinator of a group, transactional id or share-partition.
 //!
 //! Up to v3 a request has one key, and from v4 a batch (KIP-699).
 
 use super::{Api, Context};
-use crate::broker::{Broker, GroupCoordinator, LiveBroker, ReplyTo, TxnCoordinator, cx, respond};
+use crate::broker::{Broker, GroupCoordinator, LiveBroker, ReplyTo, ShareCoordinator, TxnCoordinator, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::{OFFSETS_TOPIC, partition_of};
 use crate::message;
 use crate::meta::feature;
+use crate::share::ShareError;
+use crate::share::state::parse_coordinator_key;
 use crate::txn::STATE_TOPIC;
+use crate::types::NodeId;
 use crate::wire::Str;
 
 pub enum FindCoordinator {}
@@ -52,7 +55,7 @@ message! {
     }
 }
 
-const NOT_SERVED: &str = "kq does not support share groups yet";
+const BAD_SHARE_KEY: &str = "The key must have the form group:topicId:partition.";
 const NOT_ENABLED: &str = "Transactions are not enabled yet. Every node must support transaction.version.";
 /// Values of `key_type`.
 pub(super) const GROUP: i8 = 0;
@@ -73,8 +76,8 @@ pub(super) fn handle(
     let key_type = request.key_type;
     let refused = match key_type {
         GROUP | TRANSACTION => None,
-        // With a retriable error, clients would retry for a minute without showing the cause.
-        SHARE => Some((ErrorCode::UnsupportedVersion, NOT_SERVED)),
+        SHARE if to.version >= 6 => return find_share_coordinators(broker, to, listener, keys, out),
+        SHARE => Some((ErrorCode::InvalidRequest, "Share coordinators need version 6 of FindCoordinator.")),
         _ => Some((ErrorCode::InvalidRequest, "Unknown key type.")),
     };
     if let Some((code, message)) = refused {
@@ -85,13 +88,7 @@ pub(super) fn handle(
         let live_brokers = broker.cache().live_brokers(listener);
         let is_enabled = key_type == GROUP || broker.state.image.feature_level(feature::TRANSACTION.name).is_some();
         let one = |key: String| match coordinator(broker, key_type, &key, &live_brokers) {
-            Some(broker) => Coordinator {
-                key: key.into(),
-                node_id: broker.id,
-                host: broker.endpoint.host.clone().into(),
-                port: i32::from(broker.endpoint.port),
-                ..Default::default()
-            },
+            Some(broker) => found(key, broker),
             None if is_enabled => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
             None => Coordinator {
                 error_message: Some(NOT_ENABLED.into()),
@@ -104,6 +101,44 @@ pub(super) fn handle(
     match key_type {
         GROUP => GroupCoordinator::ensure_topic(cx!(broker, out), respond(then)),
         _ => TxnCoordinator::enable(cx!(broker, out), respond(then)),
+    }
+}
+
+fn find_share_coordinators(
+    broker: &mut Broker,
+    to: ReplyTo,
+    listener: usize,
+    keys: Vec<String>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let then = move |broker: &Broker, prepared: Result<(), ShareError>, out: &mut Vec<Effect<'_>>| {
+        let live_brokers = broker.cache().live_brokers(listener);
+        let locate = |key: &str| -> Result<Option<NodeId>, ShareError> {
+            let key = parse_coordinator_key(key);
+            let key = key.ok_or_else(|| ShareError::new(ErrorCode::InvalidRequest, BAD_SHARE_KEY))?;
+            prepared.clone().map(|()| ShareCoordinator::locate(&broker.state.image, &key))
+        };
+        let one = |key: String| match locate(&key) {
+            Ok(node) => match live_brokers.iter().find(|broker| Some(broker.id) == node) {
+                Some(broker) => found(key, broker),
+                None => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
+            },
+            Err(ShareError { code, message }) => {
+                Coordinator { error_message: message.map(Str::Owned), ..error_coordinator(key, code) }
+            }
+        };
+        answer(to, keys.into_iter().map(one).collect(), out);
+    };
+    ShareCoordinator::ensure_topic(cx!(broker, out), respond(then));
+}
+
+fn found(key: String, broker: &LiveBroker) -> Coordinator<'static> {
+    Coordinator {
+        key: key.into(),
+        node_id: broker.id,
+        host: broker.endpoint.host.clone().into(),
+        port: i32::from(broker.endpoint.port),
+        ..Default::default()
     }
 }
 

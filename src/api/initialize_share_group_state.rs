@@ -1,7 +1,11 @@
 //! InitializeShareGroupState (83), v0. A group coordinator creates or resets the state of share-partitions (KIP-932).
 
-use super::Api;
+use super::share_state::{Outcome, Topics, submit};
+use super::{Api, Context};
+use crate::broker::{Broker, respond};
+use crate::event::Effect;
 use crate::message;
+use crate::share::StateCommand;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -44,6 +48,34 @@ message! {
     struct PartitionResult<'a> {
         partition: i32 [0..],
         error_code: i16 [0..],
-        error_message: Option<Str<'a>> [0.., null 0.., default None],
+        error_message: Option<Str<'a>> [0.., null 0..],
     }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: InitializeShareGroupStateRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let entry = |data: &PartitionData| {
+        (
+            data.partition,
+            Ok(StateCommand::Initialize { state_epoch: data.state_epoch, start_offset: data.start_offset }),
+        )
+    };
+    let topics = request.topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().map(entry).collect()));
+    let then = move |_: &Broker, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>| {
+        let results = topics.into_iter().map(|(topic_id, partitions)| InitializeStateResult {
+            topic_id,
+            partitions: partitions.into_iter().map(partition_result).collect(),
+        });
+        to.send(&InitializeShareGroupStateResponse { results: results.collect() }, out);
+    };
+    submit(broker, &request.group_id, topics.collect(), respond(then), out);
+}
+
+fn partition_result((partition, outcome): (i32, Outcome)) -> PartitionResult<'static> {
+    PartitionResult { partition, error_code: outcome.error_code, error_message: outcome.error_message }
 }

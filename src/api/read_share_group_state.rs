@@ -1,7 +1,11 @@
 //! ReadShareGroupState (84), v0. A partition leader reads the state of share-partitions, and fences earlier leaders.
 
-use super::Api;
+use super::share_state::{Outcome, Topics, submit};
+use super::{Api, Context};
+use crate::broker::{Broker, respond};
+use crate::event::Effect;
 use crate::message;
+use crate::share::{self, StateCommand};
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -43,7 +47,7 @@ message! {
     struct PartitionResult<'a> {
         partition: i32 [0..],
         error_code: i16 [0..],
-        error_message: Option<Str<'a>> [0.., null 0.., default None],
+        error_message: Option<Str<'a>> [0.., null 0..],
         state_epoch: i32 [0..],
         start_offset: i64 [0..],
         state_batches: Vec<StateBatch> [0..],
@@ -53,5 +57,44 @@ message! {
         last_offset: i64 [0..],
         delivery_state: i8 [0..],
         delivery_count: i16 [0..],
+    }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: ReadShareGroupStateRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let entry = |data: &PartitionData| (data.partition, Ok(StateCommand::Read { leader_epoch: data.leader_epoch }));
+    let topics = request.topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().map(entry).collect()));
+    let then = move |_: &Broker, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>| {
+        let results = topics.into_iter().map(|(topic_id, partitions)| ReadStateResult {
+            topic_id,
+            partitions: partitions.into_iter().map(partition_result).collect(),
+        });
+        to.send(&ReadShareGroupStateResponse { results: results.collect() }, out);
+    };
+    submit(broker, &request.group_id, topics.collect(), respond(then), out);
+}
+
+fn partition_result((partition, outcome): (i32, Outcome)) -> PartitionResult<'static> {
+    PartitionResult {
+        partition,
+        error_code: outcome.error_code,
+        error_message: outcome.error_message,
+        state_epoch: outcome.state.state_epoch,
+        start_offset: outcome.state.start_offset,
+        state_batches: outcome.state.batches.iter().map(state_batch).collect(),
+    }
+}
+
+fn state_batch(batch: &share::StateBatch) -> StateBatch {
+    StateBatch {
+        first_offset: batch.first_offset,
+        last_offset: batch.last_offset,
+        delivery_state: batch.state as i8,
+        delivery_count: batch.delivery_count,
     }
 }

@@ -2,8 +2,12 @@
 //!
 //! v1 adds the number of completed deliveries, from which lag is computed (KIP-1226).
 
-use super::Api;
+use super::share_state::{Outcome, Topics, submit};
+use super::{Api, Context};
+use crate::broker::{Broker, respond};
+use crate::event::Effect;
 use crate::message;
+use crate::share::StateCommand;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -45,10 +49,41 @@ message! {
     struct PartitionResult<'a> {
         partition: i32 [0..],
         error_code: i16 [0..],
-        error_message: Option<Str<'a>> [0.., null 0.., default None],
+        error_message: Option<Str<'a>> [0.., null 0..],
         state_epoch: i32 [0..],
         leader_epoch: i32 [0..],
         start_offset: i64 [0..],
         delivery_complete_count: i32 [1.., default -1],
+    }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: ReadShareGroupStateSummaryRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let entry = |data: &PartitionData| (data.partition, Ok(StateCommand::Summary));
+    let topics = request.topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().map(entry).collect()));
+    let then = move |_: &Broker, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>| {
+        let results = topics.into_iter().map(|(topic_id, partitions)| ReadStateSummaryResult {
+            topic_id,
+            partitions: partitions.into_iter().map(partition_result).collect(),
+        });
+        to.send(&ReadShareGroupStateSummaryResponse { results: results.collect() }, out);
+    };
+    submit(broker, &request.group_id, topics.collect(), respond(then), out);
+}
+
+fn partition_result((partition, outcome): (i32, Outcome)) -> PartitionResult<'static> {
+    PartitionResult {
+        partition,
+        error_code: outcome.error_code,
+        error_message: outcome.error_message,
+        state_epoch: outcome.state.state_epoch,
+        leader_epoch: outcome.state.leader_epoch,
+        start_offset: outcome.state.start_offset,
+        delivery_complete_count: outcome.state.delivery_complete_count,
     }
 }

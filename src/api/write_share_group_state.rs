@@ -2,8 +2,13 @@
 //!
 //! v1 adds the number of completed deliveries, from which lag is computed (KIP-1226).
 
-use super::Api;
+use super::share_state::{Outcome, Topics, submit};
+use super::{Api, Context};
+use crate::broker::{Broker, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
 use crate::message;
+use crate::share::{self, RecordState, ShareError, ShareState, StateCommand};
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -55,6 +60,41 @@ message! {
     struct PartitionResult<'a> {
         partition: i32 [0..],
         error_code: i16 [0..],
-        error_message: Option<Str<'a>> [0.., null 0.., default None],
+        error_message: Option<Str<'a>> [0.., null 0..],
     }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: WriteShareGroupStateRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let entry = |data: &PartitionData| (data.partition, change(data).map(StateCommand::Write));
+    let topics = request.topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().map(entry).collect()));
+    let then = move |_: &Broker, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>| {
+        let results = topics.into_iter().map(|(topic_id, partitions)| WriteStateResult {
+            topic_id,
+            partitions: partitions.into_iter().map(partition_result).collect(),
+        });
+        to.send(&WriteShareGroupStateResponse { results: results.collect() }, out);
+    };
+    submit(broker, &request.group_id, topics.collect(), respond(then), out);
+}
+
+fn partition_result((partition, outcome): (i32, Outcome)) -> PartitionResult<'static> {
+    PartitionResult { partition, error_code: outcome.error_code, error_message: outcome.error_message }
+}
+
+fn change(data: &PartitionData) -> Result<ShareState, ShareError> {
+    let mut batches = Vec::with_capacity(data.state_batches.len());
+    for &StateBatch { first_offset, last_offset, delivery_state, delivery_count } in &data.state_batches {
+        let unknown =
+            || ShareError::new(ErrorCode::InvalidRequest, format!("Unknown delivery state {delivery_state}."));
+        let state = RecordState::from_code(delivery_state).ok_or_else(unknown)?;
+        batches.push(share::StateBatch { first_offset, last_offset, state, delivery_count });
+    }
+    let PartitionData { state_epoch, leader_epoch, start_offset, delivery_complete_count, .. } = *data;
+    Ok(ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches })
 }

@@ -10,6 +10,7 @@ use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
 use crate::record::Marker;
+use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::{Protocol, STATE_TOPIC};
 use crate::wire::Str;
 
@@ -89,8 +90,8 @@ pub(super) fn handle(
         let is_v2 = entry.transaction_version >= transaction_version(Protocol::V2);
         let refusal = |topic: &str| match topic {
             _ if producer_id < 0 || producer_epoch < 0 => Some(ErrorCode::InvalidRequest),
-            // The state log has no transactions, and only its coordinator may append to it.
-            STATE_TOPIC => Some(ErrorCode::InvalidTopicException),
+            // The state logs have no transactions, and only their coordinators may append to them.
+            STATE_TOPIC | SHARE_STATE_TOPIC => Some(ErrorCode::InvalidTopicException),
             _ => None,
         };
         let topics = entry.topics.into_iter().map(|topic| (topic.name, topic.partition_indexes));

@@ -4,6 +4,7 @@ use super::continuation::{ControllerCall, StorageCall};
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
 use super::security::AuditLog;
 use super::share::dead_letter::DeadLetters;
+use super::share::StateCall;
 use super::txn::{MarkerWrite, TxnResult};
 use super::{Endpoint, GroupResult};
 use crate::change_log::{Change, ChangeLog};
@@ -13,6 +14,7 @@ use crate::event::{Effect, Level, PeerChannel, StorageQuery};
 use crate::log_message::LogMessage;
 use crate::meta::{Command, Image, Reply, ResourceType};
 use crate::share::ShareError;
+use crate::share::{SharePartitionKey, StateCommand, StateResult};
 use crate::txn::Markers;
 use crate::types::{LogId, Millis, NodeId, Offset, Uuid};
 use std::cell::RefCell;
@@ -156,6 +158,11 @@ pub enum Event {
     /// The local transaction coordinator has markers for partitions that this broker leads.
     WriteMarkers(Box<(MarkerWrite, Callback<Vec<ErrorCode>>)>),
 
+    /// A command for the coordinator of a share-partition, local or remote.
+    ShareStateCall(Box<(StateCall, Callback<StateResult>)>),
+    /// The records of a share state log below `offset` are replaced by committed snapshots.
+    ShareStateRedundant { log: LogId, offset: Offset },
+
     /// A share-partition has records for its group's dead-letter topic.
     WriteDeadLetters(Box<DeadLetters>, Callback<Result<(), ShareError>>),
 
@@ -262,6 +269,24 @@ impl<'s, 'a> Cx<'s, 'a> {
         if let Some(Waiting::Txn(operation)) = self.purgatory.take(token) {
             self.complete(operation, result);
         }
+    }
+
+    /// Completes a share coordinator's command, unless it has timed out.
+    pub fn complete_state_command(&mut self, token: Token, result: StateResult) {
+        if let Some(Waiting::ShareState(operation)) = self.purgatory.take(token) {
+            self.complete(operation, result);
+        }
+    }
+
+    /// Sends a command to the coordinator of a share-partition. `operation` gets the result once it is committed, or
+    /// COORDINATOR_NOT_AVAILABLE after a bounded time of retries. Calls that are in flight together may be reordered.
+    pub fn call_share_coordinator(
+        &mut self,
+        key: SharePartitionKey,
+        command: StateCommand,
+        operation: Callback<StateResult>,
+    ) {
+        self.emit(Event::ShareStateCall(Box::new((StateCall { key, command }, operation))));
     }
 
     /// Wakes a follower's fetch, unless it has timed out.

@@ -4,12 +4,14 @@ use super::cluster::{ControllerRequest, NodeView};
 use super::coordinator::ShardRead;
 use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
 use super::share::dead_letter::DeadLetterJob;
+use super::share::Attempt;
 use super::txn::MarkerDelivery;
 use super::{Broker, cx};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, QueryResult};
 use crate::meta::Reply;
 use crate::replica::IsrChange;
+use crate::share::{ShareError, StateResult};
 use crate::share::ShareError;
 use crate::types::{ConnId, LogId, NodeId, Uuid};
 
@@ -40,6 +42,11 @@ pub enum ControllerCall {
     InternalTopic(Callback<()>),
     /// Records the level of `transaction.version`. The operation continues whatever the result.
     EnableTransactions(Callback<()>),
+    /// Records the level of `share.version`, and then creates the state topic if it is needed.
+    EnableShareGroups {
+        needs_topic: bool,
+        operation: Callback<Result<(), ShareError>>,
+    },
     /// A block of producer ids for the transaction coordinator.
     ProducerIds,
     /// Creates the dead-letter topic that a job needs.
@@ -55,7 +62,7 @@ pub enum ControllerCall {
 impl Delayed<Option<Reply>> for ControllerCall {
     fn complete(self: Box<Self>, broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
         let cx = cx!(broker, out);
-        let Broker { cluster, replicas, metadata, txns, .. } = broker;
+        let Broker { cluster, replicas, metadata, txns, share_coordinator, .. } = broker;
         match *self {
             ControllerCall::Registration => {
                 cluster.lifecycle.on_registration_response(cx, NodeView { replicas, metadata }, reply);
@@ -86,6 +93,9 @@ impl Delayed<Option<Reply>> for ControllerCall {
                 cx.complete(operation, ());
             }
             ControllerCall::EnableTransactions(operation) => txns.on_enabled(cx, reply, operation),
+            ControllerCall::EnableShareGroups { needs_topic, operation } => {
+                share_coordinator.on_enabled(cx, reply, needs_topic, operation);
+            }
             ControllerCall::ProducerIds => txns.on_producer_ids(cx, reply),
             ControllerCall::DeadLetterTopic(job) => broker.dead_letters.on_topic_created(cx, replicas, job, reply),
             ControllerCall::Local(request) => cluster.channel.on_local_reply(cx, *request, reply),
@@ -107,6 +117,7 @@ pub enum StorageCall {
     DeadLetters(Box<DeadLetterJob>),
     LoadGroups(ShardRead),
     LoadTransactions(ShardRead),
+    LoadShareState(ShardRead),
 }
 
 impl Delayed<QueryResult> for StorageCall {
@@ -119,6 +130,7 @@ impl Delayed<QueryResult> for StorageCall {
             }
             StorageCall::LoadGroups(read) => broker.groups.on_read(cx, &mut broker.replicas, read, result),
             StorageCall::LoadTransactions(read) => broker.txns.on_read(cx, &broker.replicas, read, result),
+            StorageCall::LoadShareState(read) => broker.share_coordinator.on_read(cx, &broker.replicas, read, result),
         }
     }
 }
@@ -132,6 +144,12 @@ impl Delayed<Vec<ErrorCode>> for MarkerDelivery {
 impl Delayed<Result<(), ShareError>> for DeadLetterJob {
     fn complete(self: Box<Self>, broker: &mut Broker, result: Result<(), ShareError>, out: &mut Vec<Effect<'_>>) {
         broker.dead_letters.on_written(cx!(broker, out), &mut broker.replicas, self, result);
+    }
+}
+
+impl Delayed<StateResult> for Attempt {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: StateResult, out: &mut Vec<Effect<'_>>) {
+        broker.persister.on_result(cx!(broker, out), *self, result);
     }
 }
 

@@ -4,7 +4,7 @@ use super::cluster::NodeView;
 use super::context::Event;
 use super::continuation::ControllerCall;
 use super::purgatory::{Callback, Waiting};
-use super::{Broker, cx, write_markers};
+use super::{Broker, ShareCoordinator, cx, write_markers};
 use crate::event::{DisconnectReason, Effect, Level, PeerChannel, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
 use crate::types::{Millis, NodeId, Offset};
@@ -36,18 +36,21 @@ impl Broker {
             Event::LeaderReady(log) => {
                 self.groups.on_leader_ready(cx!(self, out), &mut self.replicas, log);
                 self.txns.on_leader_ready(cx!(self, out), &mut self.replicas, log);
+                self.share_coordinator.on_leader_ready(cx!(self, out), &self.replicas, log);
             }
             Event::LeaderAdvanced { log, appended, committed } => {
                 let cx = cx!(self, out);
                 if committed {
                     self.groups.on_committed(cx, &mut self.replicas, log);
                     self.txns.on_committed(cx, &mut self.replicas, log);
+                    self.share_coordinator.on_committed(cx, &mut self.replicas, log);
                 }
                 self.fetch.followers.schedule_follower_wakeups(cx, log, appended);
             }
             Event::LeaderLost(log) => {
                 self.groups.on_leader_lost(cx!(self, out), log);
                 self.txns.on_leader_lost(cx!(self, out), log);
+                self.share_coordinator.on_leader_lost(cx!(self, out), log);
                 self.fetch.followers.schedule_follower_wakeups(cx!(self, out), log, Offset::MAX);
             }
             Event::LogStartAdvanced { log, is_awaited } => {
@@ -68,6 +71,13 @@ impl Broker {
             }
             Event::WriteDeadLetters(range, operation) => {
                 self.dead_letters.submit(cx!(self, out), &mut self.replicas, *range, operation);
+            }
+            Event::ShareStateCall(call) => {
+                let (call, operation) = *call;
+                self.persister.submit(cx!(self, out), &mut self.share_coordinator, &mut self.replicas, call, operation);
+            }
+            Event::ShareStateRedundant { log, offset } => {
+                ShareCoordinator::prune(cx!(self, out), &mut self.replicas, log, offset);
             }
             Event::DriveQuorum => self.drive_quorum(out),
             Event::ImageLoaded(image) => self.load_image(*image, out),
@@ -181,6 +191,10 @@ impl Broker {
                 self.end_offsets.on_disconnect(node);
                 let cx = cx!(self, out);
                 self.txn_peers.markers().on_disconnect(cx, node);
+            }
+            PeerChannel::Share => {
+                let cx = cx!(self, out);
+                self.persister.peers().on_disconnect(cx, node);
             }
         }
     }

@@ -90,6 +90,8 @@ impl Broker {
             self.groups.deadline(),
             self.txns.deadline(),
             self.txn_peers.deadline(),
+            self.share_coordinator.deadline(),
+            self.persister.deadline(),
             self.dead_letters.deadline(),
             self.metadata.deadline(),
             self.security.sessions.deadline(),
@@ -116,6 +118,8 @@ impl Broker {
         self.replicas.tick(cx);
         self.groups.tick(cx, &mut self.replicas);
         self.txns.tick(cx, &mut self.replicas, &mut self.txn_peers);
+        self.share_coordinator.tick(cx, &mut self.replicas);
+        self.persister.tick(cx, &mut self.share_coordinator, &mut self.replicas);
         self.cluster.lifecycle.poll_lifecycle(cx, NodeView { replicas: &self.replicas, metadata: &self.metadata });
         self.route(out);
         let cx = cx!(self, out);
@@ -157,6 +161,11 @@ impl Broker {
         {
             self.reset_channel(node, channel, out);
         }
+        let cx = cx!(self, out);
+        let peers = &self.cluster.peers;
+        for node in self.persister.peers().stalled(cx, |node| peers.has_address(node, PeerChannel::Share)) {
+            self.reset_channel(node, PeerChannel::Share, out);
+        }
     }
 
     /// Completes the given delayed operations as if they had timed out.
@@ -178,6 +187,9 @@ impl Broker {
             Waiting::Storage(_) => {}
             Waiting::Controller(operation) => operation.complete(self, None, out),
             Waiting::Group(operation) => operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable), out),
+            Waiting::ShareState(operation) => {
+                operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable.into()), out);
+            }
             Waiting::Txn(operation) => operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable), out),
         }
         self.route(out);

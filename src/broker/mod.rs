@@ -20,6 +20,7 @@ mod publish;
 mod purgatory;
 mod replica_manager;
 pub(crate) mod security;
+pub(crate) mod share;
 mod txn;
 
 pub use crate::types::META_LOG;
@@ -46,6 +47,7 @@ pub(crate) use replica_manager::{
 };
 pub(crate) use security::{Access, Caller};
 pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};
+pub(crate) use share::{ShareCoordinator, StateCall};
 pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 
 use crate::config::BrokerSettings;
@@ -122,6 +124,8 @@ pub struct Broker {
     pub(crate) groups: GroupCoordinator,
     pub(crate) txns: TxnCoordinator,
     pub(crate) txn_peers: txn::TxnPeers,
+    pub(crate) share_coordinator: ShareCoordinator,
+    pub(crate) persister: share::Persister,
     pub(crate) dead_letters: share::dead_letter::DeadLetterWriter,
     pub(crate) cluster: Cluster,
     pub(crate) metadata: MetadataLog,
@@ -149,6 +153,8 @@ impl Broker {
             groups: GroupCoordinator::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
             txns: TxnCoordinator::default(),
             txn_peers: txn::TxnPeers::default(),
+            share_coordinator: ShareCoordinator::default(),
+            persister: share::Persister::default(),
             dead_letters: share::dead_letter::DeadLetterWriter::default(),
             cluster: Cluster {
                 lifecycle: cluster::BrokerLifecycle::new(),

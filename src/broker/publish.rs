@@ -96,6 +96,7 @@ impl Broker {
             Record::RemoveTopic(r) => {
                 self.replicas.remove_topic_replicas(cx!(self, out), r.topic_id);
                 self.route(out);
+                self.share_coordinator.on_topic_deleted(cx!(self, out), &mut self.replicas, r.topic_id);
                 if let Some(name) = removed {
                     self.groups.delete_topic_offsets(cx!(self, out), &mut self.replicas, &name, r.topic_id);
                 }

@@ -5,6 +5,7 @@ use super::{Broker, GroupResult};
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult};
 use crate::meta;
+use crate::share::StateResult;
 use crate::types::{LogId, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -140,6 +141,7 @@ pub enum Waiting {
     Storage(Callback<QueryResult>),
     Group(Callback<GroupResult>),
     Txn(Callback<TxnResult>),
+    ShareState(Callback<StateResult>),
     /// The result is `None` after a timeout, or if the metadata log is offline.
     Controller(Callback<Option<meta::Reply>>),
 }

@@ -47,6 +47,8 @@ pub struct Samples {
     snapshot: MetricsSnapshot,
     passes: PassTimes,
     are_transactions_enabled: bool,
+    are_share_groups_enabled: bool,
+    security_entries: usize,
     core: Page,
     longest_slice: Duration,
 }
@@ -75,6 +77,8 @@ impl Scrape {
             snapshot,
             passes,
             are_transactions_enabled: node.transactions_enabled(),
+            are_share_groups_enabled: node.share_groups_enabled(),
+            security_entries: node.security_entries(),
             core: Page::for_core(),
             longest_slice: Duration::ZERO,
         };
@@ -130,9 +134,13 @@ impl Samples {
     /// Adds the operating system's values and returns the body of `/metrics`. It may block.
     pub fn encode(self, disk_space: &DiskSpace) -> String {
         let mut page = Page::default();
-        // `kq cluster rollback` reads this gauge, and only the start of a large page.
+        // `kq cluster rollback` reads these gauges, and only the start of a large page.
         page.gauge("kqd_transactions_enabled", "Whether the cluster has enabled transactions.")
             .add(&[], f64::from(u8::from(self.are_transactions_enabled)));
+        page.gauge("kqd_share_groups_enabled", "Whether the cluster has enabled share groups.")
+            .add(&[], f64::from(u8::from(self.are_share_groups_enabled)));
+        page.gauge("kqd_security_entries", "ACLs, quotas and SCRAM entries in the metadata.")
+            .add(&[], self.security_entries as f64);
         self.metrics.add_to(&self.snapshot, &mut page);
         self.passes.add_to(&mut page);
         page.gauge("kqd_scrape_slice_max_seconds", "Longest time for which this scrape held the event loop.")

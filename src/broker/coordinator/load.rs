@@ -1,4 +1,5 @@
-//! Loads a shard from the committed part of its log, in chunks, and retries after a read failure.
+//! Loads a shard from the committed part of its log, in chunks, and retries after a read failure. The load starts
+//! again if the log start offset overtakes it.
 
 use super::runtime::{CoordinatorRuntime, Shard, ShardState};
 use crate::broker::{Cx, ReplicaManager};
@@ -60,6 +61,10 @@ impl<S: Shard> CoordinatorRuntime<S> {
         let Some(state) = self.partitions.get_mut(&partition) else { return };
         let Some(load) = state.load.as_mut().filter(|load| !load.is_reading && load.retry_at.is_none()) else { return };
         let Ok(leader) = replicas.leader_at(state.log, -1) else { return };
+        if load.next < leader.start() {
+            // The deleted records may have undone some that are already replayed.
+            (state.shard, load.next) = (S::default(), leader.start());
+        }
         let upto = leader.high_watermark().min(load.end);
         if load.next >= load.end {
             state.load = None;
@@ -86,6 +91,9 @@ impl<S: Shard> CoordinatorRuntime<S> {
         };
         let Some(load) = state.load.as_mut().filter(|load| load.id == read.load_id) else { return };
         load.is_reading = false;
+        if replicas.leader_at(state.log, -1).is_ok_and(|leader| load.next < leader.start()) {
+            return self.continue_load(cx, replicas, partition);
+        }
         let content = content.map_err(|error| error.message);
         match content.and_then(|batches| state.shard.replay(&batches).map_err(|error| error.to_string())) {
             Ok(loaded) => {
