@@ -28,6 +28,7 @@ pub mod rebalance;
 mod security;
 mod security_changes;
 mod settings;
+pub mod share;
 mod stream;
 pub mod throttle;
 pub mod topic_admin;

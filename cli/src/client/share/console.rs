@@ -1,0 +1,152 @@
+//! `kq console-consumer --queue`: prints the records of a share group, or runs a command for each.
+
+use super::{AcknowledgeType, RecordId, ShareConsumer, ShareRecord};
+use crate::client::consumer::output::Output;
+use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
+use crate::output::failure::Failure;
+use crate::output::{Ui, no_reader};
+use std::io::{self, Write};
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// Maximum number of records acquired at once for printing: the default of Kafka's `max.poll.records`.
+const PRINT_RECORDS_MAX: u64 = 500;
+/// Interval between checks for a signal, a closed stdout and the idle timeout.
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+/// The shell's exit codes for a command that is not executable or does not exist.
+const CANNOT_RUN: [i32; 2] = [126, 127];
+
+pub struct QueueOptions<'a> {
+    pub output: &'a Output,
+    /// A shell command to run for each record instead of printing it.
+    pub exec: Option<&'a str>,
+    pub max_messages: Option<u64>,
+    pub idle_timeout: Option<Duration>,
+    /// Whether a record that cannot be formatted is rejected instead of ending the command.
+    pub skip_on_error: bool,
+}
+
+/// Processes records until a limit is reached or `stop` is set, and counts them in `processed`.
+///
+/// # Errors
+/// The consumer fails, a record cannot be printed, or the command cannot be run.
+pub fn consume(
+    ui: &Ui,
+    consumer: &ShareConsumer,
+    options: &QueueOptions<'_>,
+    stop: &AtomicBool,
+    processed: &mut u64,
+) -> Result<(), Failure> {
+    let limit = options.max_messages.unwrap_or(u64::MAX);
+    // A command may be slow, so its next record stays available to the other members.
+    let records_max = if options.exec.is_some() { 1 } else { PRINT_RECORDS_MAX };
+    let mut printer = Printer { consumer, buffer: Vec::new(), records: Vec::new() };
+    let mut active_at = Instant::now();
+    while *processed < limit && !stop.load(Ordering::Relaxed) {
+        let wanted = (limit - *processed).min(records_max) as usize;
+        let mut is_idle = true;
+        let result = consumer.poll(ui, wanted, POLL_TIMEOUT, &mut |record| {
+            is_idle = false;
+            if *processed < limit {
+                let counts = match options.exec {
+                    Some(command) => execute(ui, consumer, command, &record).map(|()| true)?,
+                    None => printer.print(ui, options, &record)?,
+                };
+                *processed += u64::from(counts);
+            }
+            Ok(())
+        });
+        result.and(printer.flush())?;
+        if !is_idle {
+            active_at = Instant::now();
+        } else if is_stdout_closed() {
+            return Err(no_reader());
+        } else if options.idle_timeout.is_some_and(|timeout| active_at.elapsed() >= timeout) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Buffers formatted records, and accepts them once they are written.
+struct Printer<'a> {
+    consumer: &'a ShareConsumer,
+    buffer: Vec<u8>,
+    records: Vec<RecordId>,
+}
+
+impl Printer<'_> {
+    /// Returns false if the record was skipped.
+    fn print(&mut self, ui: &Ui, options: &QueueOptions<'_>, record: &ShareRecord<'_>) -> Result<bool, Failure> {
+        let length = self.buffer.len();
+        if let Err(why) = options.output.write(&record.data, &mut self.buffer) {
+            self.buffer.truncate(length);
+            let origin = format!("{}{}", record.data.topic, record.id);
+            if !options.skip_on_error {
+                return Err(Failure::new("DESERIALIZATION", format!("{origin}: {why}"))
+                    .hint("use --skip-message-on-error to reject such records"));
+            }
+            ui.warn(format!("{origin} rejected: {why}"));
+            self.consumer.acknowledge(&[record.id], AcknowledgeType::Reject);
+            return Ok(false);
+        }
+        self.records.push(record.id);
+        if self.buffer.len() >= OUT_BYTES {
+            self.flush()?;
+        }
+        Ok(true)
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        let written = write_out(&mut self.buffer);
+        if written.is_ok() {
+            self.consumer.acknowledge(&self.records, AcknowledgeType::Accept);
+        }
+        self.buffer.clear();
+        self.records.clear();
+        written
+    }
+}
+
+/// Runs the command, and accepts or releases the record. A command that cannot run at all is an error, because it
+/// would use up the delivery attempts of every record in the topic.
+fn execute(ui: &Ui, consumer: &ShareConsumer, command: &str, record: &ShareRecord<'_>) -> Result<(), Failure> {
+    let problem = match run_shell(command, record) {
+        Ok(status) if status.success() => {
+            consumer.acknowledge(&[record.id], AcknowledgeType::Accept);
+            return Ok(());
+        }
+        Ok(status) if status.code().is_some_and(|code| CANNOT_RUN.contains(&code)) => {
+            return Err(Failure::new("EXEC", format!("--exec: the shell cannot run the command ({status})"))
+                .hint("check its name and permissions; the record was released"));
+        }
+        Ok(status) => format!("the command failed ({status})"),
+        Err(error) if error.kind() == io::ErrorKind::ArgumentListTooLong => {
+            "its key or headers are too large for an environment variable".to_owned()
+        }
+        Err(error) => return Err(Failure::new("EXEC", "--exec: cannot run sh").because(error)),
+    };
+    ui.warn(format!("{}{} released after delivery {}: {problem}", record.data.topic, record.id, record.delivery_count));
+    consumer.acknowledge(&[record.id], AcknowledgeType::Release);
+    Ok(())
+}
+
+/// The record reaches the command only through stdin and the environment, so it never becomes shell code.
+fn run_shell(command: &str, record: &ShareRecord<'_>) -> io::Result<ExitStatus> {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", command]).stdin(Stdio::piped());
+    for (name, value) in record.metadata() {
+        let name = format!("KQ_{}", name.to_uppercase().replace('-', "_"));
+        match value {
+            Some(value) => shell.env(name, value),
+            None => shell.env_remove(name),
+        };
+    }
+    let mut child = shell.spawn()?;
+    if let Some(mut stdin) = child.stdin.take() {
+        // A command may exit without reading its input. Its exit code decides.
+        let _ = stdin.write_all(record.data.record.value.unwrap_or_default());
+    }
+    child.wait()
+}

@@ -1,0 +1,36 @@
+//! `--from-beginning` for a share group, whose start position is a group config and not a client setting.
+
+use crate::client::config_resources::{Bootstrap, ConfigChanges, Resource, ResourceKind};
+use crate::client::{Kafka, To};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+
+const RESET: &str = "share.auto.offset.reset";
+const EARLIEST: &str = "earliest";
+
+/// Makes `group` start at the earliest record of each partition that it has not read yet.
+///
+/// # Errors
+/// The group is configured to start elsewhere, or its config cannot be read or changed.
+pub fn start_from_beginning(kafka: &mut Kafka, ui: &Ui, group: &str) -> Result<(), Failure> {
+    let resource = Resource { kind: ResourceKind::Group, name: group };
+    let hint = format!("omit --from-beginning, or run `kq config set group {group} {RESET}={EARLIEST}` first");
+    let explain = |mut failure: Failure| {
+        failure.message = format!("--from-beginning: {failure}");
+        failure.hint(hint.as_str())
+    };
+    kafka.reset_deadline();
+    let described = kafka.describe_resources(To::Any, &[resource]).map_err(explain)?;
+    let current = described.iter().flatten().map(|entry| &entry.effective).find(|config| config.name == RESET);
+    match current.and_then(|config| Some((config.value.as_deref()?, config.source))) {
+        Some((EARLIEST, _)) => return Ok(()),
+        Some((value, source)) if source == resource.source() => {
+            return Err(explain(Failure::usage(format!("group {group} has {RESET}={value}"))));
+        }
+        _ => {}
+    }
+    let changes = ConfigChanges { set: [(RESET.to_owned(), EARLIEST.to_owned())].into(), delete: Vec::new() };
+    kafka.alter_resource(Bootstrap::Brokers, resource, &changes).map_err(explain)?;
+    ui.note(format!("Set {RESET}={EARLIEST} for group {group}; it applies to partitions that the group has not read"));
+    Ok(())
+}
