@@ -9,6 +9,13 @@ const KAFKA_SCHEMAS: &str = include_str!("schema.txt");
 /// Suffix of the title line of a message whose latest version Kafka declares but does not serve.
 const UNSTABLE: &str = " latest unstable";
 
+/// Where kq's declarations deliberately differ: the message, Kafka's text and kq's. Both concern only ShareFetch v0,
+/// which Kafka has removed. Later versions lack the first field, and cannot encode the second one's default.
+const DIFFERENCES: [(&str, &str, &str); 2] = [
+    ("request 78 ", "      partition_max_bytes int32 0-0 default 0\n", ""),
+    ("response 78 ", "records 0+ null 0-0 default null", "records 0+ null 0-0 default \"\""),
+];
+
 /// Formats a declaration as in `schema.txt`.
 pub struct Describe(pub Kind);
 
@@ -101,7 +108,7 @@ fn default(field: &FieldInfo) -> String {
         Some("i64::MIN") => "-9223372036854775808",
         Some("Some(Vec::new())") => "[]",
         Some(text) if text.ends_with("::default())") => "{}",
-        Some("Some(Bytes::Borrowed(&[]))") => "\"\"",
+        Some("Some(Bytes::Borrowed(&[]))" | "Some(Records::Bytes(Vec::new().into()))") => "\"\"",
         Some(text) => {
             let text = text.strip_prefix("Some(").and_then(|t| t.strip_suffix(')')).unwrap_or(text);
             let text = text.strip_prefix("Str::Borrowed(").and_then(|t| t.strip_suffix(')')).unwrap_or(text);
@@ -118,6 +125,11 @@ fn kafka_schemas() -> Vec<String> {
         match messages.last_mut() {
             Some(message) if line.starts_with(' ') => *message += &format!("{line}\n"),
             _ => messages.push(format!("{line}\n")),
+        }
+    }
+    for (head, theirs, ours) in DIFFERENCES {
+        for message in messages.iter_mut().filter(|message| message.starts_with(head)) {
+            *message = message.replace(theirs, ours);
         }
     }
     messages
