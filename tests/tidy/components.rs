@@ -10,13 +10,14 @@ const ROUTING: [&str; 4] =
 /// Files that define how a delayed operation continues, which it does with the whole broker.
 const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
 
-const COMPONENTS: [&str; 19] = [
+const COMPONENTS: [&str; 20] = [
     "BrokerLifecycle",
     "Connection",
     "Connections",
     "ControllerChannel",
     "CoordinatorRuntime",
     "DeadLetterWriter",
+    "EndOffsetWaiters",
     "FollowerFetchSessions",
     "GroupCoordinator",
     "LeadershipChecks",

@@ -1,5 +1,5 @@
 //! [`EndOffsets`]: the log end offsets of partitions on other brokers, for group lag. They are requested only during a
-//! scrape, with one request in flight to each broker.
+//! scrape or for DescribeShareGroupOffsets, with one request in flight to each broker.
 
 use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ pub(crate) struct EndOffsets {
 
 impl EndOffsets {
     /// Queues a partition, unless its end offset has arrived after `since`.
-    pub(super) fn request(&mut self, leader: NodeId, partition: TopicPartition, since: Millis) {
+    pub fn request(&mut self, leader: NodeId, partition: TopicPartition, since: Millis) {
         if self.received.get(&partition).is_none_or(|(_, at)| *at <= since) {
             self.queued.entry(leader).or_default().insert(partition);
         }
@@ -35,12 +35,21 @@ impl EndOffsets {
         self.received.get(&partition).map(|(end, _)| *end)
     }
 
-    pub(super) fn expire(&mut self, now: Millis) {
+    pub fn expire(&mut self, now: Millis) {
         self.received.retain(|_, (_, at)| now.saturating_sub(*at) < AGE_MS_MAX);
     }
 
     pub(super) fn is_waiting(&self) -> bool {
         !self.queued.is_empty() || !self.in_flight.is_empty()
+    }
+
+    /// An end offset that has arrived at `since` or later.
+    pub fn get_since(&self, partition: TopicPartition, since: Millis) -> Option<Offset> {
+        self.received.get(&partition).filter(|(_, at)| *at >= since).map(|(end, _)| *end)
+    }
+
+    pub fn is_waiting_for(&self, node: NodeId) -> bool {
+        self.queued.contains_key(&node) || self.in_flight.contains_key(&node)
     }
 
     /// A broker that a request can be sent to now.
