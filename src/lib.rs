@@ -5,12 +5,12 @@
 //! A module never imports from a higher layer (`tests/tidy` checks this):
 //!
 //! ```text
-//!  6  node  client                           entry points
-//!  5  api                                    wire <-> domain; the only layer that sees API versions
-//!  4  broker  parked                         wiring
-//!  3  replica  group  txn  share  meta  storage  state machines; siblings never import each other
-//!  2  log  event  security  change_log       storage over Disk; Input and Effect; ACLs, SASL, quotas; summaries
-//!  1  wire  record  config                   formats
+//!  6  node  client                                entry points
+//!  5  api                                         wire <-> domain; the only layer that sees API versions
+//!  4  broker  parked                              wiring
+//!  3  replica  group  txn  share  meta  storage   state machines; siblings never import each other
+//!  2  log  event  security  change_log            storage over Disk; Input and Effect; ACLs, SASL, quotas; summaries
+//!  1  wire  record  config                        formats
 //!  0  types  error  flaw  metrics  log_message
 //! ```
 

@@ -1,4 +1,4 @@
-//! Builds the dead letters of a range of offsets, one batch at a time. Every offset gets one, with or without its record.
+//! Builds the dead letters of a range, one batch at a time. Every offset gets one, with or without its record.
 
 use super::{DeadLetterCause, DeadLetters};
 use crate::record::builder::HeaderRef;
