@@ -88,6 +88,7 @@ pub mod share_acknowledge;
 pub mod share_fetch;
 pub mod share_group_describe;
 pub mod share_group_heartbeat;
+mod share_groups;
 mod share_state;
 pub mod sync_group;
 mod throttle;

@@ -98,6 +98,7 @@ impl Broker {
             self.state.audit.borrow().deadline(),
             self.state.changes.borrow().deadline(),
             self.end_offsets.next_destination().map(|_| self.state.now),
+            self.end_offset_waiters.deadline(&self.end_offsets),
             self.cluster.lifecycle.deadline(settings.roles.broker),
             self.cluster.channel.deadline(settings.controller_socket_timeout_ms.max(1)),
             self.fetch.fetcher.deadline(settings.replica.socket_timeout_ms.max(1)),
@@ -117,6 +118,7 @@ impl Broker {
         let cx = cx!(self, out);
         self.replicas.tick(cx);
         self.groups.tick(cx, &mut self.replicas);
+        self.end_offset_waiters.tick(cx, &self.end_offsets);
         self.txns.tick(cx, &mut self.replicas, &mut self.txn_peers);
         self.share_coordinator.tick(cx, &mut self.replicas);
         self.persister.tick(cx, &mut self.share_coordinator, &mut self.replicas);

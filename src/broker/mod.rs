@@ -37,7 +37,7 @@ pub use replica_manager::{HostedPartition, Reader, RejectedSequences, SequenceRa
 
 pub(crate) use cluster::{ControllerRequest, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch};
 pub(crate) use context::{Cx, NodeState, cx};
-pub(crate) use coordinator::GroupCoordinator;
+pub(crate) use coordinator::{GroupCoordinator, PartitionEnds};
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
 pub(crate) use metrics::report_errors;
 pub(crate) use peer_queue::PeerQueue;
@@ -132,6 +132,7 @@ pub struct Broker {
     pub(crate) security: Security,
     pub(crate) counters: Counters,
     pub(crate) end_offsets: EndOffsets,
+    pub(crate) end_offset_waiters: coordinator::EndOffsetWaiters,
     /// `Some` while the metadata log is being driven: whether it must be driven once more.
     drive_again: Option<bool>,
 }
@@ -167,6 +168,7 @@ impl Broker {
             security: Security::new(&settings, [seed[0].rotate_left(31), seed[1].rotate_left(53)]),
             counters: Counters::default(),
             end_offsets: EndOffsets::default(),
+            end_offset_waiters: coordinator::EndOffsetWaiters::default(),
             drive_again: None,
             state: NodeState {
                 now: 0,
