@@ -2,10 +2,17 @@
 //!
 //! v2 adds the renewal of locks (KIP-1222).
 
-use super::Api;
+use super::share_fetch::{error_fields, needs_leader_hint, requester, session_key};
+use super::{Api, Context};
+use crate::broker::{Broker, LiveBroker, ShareRequest, ShareResult, cx, respond};
+use crate::event::Effect;
 use crate::message;
+use crate::share::partition;
+use crate::share::session::TopicPartition;
 use crate::types::Uuid;
 use crate::wire::Str;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 pub enum ShareAcknowledge {}
 
@@ -71,4 +78,75 @@ message! {
         port: i32 [0..],
         rack: Option<Str<'a>> [0.., null 0..],
     }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: ShareAcknowledgeRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let (to, listener) = (cx.to, cx.peer.listener);
+    let session = match session_key(broker, request.group_id.as_deref(), request.member_id.as_deref()) {
+        Ok(session) => session,
+        Err(error) => {
+            let (error_code, error_message) = error_fields(Some(error));
+            return to.send(&ShareAcknowledgeResponse { error_code, error_message, ..Default::default() }, out);
+        }
+    };
+    let mut partitions: BTreeMap<TopicPartition, Vec<partition::AcknowledgementBatch>> = BTreeMap::new();
+    for topic in request.topics {
+        for part in topic.partitions {
+            let batches = part.acknowledgement_batches.into_iter().map(|batch| partition::AcknowledgementBatch {
+                first_offset: batch.first_offset,
+                last_offset: batch.last_offset,
+                types: batch.acknowledge_types,
+            });
+            partitions.entry((topic.topic_id, part.partition_index)).or_default().extend(batches);
+        }
+    }
+    let group = Arc::clone(&session.group);
+    let request = ShareRequest {
+        session,
+        epoch: request.share_session_epoch,
+        requester: requester(broker, &cx, ShareAcknowledge::NAME),
+        may_renew: request.is_renew_ack,
+        partitions,
+        forgotten: Vec::new(),
+        fetch: None,
+    };
+    let operation =
+        respond(move |broker, result: ShareResult, out| to.send(&response(broker, listener, &group, result), out));
+    broker.share_partitions.submit(cx!(broker, out), &mut broker.replicas, request, operation);
+}
+
+fn response(broker: &Broker, listener: usize, group: &str, result: ShareResult) -> ShareAcknowledgeResponse<'static> {
+    let results = match result {
+        Ok(results) => results,
+        Err(code) => return ShareAcknowledgeResponse { error_code: code.code(), ..Default::default() },
+    };
+    let mut hints = broker.cache().leader_hints(listener);
+    let mut responses: Vec<ShareAcknowledgeTopicResponse<'static>> = Vec::new();
+    for ((topic_id, partition_index), result) in results {
+        let hint = needs_leader_hint(&result).then(|| hints.leader_of(topic_id, partition_index).unwrap_or((-1, -1)));
+        let (leader_id, leader_epoch) = hint.unwrap_or_default();
+        let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+        let (error_code, error_message) = error_fields(result.acknowledge_error);
+        let data = PartitionData { partition_index, error_code, error_message, current_leader };
+        match responses.last_mut() {
+            Some(last) if last.topic_id == topic_id => last.partitions.push(data),
+            _ => responses.push(ShareAcknowledgeTopicResponse { topic_id, partitions: vec![data] }),
+        }
+    }
+    ShareAcknowledgeResponse {
+        acquisition_lock_timeout_ms: broker.state.share_group_settings(group).record_lock_duration_ms,
+        responses,
+        node_endpoints: hints.referenced().map(endpoint).collect(),
+        ..Default::default()
+    }
+}
+
+fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
+    let LiveBroker { id, endpoint, rack, .. } = of;
+    NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
 }

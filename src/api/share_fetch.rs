@@ -2,10 +2,20 @@
 //!
 //! v2 adds the acquire mode (KIP-1206) and the renewal of locks (KIP-1222).
 
-use super::Api;
+use super::{Api, Context};
+use crate::broker::{Broker, FetchLimits, LiveBroker, PartitionResult, Requester, ShareRequest, ShareResult};
+use crate::broker::{WAIT_MS_MAX, cx, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
 use crate::message;
+use crate::meta::feature;
+use crate::share::ShareError;
+use crate::share::partition::{self, AcquireLimits, AcquireMode, AcquiredRange};
+use crate::share::session::{ShareSessionKey, TopicPartition};
 use crate::types::Uuid;
 use crate::wire::{Records, Str};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 pub enum ShareFetch {}
 
@@ -73,7 +83,7 @@ message! {
         acknowledge_error_code: i16 [0..],
         acknowledge_error_message: Option<Str<'a>> [0.., null 0..],
         current_leader: LeaderIdAndEpoch [0..],
-        records: Option<Records<'a>> [0.., null 0..=0, default Some(Records::Bytes(Vec::new().into()))],
+        records: Option<Records<'a>> [0.., null 0..=0],
         acquired_records: Vec<AcquiredRecords> [0..],
     }
     struct LeaderIdAndEpoch {
@@ -91,4 +101,142 @@ message! {
         port: i32 [0..],
         rack: Option<Str<'a>> [0.., null 0..],
     }
+}
+
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
+    let (to, listener) = (cx.to, cx.peer.listener);
+    let session = session_key(broker, request.group_id.as_deref(), request.member_id.as_deref());
+    let checked = session.and_then(|session| Ok((session, limits(broker, &cx, &request)?)));
+    let (session, limits) = match checked {
+        Ok(checked) => checked,
+        Err(error) => {
+            let (error_code, error_message) = error_fields(Some(error));
+            return to.send(&ShareFetchResponse { error_code, error_message, ..Default::default() }, out);
+        }
+    };
+    let mut partitions: BTreeMap<TopicPartition, Vec<partition::AcknowledgementBatch>> = BTreeMap::new();
+    for topic in request.topics {
+        for part in topic.partitions {
+            let batches = part.acknowledgement_batches.into_iter().map(|batch| partition::AcknowledgementBatch {
+                first_offset: batch.first_offset,
+                last_offset: batch.last_offset,
+                types: batch.acknowledge_types,
+            });
+            partitions.entry((topic.topic_id, part.partition_index)).or_default().extend(batches);
+        }
+    }
+    let mut forgotten = Vec::new();
+    for topic in &request.forgotten_topics_data {
+        forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
+    }
+    let group = Arc::clone(&session.group);
+    let request = ShareRequest {
+        session,
+        epoch: request.share_session_epoch,
+        requester: requester(broker, &cx, ShareFetch::NAME),
+        may_renew: request.is_renew_ack,
+        partitions,
+        forgotten,
+        fetch: Some(limits),
+    };
+    let operation =
+        respond(move |broker, result: ShareResult, out| to.send(&response(broker, listener, &group, result), out));
+    broker.share_partitions.submit(cx!(broker, out), &mut broker.replicas, request, operation);
+}
+
+/// Checks that share groups are enabled and that a request names its session properly.
+pub(super) fn session_key(
+    broker: &Broker,
+    group: Option<&str>,
+    member: Option<&str>,
+) -> Result<ShareSessionKey, ShareError> {
+    if feature::SHARE.level(&broker.state.image) == 0 {
+        return Err(ErrorCode::UnsupportedVersion.into());
+    }
+    let message = "The request needs a group id, and a member id of 1 to 36 characters.";
+    ShareSessionKey::new(group, member).ok_or_else(|| ShareError::new(ErrorCode::InvalidRequest, message))
+}
+
+pub(super) fn requester(broker: &Broker, cx: &Context<'_>, api: &'static str) -> Requester {
+    let is_checked = broker.state.settings.security.authorizer.is_some();
+    let caller = is_checked.then(|| broker.security.caller(cx.to.conn, cx.to.slot, cx.peer));
+    Requester { conn: cx.to.conn, listener: cx.peer.listener, api, caller }
+}
+
+/// The error code and message of a response.
+pub(super) fn error_fields(error: Option<ShareError>) -> (i16, Option<Str<'static>>) {
+    error.map_or((0, None), |error| (error.code.code(), error.message.map(Into::into)))
+}
+
+/// Whether a partition's result should name the current leader (KIP-951).
+pub(super) fn needs_leader_hint(result: &PartitionResult) -> bool {
+    let mut errors = result.fetch_error.iter().chain(&result.acknowledge_error);
+    errors.any(|error| error.code == ErrorCode::NotLeaderOrFollower)
+}
+
+fn limits(broker: &mut Broker, cx: &Context<'_>, request: &ShareFetchRequest<'_>) -> Result<FetchLimits, ShareError> {
+    let ShareFetchRequest { max_wait_ms, min_bytes, max_bytes, max_records, batch_size, .. } = *request;
+    if request.is_renew_ack && [max_wait_ms, min_bytes, max_bytes, max_records] != [0; 4] {
+        let message = "With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0.";
+        return Err(ShareError::new(ErrorCode::InvalidRequest, message));
+    }
+    let mode = match request.share_acquire_mode {
+        0 => AcquireMode::BatchOptimized,
+        1 => AcquireMode::RecordLimit,
+        other => return Err(ShareError::new(ErrorCode::InvalidRequest, format!("Unknown ShareAcquireMode {other}."))),
+    };
+    // Acquired records must be sent, so a client that is over its quota acquires none. Its acknowledgements apply.
+    let quotas = &mut broker.security.quotas;
+    let quota_bytes = if quotas.throttles_fetch(cx.now, cx.to, 0) { 0 } else { quotas.fetch_bytes_max(cx.to).max(1) };
+    Ok(FetchLimits {
+        deadline: cx.now.saturating_add(i64::from(max_wait_ms).clamp(0, WAIT_MS_MAX)),
+        min_bytes: min_bytes.max(0) as u32,
+        max_bytes: max_bytes.min(broker.state.settings.fetch_max_bytes).min(quota_bytes).max(0) as u32,
+        acquire: AcquireLimits { mode, max_records, batch_size },
+    })
+}
+
+fn response(broker: &Broker, listener: usize, group: &str, result: ShareResult) -> ShareFetchResponse<'static> {
+    let results = match result {
+        Ok(results) => results,
+        Err(code) => return ShareFetchResponse { error_code: code.code(), ..Default::default() },
+    };
+    let mut hints = broker.cache().leader_hints(listener);
+    let mut responses: Vec<ShareFetchableTopicResponse<'static>> = Vec::new();
+    for ((topic_id, partition_index), result) in results {
+        let hint = needs_leader_hint(&result).then(|| hints.leader_of(topic_id, partition_index).unwrap_or((-1, -1)));
+        let (leader_id, leader_epoch) = hint.unwrap_or_default();
+        let (error_code, error_message) = error_fields(result.fetch_error);
+        let (acknowledge_error_code, acknowledge_error_message) = error_fields(result.acknowledge_error);
+        let data = PartitionData {
+            partition_index,
+            error_code,
+            error_message,
+            acknowledge_error_code,
+            acknowledge_error_message,
+            current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },
+            records: Some(Records::Bytes(result.records.into())),
+            acquired_records: result.acquired.into_iter().map(acquired_records).collect(),
+        };
+        match responses.last_mut() {
+            Some(last) if last.topic_id == topic_id => last.partitions.push(data),
+            _ => responses.push(ShareFetchableTopicResponse { topic_id, partitions: vec![data] }),
+        }
+    }
+    ShareFetchResponse {
+        acquisition_lock_timeout_ms: broker.state.share_group_settings(group).record_lock_duration_ms,
+        responses,
+        node_endpoints: hints.referenced().map(endpoint).collect(),
+        ..Default::default()
+    }
+}
+
+fn acquired_records(range: AcquiredRange) -> AcquiredRecords {
+    let AcquiredRange { first_offset, last_offset, delivery_count } = range;
+    AcquiredRecords { first_offset, last_offset, delivery_count }
+}
+
+fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
+    let LiveBroker { id, endpoint, rack, .. } = of;
+    NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
 }

@@ -4,7 +4,7 @@ use super::cluster::{ControllerRequest, NodeView};
 use super::coordinator::ShardRead;
 use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
 use super::share::dead_letter::DeadLetterJob;
-use super::share::Attempt;
+use super::share::{Attempt, CallResult, SharePartitionCall};
 use super::txn::MarkerDelivery;
 use super::{Broker, cx};
 use crate::error::ErrorCode;
@@ -132,6 +132,12 @@ impl Delayed<QueryResult> for StorageCall {
             StorageCall::LoadTransactions(read) => broker.txns.on_read(cx, &broker.replicas, read, result),
             StorageCall::LoadShareState(read) => broker.share_coordinator.on_read(cx, &broker.replicas, read, result),
         }
+    }
+}
+
+impl Delayed<CallResult> for SharePartitionCall {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: CallResult, out: &mut Vec<Effect<'_>>) {
+        broker.share_partitions.on_result(cx!(broker, out), &mut broker.replicas, result);
     }
 }
 

@@ -44,6 +44,7 @@ impl Broker {
                     self.groups.on_committed(cx, &mut self.replicas, log);
                     self.txns.on_committed(cx, &mut self.replicas, log);
                     self.share_coordinator.on_committed(cx, &mut self.replicas, log);
+                    self.share_partitions.on_log_changed(cx, &mut self.replicas, log);
                 }
                 self.fetch.followers.schedule_follower_wakeups(cx, log, appended);
             }
@@ -51,9 +52,11 @@ impl Broker {
                 self.groups.on_leader_lost(cx!(self, out), log);
                 self.txns.on_leader_lost(cx!(self, out), log);
                 self.share_coordinator.on_leader_lost(cx!(self, out), log);
+                self.share_partitions.on_leader_lost(cx!(self, out), &mut self.replicas, log);
                 self.fetch.followers.schedule_follower_wakeups(cx!(self, out), log, Offset::MAX);
             }
             Event::LogStartAdvanced { log, is_awaited } => {
+                self.share_partitions.on_log_changed(cx!(self, out), &mut self.replicas, log);
                 self.fetch.followers.mark_follower_fetches_due(log);
                 if is_awaited {
                     self.fetch.followers.complete_follower_fetches(cx!(self, out), log);

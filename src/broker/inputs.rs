@@ -51,6 +51,7 @@ impl Broker {
     fn on_disconnect(&mut self, conn: ConnId, out: &mut Vec<Effect<'_>>) {
         self.fetch.sessions.disconnected(conn);
         self.fetch.followers.disconnected(conn);
+        self.share_partitions.disconnected(cx!(self, out), &mut self.replicas, conn);
         self.metadata.disconnected(conn);
         self.cluster.checks.disconnected(conn);
         self.security.disconnected(conn);
@@ -91,6 +92,7 @@ impl Broker {
             self.txns.deadline(),
             self.txn_peers.deadline(),
             self.share_coordinator.deadline(),
+            self.share_partitions.deadline(),
             self.persister.deadline(),
             self.dead_letters.deadline(),
             self.metadata.deadline(),
@@ -120,6 +122,7 @@ impl Broker {
         self.groups.tick(cx, &mut self.replicas);
         self.end_offset_waiters.tick(cx, &self.end_offsets);
         self.txns.tick(cx, &mut self.replicas, &mut self.txn_peers);
+        self.share_partitions.tick(cx, &mut self.replicas);
         self.share_coordinator.tick(cx, &mut self.replicas);
         self.persister.tick(cx, &mut self.share_coordinator, &mut self.replicas);
         self.cluster.lifecycle.poll_lifecycle(cx, NodeView { replicas: &self.replicas, metadata: &self.metadata });

@@ -47,6 +47,7 @@ pub(crate) use replica_manager::{
 };
 pub(crate) use security::{Access, Caller};
 pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};
+pub(crate) use share::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};
 pub(crate) use share::{ShareCoordinator, StateCall};
 pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 
@@ -125,6 +126,7 @@ pub struct Broker {
     pub(crate) txns: TxnCoordinator,
     pub(crate) txn_peers: txn::TxnPeers,
     pub(crate) share_coordinator: ShareCoordinator,
+    pub(crate) share_partitions: share::SharePartitionManager,
     pub(crate) persister: share::Persister,
     pub(crate) dead_letters: share::dead_letter::DeadLetterWriter,
     pub(crate) cluster: Cluster,
@@ -155,6 +157,7 @@ impl Broker {
             txns: TxnCoordinator::default(),
             txn_peers: txn::TxnPeers::default(),
             share_coordinator: ShareCoordinator::default(),
+            share_partitions: share::SharePartitionManager::default(),
             persister: share::Persister::default(),
             dead_letters: share::dead_letter::DeadLetterWriter::default(),
             cluster: Cluster {

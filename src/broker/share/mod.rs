@@ -2,7 +2,10 @@
 
 mod coordinator;
 pub mod dead_letter;
+mod leader;
 mod persister;
 
 pub use coordinator::ShareCoordinator;
+pub(crate) use leader::{CallResult, SharePartitionCall, SharePartitionManager};
+pub(crate) use leader::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};
 pub use persister::{Attempt, Persister, StateCall};

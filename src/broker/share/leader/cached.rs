@@ -1,0 +1,317 @@
+//! One cached share-partition: loads its state, resolves its start offset, and performs its writes and dead letters.
+
+use super::{CacheId, CallResult, RequestId, Timers, callback, query_storage};
+use crate::broker::Cx;
+use crate::broker::replica_manager::ReplicaManager;
+use crate::broker::share::dead_letter::{DeadLetterCause, DeadLetters};
+use crate::config::{ShareGroupSettings, ShareOffsetReset};
+use crate::event::StorageQuery;
+use crate::replica::Leader;
+use crate::share::partition::{DeliverySettings, SharePartition, WriteId};
+use crate::share::{SharePartitionKey, ShareState, StateCommand};
+use crate::types::{Epoch, LogId, Millis, Offset};
+use std::collections::BTreeMap;
+
+/// The pause after the share coordinator was unavailable, in milliseconds.
+const RETRY_BACKOFF_MS: Millis = 500;
+/// Bounds on how long fetches wait for the share coordinator before they pass over a partition, in milliseconds.
+/// Between them, the wait is twice the duration of the last write.
+const COORDINATOR_WAIT_MS_MIN: Millis = 1_000;
+const COORDINATOR_WAIT_MS_MAX: Millis = 10_000;
+/// Number of writes in flight at which leadership checks wait for one to complete.
+const CHECKS_IN_FLIGHT_MAX: usize = 32;
+/// A new session has the cached state checked if there was no write for this long, in milliseconds.
+const REVALIDATE_AFTER_MS: Millis = 10_000;
+
+#[derive(Debug)]
+enum Phase {
+    Unloaded,
+    /// The state is being read, or the start offset is being looked up.
+    Loading,
+    /// The state is read. If it has no start offset, the reset waits until the high watermark is known.
+    Loaded(ShareState),
+    Ready(Box<SharePartition>),
+}
+
+/// The acknowledgements of one request, which wait for their write.
+#[derive(Debug)]
+pub(super) struct PendingAcknowledgement {
+    pub request: RequestId,
+    /// The number of offsets, by acknowledgement type.
+    pub counts: [u64; 5],
+}
+
+/// The records that a fetch could acquire now.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Backlog {
+    pub first_offset: Offset,
+    /// The end of what the group may read: the high watermark or the last stable offset.
+    pub visible_end: Offset,
+    /// A read beyond this offset would be wasted, because the locks do not reach it.
+    pub read_end: Offset,
+    /// The approximate number of records.
+    pub count: i64,
+}
+
+#[derive(Debug)]
+pub(super) struct CachedPartition {
+    id: CacheId,
+    pub key: SharePartitionKey,
+    pub log: LogId,
+    generation: u32,
+    /// The epoch in which the state was read. It is kept while this broker stays the leader, so that locks survive.
+    leader_epoch: Epoch,
+    phase: Phase,
+    is_start_stored: bool,
+    /// The writes in flight, with the time at which each began.
+    writes: BTreeMap<WriteId, Millis>,
+    /// The latest write that has succeeded.
+    confirmed: Option<WriteId>,
+    /// When the coordinator last accepted a call, and how long the last successful write took.
+    confirmed_at: Millis,
+    write_ms: Millis,
+    /// The end of the backoff after a failed call.
+    retry_at: Millis,
+    /// When fetches stop waiting for the coordinator.
+    stalls_at: Option<Millis>,
+    /// This share-partition's entry in [`Timers`].
+    timer: Option<Millis>,
+    pub acknowledgements: BTreeMap<WriteId, Vec<PendingAcknowledgement>>,
+    /// The fetches that include this partition, each with the partition's index in the fetch.
+    pub fetches: BTreeMap<RequestId, usize>,
+    /// One fetch reads at a time, because the next read starts where this one's acquisition ends.
+    pub is_reading: bool,
+    /// The last read found no batch, so the next one only looks for the end of the gap.
+    pub is_in_gap: bool,
+    /// As of the last read.
+    pub bytes_per_offset: Option<u64>,
+}
+
+impl CachedPartition {
+    /// `None` unless this broker leads the log.
+    pub fn new(id: CacheId, key: SharePartitionKey, log: LogId, replicas: &ReplicaManager) -> Option<Self> {
+        let hosted = replicas.hosted(log)?;
+        Some(CachedPartition {
+            id,
+            key,
+            log,
+            generation: hosted.generation,
+            leader_epoch: hosted.leader().ok()?.epoch,
+            phase: Phase::Unloaded,
+            is_start_stored: false,
+            writes: BTreeMap::new(),
+            confirmed: None,
+            confirmed_at: Millis::MIN,
+            write_ms: 0,
+            retry_at: Millis::MIN,
+            stalls_at: None,
+            timer: None,
+            acknowledgements: BTreeMap::new(),
+            fetches: BTreeMap::new(),
+            is_reading: false,
+            is_in_gap: false,
+            bytes_per_offset: None,
+        })
+    }
+
+    /// `None` once this broker no longer leads the log, or has reopened it.
+    pub fn leader<'r>(&self, replicas: &'r ReplicaManager) -> Option<&'r Leader> {
+        replicas.hosted(self.log).filter(|hosted| hosted.generation == self.generation)?.leader().ok()
+    }
+
+    pub fn partition(&self) -> Option<&SharePartition> {
+        if let Phase::Ready(partition) = &self.phase { Some(partition.as_ref()) } else { None }
+    }
+
+    pub fn partition_mut(&mut self) -> Option<&mut SharePartition> {
+        if let Phase::Ready(partition) = &mut self.phase { Some(partition.as_mut()) } else { None }
+    }
+
+    /// Whether the state is loaded and its start offset is stored.
+    pub fn is_initialized(&self) -> bool {
+        self.is_start_stored && self.partition().is_some()
+    }
+
+    /// Whether nothing is lost by dropping the state.
+    pub fn is_idle(&self) -> bool {
+        self.writes.is_empty() && self.acknowledgements.is_empty() && self.partition().is_none_or(|p| p.is_idle())
+    }
+
+    /// The first write that begins after this call.
+    pub fn next_write_id(&self) -> WriteId {
+        self.partition().map_or(WriteId(0), |partition| partition.next_write_id())
+    }
+
+    pub fn backlog(&self, leader: &Leader, settings: &ShareGroupSettings) -> Option<Backlog> {
+        let (partition, delivery) = (self.partition()?, delivery_settings(settings));
+        let visible_end = if settings.read_committed { leader.last_stable_offset() } else { leader.high_watermark() };
+        let first_offset = partition.next_fetch_offset(&delivery).filter(|offset| *offset < visible_end)?;
+        let count = partition.acquirable(&delivery).clamp(1, visible_end - first_offset);
+        let locks_end = partition.start_offset().saturating_add(delivery.max_record_locks);
+        let read_end = locks_end.clamp(first_offset + count, visible_end);
+        Some(Backlog { first_offset, visible_end, read_end, count })
+    }
+
+    /// Whether a fetch that arrived before write `since` may get records. A deposed leader does not know what its
+    /// successor has accepted, and its writes are fenced. A partition with one replica has no successor.
+    pub fn may_deliver(&self, leader: &Leader, since: WriteId) -> bool {
+        let is_only_leader = !leader.has_followers() && leader.epoch == self.leader_epoch;
+        self.is_initialized() && (is_only_leader || self.confirmed >= Some(since))
+    }
+
+    /// Starts the write that [`CachedPartition::may_deliver`] needs, unless one is in flight. Returns false if the
+    /// coordinator is failing or too slow to wait for.
+    pub fn await_coordinator(&mut self, cx: &mut Cx<'_, '_>, since: WriteId, timers: &mut Timers) -> bool {
+        if cx.now < self.retry_at {
+            return false;
+        }
+        let is_in_flight = self.writes.range(since..).next().is_some();
+        if self.is_initialized() && !is_in_flight && self.writes.len() < CHECKS_IN_FLIGHT_MAX {
+            self.write(cx);
+        }
+        let wait_ms = self.write_ms.saturating_mul(2).clamp(COORDINATOR_WAIT_MS_MIN, COORDINATOR_WAIT_MS_MAX);
+        let stalls_at = *self.stalls_at.get_or_insert(cx.now.saturating_add(wait_ms));
+        self.schedule(cx.now, timers);
+        cx.now < stalls_at
+    }
+
+    /// Checks that the stored state has not been replaced. The session of an expired member keeps the state cached
+    /// although the group is empty and its offsets can be altered, and only a fenced write reveals that.
+    pub fn revalidate(&mut self, cx: &mut Cx<'_, '_>) {
+        if self.writes.is_empty() && cx.now.saturating_sub(self.confirmed_at) >= REVALIDATE_AFTER_MS {
+            self.write(cx);
+        }
+    }
+
+    /// Does all work that is due, after any change. Returns the number of offsets whose lock has expired.
+    pub fn maintain(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader) -> u64 {
+        self.load(cx, leader);
+        let Phase::Ready(partition) = &mut self.phase else { return 0 };
+        let (id, mut expired) = (self.id, 0);
+        partition.advance_log_start(leader.start());
+        if partition.deadline().is_some_and(|deadline| deadline <= cx.now) {
+            expired = partition.tick(cx.now, &delivery_settings(&cx.state.share_group_settings(&self.key.group)));
+        }
+        while let Some(range) = partition.take_dead_letters() {
+            let letters = DeadLetters {
+                key: self.key.clone(),
+                first_offset: range.first_offset,
+                last_offset: range.last_offset,
+                delivery_count: range.delivery_count,
+                cause: if range.rejected { DeadLetterCause::Rejected } else { DeadLetterCause::DeliveryLimit },
+            };
+            cx.write_dead_letters(letters, callback(move |result| CallResult::DeadLetters(id, range, result)));
+        }
+        if partition.needs_write() || self.acknowledgements.contains_key(&partition.next_write_id()) {
+            self.write(cx);
+        }
+        expired
+    }
+
+    /// Moves this share-partition's timer to its next deadline.
+    pub fn schedule(&mut self, now: Millis, timers: &mut Timers) {
+        let waits = [Some(self.retry_at), self.stalls_at].into_iter().flatten().filter(|at| *at > now);
+        let next = waits.chain(self.partition().and_then(|partition| partition.deadline())).min();
+        // A due timer stays, because the fetches that it wakes have not run yet.
+        if next != self.timer && self.timer.is_none_or(|at| at > now) {
+            self.cancel_timer(timers);
+            self.timer = next;
+            timers.extend(next.map(|at| (at, self.id)));
+        }
+    }
+
+    pub fn cancel_timer(&mut self, timers: &mut Timers) {
+        if let Some(at) = self.timer.take() {
+            timers.remove(&(at, self.id));
+        }
+    }
+
+    /// Takes the result of the read: `None` if the coordinator was unavailable.
+    pub fn complete_load(&mut self, now: Millis, stored: Option<ShareState>) {
+        self.record_call(now, stored.is_some());
+        self.phase = stored.map_or(Phase::Unloaded, Phase::Loaded);
+    }
+
+    /// Builds the share-partition. `reset_offset` applies if the stored state has no start offset.
+    pub fn initialize(&mut self, stored: &ShareState, reset_offset: Offset, settings: &ShareGroupSettings) {
+        let partition = SharePartition::load(stored, self.leader_epoch, reset_offset, &delivery_settings(settings));
+        self.is_start_stored = stored.start_offset >= 0;
+        self.phase = Phase::Ready(Box::new(partition));
+    }
+
+    /// Returns the acknowledgements that the write answers.
+    pub fn complete_write(&mut self, now: Millis, write: WriteId, succeeded: bool) -> Vec<PendingAcknowledgement> {
+        let began_at = self.writes.remove(&write).unwrap_or(now);
+        self.record_call(now, succeeded);
+        if succeeded {
+            self.confirmed = self.confirmed.max(Some(write));
+            self.write_ms = now.saturating_sub(began_at);
+            self.is_start_stored = true;
+        }
+        if let Some(partition) = self.partition_mut() {
+            partition.complete_write(now, write, succeeded);
+        }
+        self.acknowledgements.remove(&write).unwrap_or_default()
+    }
+
+    fn record_call(&mut self, now: Millis, succeeded: bool) {
+        if succeeded {
+            (self.confirmed_at, self.retry_at, self.stalls_at) = (now, Millis::MIN, None);
+        } else {
+            self.retry_at = now.saturating_add(RETRY_BACKOFF_MS);
+        }
+    }
+
+    fn load(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader) {
+        let (id, end) = (self.id, leader.high_watermark());
+        match &mut self.phase {
+            Phase::Unloaded if cx.now >= self.retry_at => {
+                (self.phase, self.leader_epoch) = (Phase::Loading, leader.epoch);
+                let command = StateCommand::Read { leader_epoch: leader.epoch };
+                let operation = callback(move |result| CallResult::Loaded(id, result));
+                cx.call_share_coordinator(self.key.clone(), command, operation);
+            }
+            Phase::Loaded(stored) => {
+                let settings = cx.state.share_group_settings(&self.key.group);
+                let reset =
+                    if stored.start_offset < 0 { settings.auto_offset_reset } else { ShareOffsetReset::Earliest };
+                // A new leader's high watermark may lag (KIP-207).
+                if reset != ShareOffsetReset::Earliest && !leader.knows_high_watermark() {
+                    return;
+                }
+                let stored = std::mem::take(stored);
+                match reset {
+                    ShareOffsetReset::Earliest => self.initialize(&stored, leader.start(), &settings),
+                    ShareOffsetReset::Latest => self.initialize(&stored, end, &settings),
+                    ShareOffsetReset::ByDuration(age_ms) => {
+                        self.phase = Phase::Loading;
+                        let now = if cx.state.wall_clock > 0 { cx.state.wall_clock } else { cx.now };
+                        let timestamp = now.saturating_sub(age_ms).max(0);
+                        let query = StorageQuery::FindTime { log: self.log, timestamp, upto: end };
+                        query_storage(cx, query, callback(move |found| CallResult::Reset { id, stored, end, found }));
+                    }
+                }
+            }
+            Phase::Unloaded | Phase::Loading | Phase::Ready(_) => {}
+        }
+    }
+
+    fn write(&mut self, cx: &mut Cx<'_, '_>) {
+        let Some(partition) = self.partition_mut() else { return };
+        let (write, state) = partition.start_write();
+        self.writes.insert(write, cx.now);
+        let id = self.id;
+        let operation = callback(move |result| CallResult::Written(id, write, result));
+        cx.call_share_coordinator(self.key.clone(), StateCommand::Write(state), operation);
+    }
+}
+
+pub(super) fn delivery_settings(settings: &ShareGroupSettings) -> DeliverySettings {
+    DeliverySettings {
+        lock_duration_ms: Millis::from(settings.record_lock_duration_ms),
+        delivery_count_limit: settings.delivery_count_limit,
+        max_record_locks: i64::from(settings.partition_max_record_locks),
+        renew_enabled: settings.renew_acknowledge_enable,
+        dead_letters: settings.dead_letter_topic.is_some(),
+    }
+}
