@@ -83,7 +83,7 @@ message! {
         acknowledge_error_code: i16 [0..],
         acknowledge_error_message: Option<Str<'a>> [0.., null 0..],
         current_leader: LeaderIdAndEpoch [0..],
-        records: Option<Records<'a>> [0.., null 0..=0],
+        records: Option<Records<'a>> [0.., null 0..=0, default Some(Records::Bytes(Vec::new().into()))],
         acquired_records: Vec<AcquiredRecords> [0..],
     }
     struct LeaderIdAndEpoch {

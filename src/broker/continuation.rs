@@ -12,7 +12,6 @@ use crate::event::{Effect, Level, QueryResult};
 use crate::meta::Reply;
 use crate::replica::IsrChange;
 use crate::share::{ShareError, StateResult};
-use crate::share::ShareError;
 use crate::types::{ConnId, LogId, NodeId, Uuid};
 
 /// Why a command was sent to the controller.

@@ -115,7 +115,7 @@ impl ShareSessions {
     }
 
     /// Checks a request in an open session, then advances the epoch and changes the partitions. A refused request
-    /// changes nothing. Neither does one with [`FINAL_EPOCH`]: the caller closes the session after its acknowledgements.
+    /// changes nothing. Neither does one with [`FINAL_EPOCH`], after which the caller closes the session.
     pub fn update(
         &mut self,
         key: &ShareSessionKey,
