@@ -1,9 +1,18 @@
 //! AlterShareGroupOffsets (91), v0. Sets the start offsets of an empty share group (KIP-932).
 
-use super::Api;
+use super::share_groups::{StateResults, UNKNOWN_PARTITION_MESSAGE, ensure_enabled, initialize, then};
+use super::{Api, Context};
+use crate::broker::{Broker, Callback, ReplyTo, cx, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::share::{Initialization, TopicPartition};
+use crate::group::{GroupId, Refusal};
 use crate::message;
-use crate::types::Uuid;
+use crate::meta::feature;
+use crate::types::{Offset, TopicId, Uuid};
 use crate::wire::Str;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 pub enum AlterShareGroupOffsets {}
 
@@ -49,4 +58,90 @@ message! {
         error_code: i16 [0..],
         error_message: Option<Str<'a>> [0.., null 0..],
     }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: AlterShareGroupOffsetsRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let (to, image) = (cx.to, &broker.state.image);
+    if feature::SHARE.level(image) == 0 {
+        return refuse(to, ErrorCode::UnsupportedVersion.into(), out);
+    }
+    if request.group_id.is_empty() {
+        return refuse(to, ErrorCode::InvalidGroupId.into(), out);
+    }
+    let mut responses: Vec<AlterShareGroupOffsetsResponseTopic<'static>> = Vec::new();
+    let mut start_offsets = BTreeMap::new();
+    for topic in request.topics {
+        let topic_id = image.topic(&topic.topic_name).map_or(TopicId::ZERO, |known| known.id);
+        let mut partitions = Vec::new();
+        for AlterShareGroupOffsetsRequestPartition { partition_index, start_offset } in topic.partitions {
+            let (code, message) = if image.partition(topic_id, partition_index).is_none() {
+                (ErrorCode::UnknownTopicOrPartition, Some(UNKNOWN_PARTITION_MESSAGE))
+            } else if start_offset < -1 {
+                (ErrorCode::InvalidRequest, Some("The start offset must be at least 0, or -1 for the reset policy."))
+            } else {
+                start_offsets.insert((topic_id, partition_index), start_offset);
+                (ErrorCode::None, None)
+            };
+            let (error_code, error_message) = (code.code(), message.map(Str::Borrowed));
+            partitions.push(AlterShareGroupOffsetsResponsePartition { partition_index, error_code, error_message });
+        }
+        let topic_name = topic.topic_name.into_owned().into();
+        responses.push(AlterShareGroupOffsetsResponseTopic { topic_name, topic_id, partitions });
+    }
+    let answer = respond(move |_, result: Result<StateResults, Refusal>, out| {
+        let results = match result {
+            Ok(results) => results,
+            Err(refusal) => return refuse(to, refusal, out),
+        };
+        for topic in &mut responses {
+            for partition in &mut topic.partitions {
+                if let Some(Err(error)) = results.get(&(topic.topic_id, partition.partition_index)) {
+                    partition.error_code = error.code.code();
+                    partition.error_message = error.message.clone().map(Into::into);
+                }
+            }
+        }
+        to.send(&AlterShareGroupOffsetsResponse { responses, ..Default::default() }, out);
+    });
+    let group = GroupId::from(&*request.group_id);
+    let next = then(move |broker, enabled: Result<(), Refusal>, out| match enabled {
+        Ok(()) => alter(broker, group, start_offsets, answer, out),
+        Err(refusal) => refuse(to, refusal, out),
+    });
+    ensure_enabled(broker, next, out);
+}
+
+fn alter(
+    broker: &mut Broker,
+    group: GroupId,
+    start_offsets: BTreeMap<TopicPartition, Offset>,
+    operation: Callback<Result<StateResults, Refusal>>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let id = Arc::clone(&group);
+    let next = then(move |broker, result: Result<Initialization, Refusal>, out| match result {
+        Ok(initialization) => initialize(broker, id, initialization, operation, out),
+        Err(refusal) => operation.complete(broker, Err(refusal), out),
+    });
+    broker.groups.submit_share(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &group,
+        |shard, group_cx| shard.alter_share_offsets(group_cx, &group, start_offsets),
+        next,
+    );
+}
+
+fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
+    let response = AlterShareGroupOffsetsResponse {
+        error_code: refusal.code.code(),
+        error_message: refusal.message.map(Into::into),
+        ..Default::default()
+    };
+    to.send(&response, out);
 }

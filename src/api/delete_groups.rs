@@ -1,9 +1,11 @@
-//! DeleteGroups (42), v0–v2. Deletes empty groups and their offsets (KIP-229).
+//! DeleteGroups (42), v0–v2. Deletes empty groups and their offsets (KIP-229), or the state of their
+//! share-partitions (KIP-932).
 
+use super::share_groups::{Deletions, delete_state, then};
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, cx, respond};
+use crate::broker::{Broker, Callback, GroupResult, cx, fan_out, respond};
 use crate::event::Effect;
-use crate::group::Command;
+use crate::group::{Command, GroupId, Refusal};
 use crate::message;
 use crate::wire::Str;
 
@@ -44,13 +46,38 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     let names: Vec<String> = request.groups_names.into_iter().map(|name| name.into_owned()).collect();
-    let commands = names.iter().map(|name| (name.clone(), Command::Delete)).collect();
-    let then = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    if names.is_empty() {
+        return to.send(&DeleteGroupsResponse::default(), out);
+    }
+    let groups = names.clone();
+    let answer = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
         let results = names
             .into_iter()
             .zip(&results)
             .map(|(name, result)| DeletableGroupResult { group_id: name.into(), error_code: code_of(result).code() });
         to.send(&DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
     };
-    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
+    for (part, group) in fan_out(groups.len(), respond(answer)).zip(groups) {
+        if broker.groups.is_share_group(&broker.state.image, &group) {
+            delete_share_group(broker, group, part, out);
+        } else {
+            broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::Delete, part);
+        }
+    }
+}
+
+/// Deletes the state first. If that fails the group is kept, because it is the only list of its share-partitions.
+fn delete_share_group(broker: &mut Broker, group: String, operation: Callback<GroupResult>, out: &mut Vec<Effect<'_>>) {
+    let id = GroupId::from(group.as_str());
+    let delete = then(move |broker, result: Result<Deletions, Refusal>, out| {
+        let failure = match result {
+            Ok(deletions) => deletions.into_values().flatten().next().map(|error| error.code),
+            Err(refusal) => Some(refusal.code),
+        };
+        match failure {
+            Some(code) => operation.complete(broker, Err(code), out),
+            None => broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::Delete, operation),
+        }
+    });
+    delete_state(broker, id, None, delete, out);
 }

@@ -1,8 +1,14 @@
 //! DeleteShareGroupOffsets (92), v0. Deletes the state that an empty share group has for some topics (KIP-932).
 
-use super::Api;
+use super::share_groups::{Deletions, UNKNOWN_PARTITION_MESSAGE, delete_state};
+use super::{Api, Context, dedup_names};
+use crate::broker::{Broker, ReplyTo, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::{GroupId, Refusal};
 use crate::message;
-use crate::types::Uuid;
+use crate::meta::feature;
+use crate::types::{TopicId, Uuid};
 use crate::wire::Str;
 
 pub enum DeleteShareGroupOffsets {}
@@ -40,4 +46,55 @@ message! {
         error_code: i16 [0..],
         error_message: Option<Str<'a>> [0.., null 0..],
     }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: DeleteShareGroupOffsetsRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let (to, image) = (cx.to, &broker.state.image);
+    if feature::SHARE.level(image) == 0 {
+        return refuse(to, ErrorCode::UnsupportedVersion.into(), out);
+    }
+    if request.group_id.is_empty() {
+        return refuse(to, ErrorCode::InvalidGroupId.into(), out);
+    }
+    let names = dedup_names(request.topics.into_iter().map(|topic| topic.topic_name).collect());
+    let ids: Vec<Option<TopicId>> = names.iter().map(|name| image.topic(name).map(|topic| topic.id)).collect();
+    let topics = ids.iter().flatten().copied().collect();
+    let answer = respond(move |_, result: Result<Deletions, Refusal>, out| match result {
+        Ok(deletions) => {
+            let responses = names.into_iter().zip(ids).map(|(name, id)| topic_result(name, id, &deletions)).collect();
+            to.send(&DeleteShareGroupOffsetsResponse { responses, ..Default::default() }, out);
+        }
+        Err(refusal) => refuse(to, refusal, out),
+    });
+    delete_state(broker, GroupId::from(&*request.group_id), Some(topics), answer, out);
+}
+
+fn topic_result(
+    name: String,
+    id: Option<TopicId>,
+    deletions: &Deletions,
+) -> DeleteShareGroupOffsetsResponseTopic<'static> {
+    let unknown = |message: &str| (TopicId::ZERO, ErrorCode::UnknownTopicOrPartition, Some(message.to_owned()));
+    let (topic_id, code, message) = match id.map(|id| (id, deletions.get(&id))) {
+        None => unknown(UNKNOWN_PARTITION_MESSAGE),
+        Some((_, None)) => unknown("There is no offset information to delete."),
+        Some((id, Some(Some(error)))) => (id, error.code, error.message.clone()),
+        Some((id, Some(None))) => (id, ErrorCode::None, None),
+    };
+    let (error_code, error_message) = (code.code(), message.map(Str::Owned));
+    DeleteShareGroupOffsetsResponseTopic { topic_name: name.into(), topic_id, error_code, error_message }
+}
+
+fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
+    let response = DeleteShareGroupOffsetsResponse {
+        error_code: refusal.code.code(),
+        error_message: refusal.message.map(Into::into),
+        ..Default::default()
+    };
+    to.send(&response, out);
 }

@@ -2,10 +2,20 @@
 //!
 //! v1 adds the lag (KIP-1226).
 
-use super::Api;
+use super::share_groups::{StateResults, call_share_coordinator, then};
+use super::{Api, Context};
+use crate::broker::{Broker, Callback, PartitionEnds, cx, fan_out, map, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::consumer::Partitions;
+use crate::group::{GroupId, Refusal};
 use crate::message;
-use crate::types::Uuid;
+use crate::meta::feature;
+use crate::share::{SHARE_STATE_TOPIC, StateCommand, StateResult};
+use crate::types::{Offset, Partition, TopicId, Uuid};
 use crate::wire::Str;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 pub enum DescribeShareGroupOffsets {}
 
@@ -56,5 +66,180 @@ message! {
         lag: i64 [1.., default -1],
         error_code: i16 [0..],
         error_message: Option<Str<'a>> [0.., null 0..],
+    }
+}
+
+type Topics = Vec<DescribeShareGroupOffsetsResponseTopic<'static>>;
+type GroupOffsets = Result<Topics, Refusal>;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: DescribeShareGroupOffsetsRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    if request.groups.is_empty() {
+        return to.send(&DescribeShareGroupOffsetsResponse::default(), out);
+    }
+    let names: Vec<String> = request.groups.iter().map(|group| group.group_id.to_string()).collect();
+    let answer = respond(move |_, results: Vec<GroupOffsets>, out| {
+        let groups = names.into_iter().zip(results).map(|(name, result)| {
+            let group = DescribeShareGroupOffsetsResponseGroup { group_id: name.into(), ..Default::default() };
+            match result {
+                Ok(topics) => DescribeShareGroupOffsetsResponseGroup { topics, ..group },
+                Err(Refusal { code, message }) => DescribeShareGroupOffsetsResponseGroup {
+                    error_code: code.code(),
+                    error_message: message.map(Into::into),
+                    ..group
+                },
+            }
+        });
+        to.send(&DescribeShareGroupOffsetsResponse { groups: groups.collect(), ..Default::default() }, out);
+    });
+    let mut listed = BTreeSet::new();
+    for (part, group) in fan_out(request.groups.len(), answer).zip(request.groups) {
+        let id = GroupId::from(&*group.group_id);
+        if feature::SHARE.level(&broker.state.image) == 0 {
+            part.complete(broker, Err(ErrorCode::UnsupportedVersion.into()), out);
+        } else if let Some(topics) = group.topics {
+            let topics: Topics = topics
+                .into_iter()
+                .map(|topic| {
+                    let topic_id = broker.state.image.topic(&topic.topic_name).map_or(TopicId::ZERO, |known| known.id);
+                    without_offsets(topic.topic_name.into_owned(), topic_id, topic.partitions)
+                })
+                .collect();
+            read_offsets(broker, &id, topics, part, out);
+        } else if listed.insert(Arc::clone(&id)) {
+            read_all_offsets(broker, id, part, out);
+        } else {
+            // Repeats would inflate the response.
+            let refusal = Refusal::new(ErrorCode::InvalidRequest, "The request names this group more than once.");
+            part.complete(broker, Err(refusal), out);
+        }
+    }
+}
+
+fn without_offsets(
+    name: String,
+    topic_id: TopicId,
+    partitions: Vec<Partition>,
+) -> DescribeShareGroupOffsetsResponseTopic<'static> {
+    let partitions = partitions.into_iter().map(|partition_index| DescribeShareGroupOffsetsResponsePartition {
+        partition_index,
+        start_offset: -1,
+        ..Default::default()
+    });
+    DescribeShareGroupOffsetsResponseTopic { topic_name: name.into(), topic_id, partitions: partitions.collect() }
+}
+
+/// Reads the offsets of all initialized partitions. As in Kafka, a missing group has none.
+fn read_all_offsets(broker: &mut Broker, group: GroupId, operation: Callback<GroupOffsets>, out: &mut Vec<Effect<'_>>) {
+    let id = Arc::clone(&group);
+    let read = then(move |broker, result: Result<Partitions, Refusal>, out| {
+        let initialized = match result {
+            Ok(initialized) => initialized,
+            Err(refusal) => return operation.complete(broker, Err(refusal), out),
+        };
+        let mut topics = Topics::new();
+        for (topic_id, partitions) in initialized {
+            if let Some(topic) = broker.state.image.topic_by_id(topic_id) {
+                topics.push(without_offsets(topic.name.clone(), topic_id, partitions.into_iter().collect()));
+            }
+        }
+        read_offsets(broker, &id, topics, operation, out);
+    });
+    broker.groups.submit_share(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &group,
+        |shard, _| Ok(shard.with_share_group(&group, |group| Ok(group.initialized().clone())).unwrap_or_default()),
+        read,
+    );
+}
+
+/// Fills in `topics` from the share coordinator's summaries and the partitions' end offsets.
+fn read_offsets(
+    broker: &mut Broker,
+    group: &GroupId,
+    mut topics: Topics,
+    operation: Callback<GroupOffsets>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let (image, mut commands) = (&broker.state.image, BTreeMap::new());
+    // Without the topic there is no state, and describing a group must not create it.
+    if image.topic(SHARE_STATE_TOPIC).is_some() {
+        for topic in &topics {
+            for partition in &topic.partitions {
+                if image.partition(topic.topic_id, partition.partition_index).is_some() {
+                    commands.insert((topic.topic_id, partition.partition_index), StateCommand::Summary);
+                }
+            }
+        }
+    }
+    let read_ends = then(move |broker, summaries: StateResults, out| {
+        let started = summaries.iter().filter(|(_, result)| matches!(result, Ok(state) if state.start_offset >= 0));
+        let partitions = started.map(|(key, _)| *key).collect();
+        let finish = map(operation, move |ends: PartitionEnds| {
+            for topic in &mut topics {
+                for partition in &mut topic.partitions {
+                    let key = (topic.topic_id, partition.partition_index);
+                    if let Some(summary) = summaries.get(&key) {
+                        fill(partition, summary, ends.get(&key).copied());
+                    }
+                }
+            }
+            Ok(topics)
+        });
+        broker.end_offset_waiters.request(
+            cx!(broker, out),
+            &broker.replicas,
+            &mut broker.end_offsets,
+            partitions,
+            finish,
+        );
+    });
+    call_share_coordinator(broker, group, commands, read_ends, out);
+}
+
+fn fill(partition: &mut DescribeShareGroupOffsetsResponsePartition<'_>, summary: &StateResult, end: Option<Offset>) {
+    match summary {
+        Err(error) => {
+            partition.error_code = error.code.code();
+            partition.error_message = error.message.clone().map(Into::into);
+        }
+        // Kafka stores a start offset only with the first acknowledgement, so it reports none for an empty partition.
+        Ok(state) if state.start_offset == 0 && end == Some(0) => {}
+        Ok(state) => {
+            partition.start_offset = state.start_offset;
+            partition.leader_epoch = state.leader_epoch;
+            if let Some(end) = end.filter(|_| state.start_offset >= 0 && state.delivery_complete_count >= 0) {
+                let complete = Offset::from(state.delivery_complete_count);
+                partition.lag = end.saturating_sub(state.start_offset).saturating_sub(complete).max(0);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::share::ShareState;
+
+    #[test]
+    fn lag_excludes_completed_records_and_is_unknown_without_its_inputs() {
+        for (start_offset, delivery_complete_count, end, expected) in [
+            (40, 5, Some(105), (40, 60)),
+            (40, -1, Some(105), (40, -1)),
+            (40, 5, None, (40, -1)),
+            (-1, 0, Some(105), (-1, -1)),
+            (200, 0, Some(105), (200, 0)),
+            (0, 0, Some(0), (-1, -1)),
+        ] {
+            let mut partition = without_offsets(String::new(), TopicId::ZERO, vec![0]).partitions.remove(0);
+            fill(&mut partition, &Ok(ShareState { start_offset, delivery_complete_count, ..Default::default() }), end);
+            assert_eq!((partition.start_offset, partition.lag), expected);
+        }
     }
 }

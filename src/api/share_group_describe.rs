@@ -1,7 +1,14 @@
 //! ShareGroupDescribe (77), v1. Returns the epochs, members and assignments of share groups (KIP-932).
 
-use super::Api;
+use super::{Api, Context, GROUP_OPERATIONS, dedup_names};
+use crate::broker::{Broker, cx, fan_out, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::Refusal;
+use crate::group::consumer::Partitions;
+use crate::group::share::{ASSIGNOR_NAME, Description};
 use crate::message;
+use crate::meta::feature;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -57,4 +64,79 @@ message! {
         topic_name: Str<'a> [0..],
         partitions: Vec<i32> [0..],
     }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: ShareGroupDescribeRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let names = dedup_names(request.group_ids);
+    if names.is_empty() || feature::SHARE.level(&broker.state.image) == 0 {
+        let groups = names.into_iter().map(|name| refused(name, ErrorCode::UnsupportedVersion.into())).collect();
+        return to.send(&ShareGroupDescribeResponse { groups, ..Default::default() }, out);
+    }
+    let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
+    let ids = names.clone();
+    let answer = respond(move |broker, results: Vec<Result<Description, Refusal>>, out| {
+        let groups = ids.into_iter().zip(results).map(|(name, result)| match result {
+            Ok(group) => DescribedGroup { authorized_operations: operations, ..described(broker, name, group) },
+            Err(refusal) => refused(name, refusal),
+        });
+        to.send(&ShareGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
+    });
+    for (part, name) in fan_out(names.len(), answer).zip(names) {
+        if name.is_empty() {
+            part.complete(broker, Err(ErrorCode::InvalidGroupId.into()), out);
+            continue;
+        }
+        broker.groups.submit_share(
+            cx!(broker, out),
+            &mut broker.replicas,
+            &name,
+            |shard, _| shard.with_share_group(&name, |group| Ok(group.describe())),
+            part,
+        );
+    }
+}
+
+fn refused(name: String, refusal: Refusal) -> DescribedGroup<'static> {
+    DescribedGroup {
+        group_id: name.into(),
+        error_code: refusal.code.code(),
+        error_message: refusal.message.map(Into::into),
+        ..Default::default()
+    }
+}
+
+fn described(broker: &Broker, name: String, group: Description) -> DescribedGroup<'static> {
+    let members = group.members.into_iter().map(|(id, member)| Member {
+        member_id: id.into(),
+        rack_id: member.subscription.rack_id.map(Into::into),
+        member_epoch: member.current.epoch,
+        client_id: member.subscription.client_id.into(),
+        client_host: member.subscription.client_host.into(),
+        subscribed_topic_names: member.subscription.topic_names.into_iter().map(Into::into).collect(),
+        assignment: with_topic_names(broker, member.current.assigned),
+    });
+    DescribedGroup {
+        group_id: name.into(),
+        group_state: group.state.into(),
+        group_epoch: group.group_epoch,
+        assignment_epoch: group.assignment_epoch,
+        assignor_name: ASSIGNOR_NAME.into(),
+        members: members.collect(),
+        ..Default::default()
+    }
+}
+
+/// Adds topic names. Deleted topics are omitted.
+fn with_topic_names(broker: &Broker, partitions: Partitions) -> Assignment<'static> {
+    let topics = partitions.into_iter().filter_map(|(topic_id, partitions)| {
+        let topic_name = broker.state.image.topic_by_id(topic_id)?.name.clone().into();
+        Some(TopicPartitions { topic_id, topic_name, partitions: partitions.into_iter().collect() })
+    });
+    Assignment { topic_partitions: topics.collect() }
 }

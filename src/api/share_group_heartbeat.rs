@@ -1,9 +1,17 @@
 //! ShareGroupHeartbeat (76), v1. Joins, maintains, updates or ends membership in a share group (KIP-932).
 
-use super::Api;
+use super::share_groups::{StateResults, ensure_enabled, initialize, then};
+use super::{Api, Context};
+use crate::broker::{Broker, ReplyTo, cx, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::share::{Heartbeat, HeartbeatReply, Settings, check_heartbeat};
+use crate::group::{GroupId, Refusal};
 use crate::message;
+use crate::meta::feature;
 use crate::types::Uuid;
 use crate::wire::Str;
+use std::sync::Arc;
 
 pub enum ShareGroupHeartbeat {}
 
@@ -44,4 +52,81 @@ message! {
         topic_id: Uuid [0..],
         partitions: Vec<i32> [0..],
     }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: ShareGroupHeartbeatRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    if feature::SHARE.level(&broker.state.image) == 0 {
+        return refuse(to, ErrorCode::UnsupportedVersion.into(), out);
+    }
+    let group = GroupId::from(&*request.group_id);
+    let heartbeat = Heartbeat {
+        member_id: request.member_id.into_owned(),
+        member_epoch: request.member_epoch,
+        rack_id: request.rack_id.map(Str::into_owned),
+        topic_names: request.subscribed_topic_names.map(|names| names.into_iter().map(Str::into_owned).collect()),
+        client_id: cx.client_id.to_owned(),
+        client_host: cx.client_host(),
+    };
+    if let Err(refusal) = check_heartbeat(&group, &heartbeat) {
+        return refuse(to, refusal, out);
+    }
+    let next = then(move |broker, enabled: Result<(), Refusal>, out| match enabled {
+        Ok(()) => submit(broker, to, group, &heartbeat, out),
+        Err(refusal) => refuse(to, refusal, out),
+    });
+    ensure_enabled(broker, next, out);
+}
+
+fn submit(broker: &mut Broker, to: ReplyTo, group: GroupId, heartbeat: &Heartbeat, out: &mut Vec<Effect<'_>>) {
+    let settings = Settings::new(&broker.state.settings.share, &broker.state.share_group_settings(&group));
+    let (id, member_id) = (Arc::clone(&group), heartbeat.member_id.clone());
+    let answer = then(move |broker, result: Result<HeartbeatReply, Refusal>, out| {
+        let reply = match result {
+            Ok(reply) => reply,
+            Err(refusal) => return refuse(to, refusal, out),
+        };
+        let assignment = reply.assignment.map(|assigned| Assignment {
+            topic_partitions: assigned
+                .into_iter()
+                .map(|(topic_id, partitions)| TopicPartitions {
+                    topic_id,
+                    partitions: partitions.into_iter().collect(),
+                })
+                .collect(),
+        });
+        let response = ShareGroupHeartbeatResponse {
+            member_id: Some(member_id.into()),
+            member_epoch: reply.member_epoch,
+            heartbeat_interval_ms: reply.heartbeat_interval_ms,
+            assignment,
+            ..Default::default()
+        };
+        to.send(&response, out);
+        if let Some(initialization) = reply.initialization {
+            // No request waits for the result. A later heartbeat assigns the partitions or tries again.
+            initialize(broker, id, initialization, respond(|_, _: Result<StateResults, Refusal>, _| {}), out);
+        }
+    });
+    broker.groups.submit_share(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &group,
+        |shard, group_cx| shard.share_heartbeat(group_cx, &settings, &group, heartbeat),
+        answer,
+    );
+}
+
+fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
+    let response = ShareGroupHeartbeatResponse {
+        error_code: refusal.code.code(),
+        error_message: refusal.message.map(Into::into),
+        ..Default::default()
+    };
+    to.send(&response, out);
 }

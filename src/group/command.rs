@@ -257,6 +257,6 @@ pub struct Listed {
     pub protocol_type: String,
     /// The state's name.
     pub state: &'static str,
-    /// `classic` or `consumer`.
+    /// `classic`, `consumer` or `share`.
     pub kind: &'static str,
 }

@@ -1,7 +1,7 @@
 //! Rebuilds a shard's state from its log, chunk by chunk. Unreadable records are skipped and counted, so that one
 //! corrupt record does not make all groups of the partition unavailable.
 
-use super::{Record, Shard};
+use super::{Record, Shard, share};
 use crate::record::{self, Marker, RecordError};
 use crate::types::Offset;
 
@@ -68,7 +68,11 @@ pub fn replay_batches(shard: &mut Shard, content: &[u8]) -> Result<Loaded, Recor
                     shard.load_transactional(header.producer_id, &read, one.timestamp)
                 }
                 Ok(Some(read)) => shard.load(&read, one.timestamp),
-                Ok(None) => {}
+                Ok(None) => match share::Record::decode(key, one.value) {
+                    Ok(Some((group, read))) => shard.load_share_record(&group, read),
+                    Ok(None) => {}
+                    Err(error) => loaded.skip(one.offset, error),
+                },
                 Err(error) => loaded.skip(one.offset, error),
             }
         }

@@ -24,7 +24,8 @@
 //! - [`offsets`]: committed offsets, by group, topic and partition, and those of open transactions.
 //! - [`classic`]: the classic protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup).
 //! - [`consumer`]: the KIP-848 protocol (ConsumerGroupHeartbeat), its assignors, and migration between protocols.
-//! - [`Shard`]: all groups of one partition, of either protocol.
+//! - `share`: share groups (KIP-932).
+//! - [`Shard`]: all groups of one partition. Groups of all types have one namespace.
 //!
 //! The caller supplies topic metadata through [`Topics`], because state machines do not import each other.
 
@@ -37,6 +38,7 @@ mod pending;
 mod rebalance;
 pub mod record;
 mod shard;
+pub(crate) mod share;
 
 pub use command::{Command, Reply, Token};
 pub use load::{Loaded, replay_batches};

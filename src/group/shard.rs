@@ -1,10 +1,11 @@
-//! All groups of one partition of `__consumer_offsets`, of either protocol, and their offsets.
+//! All groups of one partition of `__consumer_offsets`, of any type, and their offsets.
 
 use super::classic::ClassicGroup;
 use super::command::{Command, Joined, Listed, Reply, Token};
 use super::consumer::{self, ConsumerGroup};
 use super::offsets::{Expiry, Offsets};
 use super::record::GroupMetadataKey;
+use super::share::ShareGroup;
 use super::{Alarm, CoordinatorStats, Cx, GroupId, Outcome, Rebalance, Record, Refusal};
 use crate::error::ErrorCode;
 use crate::types::{Millis, TopicId};
@@ -14,13 +15,15 @@ use std::sync::Arc;
 mod mixed;
 mod monitoring;
 mod offsets_and_admin;
+mod share;
 mod transactions;
 
-/// A group of either protocol.
+/// A group of any type.
 #[derive(Debug)]
 enum Group {
     Classic(Box<ClassicGroup>),
     Consumer(Box<ConsumerGroup>),
+    Share(Box<ShareGroup>),
 }
 
 /// The groups of one partition, and their offsets.
@@ -30,6 +33,8 @@ pub struct Shard {
     offsets: Offsets,
     alarms: BTreeSet<(Millis, GroupId, Alarm)>,
     rebalances: Vec<Rebalance>,
+    /// The keys and values that operations on share groups have produced, until the caller takes them.
+    share_records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 impl Shard {
@@ -94,7 +99,7 @@ impl Shard {
             match self.groups.get_mut(&id) {
                 Some(Group::Classic(group)) => classic(group, cx, &mut out),
                 Some(Group::Consumer(group)) => out.alarms = group.loaded(cx),
-                None => {}
+                Some(Group::Share(_)) | None => {}
             }
             self.apply_outcome(&id, out, &mut all);
         }
@@ -106,6 +111,7 @@ impl Shard {
     pub fn forget_dead(&mut self, cx: &Cx<'_>) -> Outcome {
         let (mut out, mut all) = (Outcome::default(), Outcome::default());
         self.offsets.forget_dead(|id| cx.topics.name_of(id).is_some(), &mut out.records);
+        self.for_each_share_group(&|_, group| group.retain_topics(&|id| cx.topics.name_of(id).is_some()));
         self.apply_outcome(&Arc::from(""), out, &mut all);
         all
     }
@@ -120,6 +126,7 @@ impl Shard {
             (Command::Join(request), Some(Group::Consumer(group))) if !group.is_empty() => {
                 self.join_mixed(cx, &id, request, &mut all)
             }
+            (Command::Join(_), Some(Group::Share(_))) => Joined::refused(ErrorCode::InconsistentGroupProtocol, ""),
             (Command::Join(request), _) => return self.join(cx, token, &id, request),
             (Command::Consume(request, version), _) => {
                 let reply = self.consumer_heartbeat(cx, &id, *request, version, &mut all);
@@ -133,7 +140,8 @@ impl Shard {
             (Command::Sync(request), Some(Group::Consumer(_))) => self.sync_mixed(cx, &id, request, &mut all),
             (Command::Heartbeat(who), Some(Group::Classic(group))) => group.heartbeat(cx, &who, &mut out).into(),
             (Command::Heartbeat(who), Some(Group::Consumer(_))) => self.heartbeat_mixed(cx, &id, who, &mut all),
-            (Command::Sync(_) | Command::Heartbeat(_), None) => refused(ErrorCode::UnknownMemberId),
+            (Command::Sync(_) | Command::Heartbeat(_), Some(Group::Share(_)) | None)
+            | (Command::Leave(_), Some(Group::Share(_))) => refused(ErrorCode::UnknownMemberId),
             (Command::Leave(leavers), Some(Group::Classic(group))) => Reply::Leave(group.leave(cx, &leavers, &mut out)),
             (Command::Leave(leavers), Some(Group::Consumer(_))) => self.leave_mixed(cx, &id, &leavers, &mut all),
             (Command::Leave(leavers), None) => Reply::Leave(vec![ErrorCode::UnknownMemberId; leavers.len()]),
@@ -144,6 +152,9 @@ impl Shard {
             }
             (Command::Describe, _) => self.describe(&id).unwrap_or_else(Reply::Refused),
             (Command::DescribeConsumer, _) => self.describe_consumer(cx, &id).unwrap_or_else(Reply::Refused),
+            (Command::Delete, Some(Group::Share(_))) => {
+                self.delete_share_group(&id).err().map_or(Reply::Done, Reply::Refused)
+            }
             (Command::Delete, _) => self.delete(&id, &mut out).err().map_or(Reply::Done, Reply::Refused),
         };
         out.replies.push((token, reply));
@@ -170,6 +181,10 @@ impl Shard {
                 Some(Group::Consumer(group)) => {
                     let decision = group.alarm(cx, &alarm);
                     self.apply_decision(cx, &id, decision, &mut all);
+                }
+                Some(Group::Share(group)) => {
+                    group.alarm(cx, &alarm);
+                    self.collect_share_outcome(&id);
                 }
                 None => {}
             }
@@ -204,6 +219,8 @@ impl Shard {
                         records.extend(group.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
                     }
                 }
+                // Share groups do not expire.
+                Group::Share(_) => {}
             }
         }
         let mut all = Outcome::default();
@@ -215,6 +232,7 @@ impl Shard {
     pub fn forget_topic(&mut self, topic: &str, id: TopicId) -> Outcome {
         let (mut out, mut all) = (Outcome::default(), Outcome::default());
         self.offsets.forget_topic(topic, id, &mut out.records);
+        self.for_each_share_group(&|_, group| group.retain_topics(&|other| other != id));
         self.apply_outcome(&Arc::from(""), out, &mut all);
         all
     }
@@ -236,6 +254,7 @@ impl Shard {
             let (protocol_type, state, kind) = match group {
                 Group::Classic(group) => (group.protocol_type().unwrap_or_default(), group.state().name(), "classic"),
                 Group::Consumer(group) => ("consumer", group.group_state().name(), "consumer"),
+                Group::Share(group) => ("share", group.state_name(), "share"),
             };
             Listed { id: id.to_string(), protocol_type: protocol_type.to_owned(), state, kind }
         })
@@ -246,6 +265,7 @@ impl Shard {
         let members = self.groups.values().map(|group| match group {
             Group::Classic(group) => group.size(),
             Group::Consumer(group) => group.size(),
+            Group::Share(group) => group.size(),
         });
         CoordinatorStats {
             groups: self.groups.len(),
@@ -276,12 +296,12 @@ impl Shard {
         let id: GroupId = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let fresh = || Group::Classic(Box::new(ClassicGroup::new(Arc::clone(&id))));
         let slot = self.groups.entry(Arc::clone(&id)).or_insert_with(fresh);
-        if let Group::Consumer(_) = slot {
+        if let Group::Consumer(_) | Group::Share(_) = slot {
             *slot = fresh();
         }
         match slot {
             Group::Classic(group) => group,
-            Group::Consumer(_) => unreachable!("the consumer group was replaced above"),
+            Group::Consumer(_) | Group::Share(_) => unreachable!("the group was replaced above"),
         }
     }
 
@@ -315,6 +335,10 @@ fn classic_group_tombstone(group: &str) -> Record<'static> {
 
 fn not_found(id: &GroupId) -> Refusal {
     Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} not found."))
+}
+
+fn not_a_consumer_group(id: &str) -> Refusal {
+    Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a consumer group."))
 }
 
 impl Shard {

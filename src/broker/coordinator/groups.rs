@@ -4,14 +4,16 @@ use super::load::ShardRead;
 use super::runtime::{CoordinatorRuntime, SEGMENT_BYTES_MIN, Shard, Write};
 use crate::broker::context::NodeState;
 use crate::broker::continuation::{ControllerCall, StorageCall};
-use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out};
+use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
 use crate::broker::{Access, Caller, Cx, ReplicaManager, TxnProducer, VerificationGuard, random_uuid};
 use crate::change_log::Change;
 use crate::config::{BrokerSettings, group_config};
 use crate::error::ErrorCode;
 use crate::event::QueryResult;
 use crate::group::command::{Commit, UnstablePartitions};
-use crate::group::{self, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Outcome, Record, Topics, partition_of};
+use crate::group::{
+    self, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Outcome, Record, Refusal, Topics, partition_of,
+};
 use crate::meta::{self, Image, NewTopic, ResourceType};
 use crate::record::{Codec, Marker, RecordError};
 use crate::security::acl::{Operation, ResourceKind};
@@ -222,10 +224,12 @@ impl GroupCoordinator {
     /// The partitions for which a group has offsets in an open transaction. The result is valid only together with the
     /// reply to a command that is submitted in the same step, because the shard may be loading or ahead of its log.
     pub fn unstable_partitions(&self, image: &Image, group: &str) -> UnstablePartitions {
-        let Some(topic) = image.topic(OFFSETS_TOPIC) else { return UnstablePartitions::new() };
-        let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
-        let found = self.runtime.shards().find(|(other, _)| *other == partition);
-        found.map(|(_, shard)| shard.unstable_partitions(group)).unwrap_or_default()
+        self.shard_of(image, group).map(|shard| shard.unstable_partitions(group)).unwrap_or_default()
+    }
+
+    /// Whether this broker has a share group with this id. The result is valid as for `unstable_partitions`.
+    pub fn is_share_group(&self, image: &Image, group: &str) -> bool {
+        self.shard_of(image, group).is_some_and(|shard| shard.is_share_group(group))
     }
 
     /// Appends a transaction marker to a partition of the offsets topic, and returns the offset after it.
@@ -278,6 +282,29 @@ impl GroupCoordinator {
             let topics = VisibleTopics { all: group_cx.topics, access: Access::new(state, caller) };
             shard.submit(&group::Cx { topics: &topics, ..*group_cx }, token, group, command)
         });
+    }
+
+    /// Runs `decide` on the shard of a share group. `operation` gets its result once all records it depends on are
+    /// committed.
+    pub fn submit_share<T: Send + 'static>(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        group: &str,
+        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> Result<T, Refusal>,
+        operation: Callback<Result<T, Refusal>>,
+    ) {
+        let partition = match self.locate(cx, replicas, group) {
+            Ok((partition, _)) => partition,
+            Err(code) => return cx.complete(operation, Err(code.into())),
+        };
+        let mut result: Result<T, Refusal> = Err(ErrorCode::NotCoordinator.into());
+        self.write(cx, replicas, partition, |shard, group_cx| {
+            result = decide(shard, group_cx);
+            Outcome::default()
+        });
+        let operation = map(operation, move |committed: GroupResult| committed.map_err(Refusal::from).and(result));
+        self.await_commit(cx, replicas, partition, operation);
     }
 
     /// Submits commands to several groups. `operation` gets all results, in order.
@@ -391,6 +418,7 @@ impl GroupCoordinator {
             return;
         }
         for partition in self.runtime.take_loaded() {
+            self.begin_share_sessions(cx, replicas, partition);
             self.write(cx, replicas, partition, |shard, group_cx| shard.loaded(group_cx));
             self.write(cx, replicas, partition, |shard, group_cx| shard.forget_dead(group_cx));
         }
@@ -403,6 +431,9 @@ impl GroupCoordinator {
         self.activate_loaded(cx, replicas);
         if let Some((due, overdue_ms)) = self.runtime.take_due(now) {
             for partition in due {
+                if overdue_ms >= PAUSE_THRESHOLD_MS {
+                    self.begin_share_sessions(cx, replicas, partition);
+                }
                 self.write(cx, replicas, partition, |shard, group_cx| {
                     let mut outcome = Outcome::default();
                     if overdue_ms >= PAUSE_THRESHOLD_MS {
@@ -430,6 +461,33 @@ impl GroupCoordinator {
 
     fn partitions(&self) -> Vec<Partition> {
         self.runtime.shards().map(|(partition, _)| partition).collect()
+    }
+
+    fn shard_of(&self, image: &Image, group: &str) -> Option<&group::Shard> {
+        let partition = partition_of(group, i32::try_from(image.topic(OFFSETS_TOPIC)?.partitions.len()).ok()?);
+        self.runtime.shards().find(|(other, _)| *other == partition).map(|(_, shard)| shard)
+    }
+
+    fn begin_share_sessions(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, partition: Partition) {
+        let state = cx.state;
+        self.write(cx, replicas, partition, |shard, _| {
+            shard.begin_share_sessions(state.now, &|group| state.share_group_settings(group).session_timeout_ms.into());
+            Outcome::default()
+        });
+    }
+
+    /// Continues `operation` once the records that a shard has produced so far are committed.
+    fn await_commit(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        partition: Partition,
+        operation: Callback<GroupResult>,
+    ) {
+        let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
+        let token = cx.purgatory.put(Waiting::Group(operation), Some(deadline));
+        let outcome = Outcome { replies: vec![(token, group::Reply::Done)], ..Outcome::default() };
+        self.write(cx, replicas, partition, |_, _| outcome);
     }
 
     fn write(
@@ -466,7 +524,8 @@ impl GroupCoordinator {
                 self.rebalances += 1;
                 log_rebalance(state, &rebalance);
             }
-            Write { records: outcome.records.iter().map(Record::encode).collect(), replies: outcome.replies }
+            let records = outcome.records.iter().map(Record::encode).chain(shard.take_share_records()).collect();
+            Write { records, replies: outcome.replies }
         });
     }
 }

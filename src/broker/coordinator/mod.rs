@@ -1,9 +1,11 @@
 //! Coordinators: state machines whose state is kept in the partitions of an internal topic.
 
+mod end_offsets;
 mod groups;
 mod load;
 mod runtime;
 
+pub use end_offsets::{EndOffsetWaiters, PartitionEnds};
 pub use groups::{GroupCoordinator, GroupResult};
 pub use load::ShardRead;
 pub use runtime::{CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, Write};

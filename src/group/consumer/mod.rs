@@ -53,6 +53,7 @@ pub use offsets::{CommitCheck, Committer};
 pub use record::Record;
 
 pub(crate) use self::regex::compile_unicode;
+pub(super) use topics::metadata_hash;
 
 use crate::group::classic::ClassicGroup;
 use crate::group::{Alarm, Cause, Cx};

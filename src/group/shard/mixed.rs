@@ -1,6 +1,6 @@
 //! Requests to consumer groups (KIP-848), including those of classic protocol members, and online migration.
 
-use super::{ConsumerGroup, Group, Shard, classic_group_tombstone, consumer, not_found};
+use super::{ConsumerGroup, Group, Shard, classic_group_tombstone, consumer, not_a_consumer_group, not_found};
 use crate::error::ErrorCode;
 use crate::group::classic::State;
 use crate::group::command::{Identity, Join, Joined, Leaver, Reply, Sync};
@@ -36,9 +36,8 @@ impl Shard {
                 let records = if is_empty { Vec::new() } else { consumer::upgrade(cx, id, old)? };
                 (records, vec![old])
             }
-            Some(_) if request.member_epoch < consumer::JOIN_EPOCH => {
-                return Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a consumer group.")));
-            }
+            Some(Group::Share(_)) => return Err(not_a_consumer_group(id)),
+            Some(_) if request.member_epoch < consumer::JOIN_EPOCH => return Err(not_a_consumer_group(id)),
             // The member timed out, and its group has since been deleted or downgraded. Kafka returns
             // GROUP_ID_NOT_FOUND, which is fatal to clients. UNKNOWN_MEMBER_ID makes them rejoin.
             None | Some(_) => {

@@ -21,6 +21,9 @@ impl Shard {
             Some(Group::Consumer(group)) => {
                 group.take_rebalance().map(|(epoch, cause)| ("consumer", epoch, group.size(), cause))
             }
+            Some(Group::Share(group)) => {
+                group.take_rebalance().map(|cause| ("share", group.epoch(), group.size(), cause))
+            }
             None => None,
         };
         if let Some((protocol, generation, members, cause)) = completed
@@ -40,6 +43,7 @@ impl Shard {
         self.groups.range::<str, _>((Bound::Included(first), Bound::Unbounded)).map(|(id, group)| match group {
             Group::Classic(group) => (id, group.state().name(), group.members().len()),
             Group::Consumer(group) => (id, group.group_state().name(), group.size()),
+            Group::Share(group) => (id, group.state_name(), group.size()),
         })
     }
 

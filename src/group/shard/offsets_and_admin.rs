@@ -1,6 +1,6 @@
 //! Group requests other than membership: offset commit, fetch and delete, and describing and deleting groups.
 
-use super::{Group, Shard, classic_group_tombstone, not_found};
+use super::{Group, Shard, classic_group_tombstone, not_a_consumer_group, not_found};
 use crate::error::ErrorCode;
 use crate::group::command::{Commit, FetchOffsets, Reply};
 use crate::group::consumer::{Committer, ConsumerGroup};
@@ -22,6 +22,7 @@ impl Shard {
         match self.groups.get_mut(id) {
             Some(Group::Classic(group)) => group.check_commit(cx, &request.who, out)?,
             Some(Group::Consumer(group)) => check_consumer_commit(group, &request, Some(request.version))?,
+            Some(Group::Share(_)) => return Err(not_a_consumer_group(id)),
             // A commit without membership creates the group implicitly.
             None if request.who.generation < 0 => {}
             None if request.version >= 9 => return Err(not_found(id)),
@@ -64,14 +65,17 @@ impl Shard {
         out: &mut Outcome,
     ) -> Result<Reply, Refusal> {
         let group = self.groups.get(id).ok_or_else(|| not_found(id))?;
-        if let Group::Classic(group) = group {
-            group.check_delete_offsets()?;
+        match group {
+            Group::Classic(group) => group.check_delete_offsets()?,
+            Group::Consumer(_) => {}
+            Group::Share(_) => return Err(not_a_consumer_group(id)),
         }
         let mut codes = Vec::new();
         for (topic, partitions) in topics {
             let subscribed = match group {
                 Group::Classic(group) => group.is_subscribed(topic),
                 Group::Consumer(group) => group.is_subscribed_to(topic),
+                Group::Share(_) => false,
             };
             for partition in partitions {
                 if subscribed {
@@ -92,7 +96,7 @@ impl Shard {
     pub(super) fn describe(&self, id: &GroupId) -> Result<Reply, Refusal> {
         match self.groups.get(id) {
             Some(Group::Classic(group)) => Ok(Reply::Described(Box::new(group.describe()))),
-            Some(Group::Consumer(_)) => {
+            Some(Group::Consumer(_) | Group::Share(_)) => {
                 Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a classic group.")))
             }
             None => Err(not_found(id)),
@@ -103,9 +107,7 @@ impl Shard {
     pub(super) fn describe_consumer(&self, cx: &Cx<'_>, id: &GroupId) -> Result<Reply, Refusal> {
         match self.groups.get(id) {
             Some(Group::Consumer(group)) => Ok(Reply::Consumers(Box::new(group.describe(cx)))),
-            Some(Group::Classic(_)) => {
-                Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a consumer group.")))
-            }
+            Some(Group::Classic(_) | Group::Share(_)) => Err(not_a_consumer_group(id)),
             None => Err(not_found(id)),
         }
     }
@@ -124,6 +126,7 @@ impl Shard {
                 self.offsets.forget_group(id, &mut out.records);
                 out.records.extend(group.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
             }
+            Group::Share(_) => unreachable!("the caller checked the group type"),
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Offset commits in transactions (KIP-447): TxnOffsetCommit, and the markers that end them.
 
 use super::offsets_and_admin::{check_consumer_commit, commit_records};
-use super::{Group, Shard};
+use super::{Group, Shard, not_a_consumer_group};
 use crate::error::ErrorCode;
 use crate::group::command::{Commit, Reply, Token, UnstablePartitions};
 use crate::group::{Cx, Outcome, Record, Refusal};
@@ -70,6 +70,7 @@ impl Shard {
                     _ => refusal,
                 })
             }
+            Some(Group::Share(_)) => Err(not_a_consumer_group(group)),
             None if commit.who.generation < 0 => Ok(()),
             None => Err(ErrorCode::IllegalGeneration.into()),
         }

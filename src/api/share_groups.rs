@@ -1,0 +1,156 @@
+//! The steps that the share group APIs have in common. A change to share-partitions goes from the group coordinator to
+//! the share coordinator and back, and each step waits until the previous one is committed.
+
+use crate::broker::{Broker, Callback, Delayed, ShareCoordinator, cx, fan_out, map};
+use crate::change_log::Change;
+use crate::error::ErrorCode;
+use crate::event::{Effect, Level};
+use crate::group::consumer::Partitions;
+use crate::group::share::{Initialization, TopicPartition};
+use crate::group::{GroupId, Refusal};
+use crate::share::{ShareError, SharePartitionKey, StateCommand, StateResult};
+use crate::types::TopicId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Kafka's message for UNKNOWN_TOPIC_OR_PARTITION, which its tools print.
+pub(super) const UNKNOWN_PARTITION_MESSAGE: &str = "This server does not host this topic-partition.";
+
+/// The share coordinator's answer for each partition.
+pub(super) type StateResults = BTreeMap<TopicPartition, StateResult>;
+
+/// For each topic that had state, the first error of its deletion.
+pub(super) type Deletions = BTreeMap<TopicId, Option<ShareError>>;
+
+/// An operation that continues with its next step.
+pub(super) fn then<T>(next: impl FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send + 'static) -> Callback<T> {
+    struct Then<F>(F);
+    impl<T, F: FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send> Delayed<T> for Then<F> {
+        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
+            (self.0)(broker, result, out);
+        }
+    }
+    Box::new(Then(next))
+}
+
+/// Records `share.version` if necessary. This must precede the first record of a share group.
+pub(super) fn ensure_enabled(broker: &mut Broker, operation: Callback<Result<(), Refusal>>, out: &mut Vec<Effect<'_>>) {
+    let convert =
+        |result: Result<(), ShareError>| result.map_err(|ShareError { code, message }| Refusal { code, message });
+    ShareCoordinator::ensure_enabled(cx!(broker, out), map(operation, convert));
+}
+
+/// Sends a command for each of a group's partitions to the share coordinator.
+pub(super) fn call_share_coordinator(
+    broker: &mut Broker,
+    group: &GroupId,
+    commands: BTreeMap<TopicPartition, StateCommand>,
+    operation: Callback<StateResults>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let cx = cx!(broker, out);
+    if commands.is_empty() {
+        return cx.complete(operation, StateResults::new());
+    }
+    let keys: Vec<TopicPartition> = commands.keys().copied().collect();
+    let gather =
+        map(operation, move |results: Vec<StateResult>| keys.into_iter().zip(results).collect::<StateResults>());
+    for (part, ((topic_id, partition), command)) in fan_out(commands.len(), gather).zip(commands) {
+        cx.call_share_coordinator(SharePartitionKey { group: Arc::clone(group), topic_id, partition }, command, part);
+    }
+}
+
+/// Initializes share-partitions, and records the results in the group.
+pub(super) fn initialize(
+    broker: &mut Broker,
+    group: GroupId,
+    Initialization { state_epoch, start_offsets }: Initialization,
+    operation: Callback<Result<StateResults, Refusal>>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let commands = start_offsets
+        .into_iter()
+        .map(|(key, start_offset)| (key, StateCommand::Initialize { state_epoch, start_offset }))
+        .collect();
+    let id = Arc::clone(&group);
+    let record = then(move |broker, results: StateResults, out| {
+        let codes: Vec<(TopicPartition, ErrorCode)> = results
+            .iter()
+            .map(|(key, result)| (*key, result.as_ref().err().map_or(ErrorCode::None, |error| error.code)))
+            .collect();
+        if let Some((_, code)) = codes.iter().find(|(_, code)| !code.is_none()) {
+            let change = Change::info("share-partitions not initialized", &id, code.name());
+            broker.state.log_change(Change { level: Level::Warn, ..change }, |line| line.field("group", &id));
+        }
+        broker.groups.submit_share(
+            cx!(broker, out),
+            &mut broker.replicas,
+            &id,
+            |shard, group_cx| {
+                shard.with_share_group(&id, |group| group.end_initialization(group_cx.now, state_epoch, &codes))?;
+                Ok(results)
+            },
+            operation,
+        );
+    });
+    call_share_coordinator(broker, &group, commands, record, out);
+}
+
+/// Deletes the state that an empty group has for some topics, or for all.
+pub(super) fn delete_state(
+    broker: &mut Broker,
+    group: GroupId,
+    topics: Option<BTreeSet<TopicId>>,
+    operation: Callback<Result<Deletions, Refusal>>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let id = Arc::clone(&group);
+    let delete = then(move |broker, result: Result<Partitions, Refusal>, out| match result {
+        Ok(partitions) => delete_partitions(broker, id, partitions, operation, out),
+        Err(refusal) => operation.complete(broker, Err(refusal), out),
+    });
+    broker.groups.submit_share(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &group,
+        |shard, group_cx| shard.with_share_group(&group, |group| group.begin_deletion(group_cx, topics.as_ref())),
+        delete,
+    );
+}
+
+fn delete_partitions(
+    broker: &mut Broker,
+    group: GroupId,
+    partitions: Partitions,
+    operation: Callback<Result<Deletions, Refusal>>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let (mut commands, mut deletions) = (BTreeMap::new(), Deletions::new());
+    for (topic, indexes) in partitions {
+        commands.extend(indexes.into_iter().map(|partition| ((topic, partition), StateCommand::Delete)));
+        deletions.insert(topic, None);
+    }
+    let id = Arc::clone(&group);
+    let record = then(move |broker, results: StateResults, out| {
+        for ((topic, _), result) in results {
+            if let Err(error) = result {
+                deletions.entry(topic).or_default().get_or_insert(error);
+            }
+        }
+        let deleted: BTreeSet<TopicId> =
+            deletions.iter().filter(|(_, error)| error.is_none()).map(|(topic, _)| *topic).collect();
+        broker.groups.submit_share(
+            cx!(broker, out),
+            &mut broker.replicas,
+            &id,
+            |shard, _| {
+                shard.with_share_group(&id, |group| {
+                    group.end_deletion(&deleted);
+                    Ok(deletions)
+                })
+            },
+            operation,
+        );
+    });
+    call_share_coordinator(broker, &group, commands, record, out);
+}

@@ -1,0 +1,215 @@
+//! The life cycle of a group's share-partitions: initializing, initialized and deleting.
+//!
+//! Each change takes three steps: the group records its intent, the caller sends commands to the share coordinator once
+//! that record is committed, and the group records the result. After a crash between the steps, the next heartbeat
+//! repeats an initialization, and the administrator repeats a deletion.
+//!
+//! The state epoch is the group epoch. A partition counts as initialized only after the call with the highest epoch has
+//! succeeded, so that no delayed call can reset the state of a partition that is in use.
+
+use super::record::{Record, StatePartitions};
+use super::{ShareGroup, TopicPartition};
+use crate::error::ErrorCode;
+use crate::group::consumer::Partitions;
+use crate::group::{Cx, Refusal};
+use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The start offset that the partition's leader resolves at the first fetch.
+const UNRESOLVED_OFFSET: Offset = -1;
+/// How long new assignments wait for partitions that are being initialized.
+const INITIALIZE_WAIT_MS_MAX: Millis = 5_000;
+/// Delay before a failed initialization is repeated.
+const INITIALIZE_BACKOFF_MS: Millis = 1_000;
+/// An administrator's change has ended after this long, even if its result never reaches the group.
+const CHANGE_MS_MAX: Millis = 30_000;
+
+/// Share-partitions for the share coordinator to initialize.
+#[derive(Debug)]
+pub struct Initialization {
+    pub state_epoch: Epoch,
+    pub start_offsets: BTreeMap<TopicPartition, Offset>,
+}
+
+/// A call to initialize one share-partition.
+#[derive(Debug)]
+pub(super) struct Attempt {
+    state_epoch: Epoch,
+    retry_at: Millis,
+}
+
+impl ShareGroup {
+    pub fn initialized(&self) -> &Partitions {
+        &self.state.initialized
+    }
+
+    /// Begins to set start offsets. The new group epoch fences leaders that still cache the old state.
+    ///
+    /// # Errors
+    /// NON_EMPTY_GROUP, or a retriable error while the state of one of the topics is being deleted.
+    pub fn alter_offsets(
+        &mut self,
+        cx: &Cx<'_>,
+        start_offsets: BTreeMap<TopicPartition, Offset>,
+    ) -> Result<Initialization, Refusal> {
+        self.check_empty()?;
+        if start_offsets.keys().any(|(topic, _)| self.is_deleting(cx.now, *topic)) {
+            return Err(self.concurrent_change());
+        }
+        self.bump_epoch(cx);
+        Ok(self.begin_initialization(cx, start_offsets, CHANGE_MS_MAX))
+    }
+
+    /// Records the share coordinator's answers to an [`Initialization`].
+    ///
+    /// # Errors
+    /// A retriable error if a later change, or a reload of the group, has superseded it.
+    pub fn end_initialization(
+        &mut self,
+        now: Millis,
+        state_epoch: Epoch,
+        results: &[(TopicPartition, ErrorCode)],
+    ) -> Result<(), Refusal> {
+        let mut state = self.state.clone();
+        let (mut is_superseded, mut is_fenced) = (false, false);
+        for &(key, code) in results {
+            let Some(attempt) = self.attempts.get_mut(&key).filter(|attempt| attempt.state_epoch == state_epoch) else {
+                is_superseded = true;
+                continue;
+            };
+            if code.is_none() {
+                self.attempts.remove(&key);
+                let (topic, partition) = key;
+                state.initializing.entry(topic).or_default().remove(&partition);
+                state.initialized.entry(topic).or_default().insert(partition);
+            } else {
+                attempt.retry_at = now.saturating_add(INITIALIZE_BACKOFF_MS);
+                is_fenced |= code == ErrorCode::FencedStateEpoch;
+            }
+        }
+        self.write_state(state);
+        if is_fenced {
+            // A deleted group with the same id has left state behind. Doubling passes its epoch in a few attempts.
+            let record = Record::Epoch(Some((self.epoch.saturating_mul(2), self.metadata_hash)));
+            self.write(record);
+        }
+        if is_superseded { Err(self.concurrent_change()) } else { Ok(()) }
+    }
+
+    /// Begins to delete the state of some topics, or of all. Returns the partitions of those that may have state.
+    ///
+    /// # Errors
+    /// NON_EMPTY_GROUP, or a retriable error while another deletion is in progress.
+    pub fn begin_deletion(&mut self, cx: &Cx<'_>, topics: Option<&BTreeSet<TopicId>>) -> Result<Partitions, Refusal> {
+        self.check_empty()?;
+        if cx.now < self.deleting_until {
+            return Err(self.concurrent_change());
+        }
+        let (mut state, mut partitions) = (self.state.clone(), Partitions::new());
+        for &topic in self.state.names.keys().filter(|topic| topics.is_none_or(|topics| topics.contains(*topic))) {
+            // The record does not list the partitions of a deleting topic, so each attempt covers them all.
+            let count = cx.topics.name_of(topic).and_then(|name| cx.topics.partitions_of(name));
+            partitions.insert(topic, (0..count.unwrap_or(0)).collect());
+            state.initializing.remove(&topic);
+            state.initialized.remove(&topic);
+            state.deleting.insert(topic);
+        }
+        self.attempts.retain(|(topic, _), _| !partitions.contains_key(topic));
+        self.deleting_until = cx.now.saturating_add(CHANGE_MS_MAX);
+        self.write_state(state);
+        Ok(partitions)
+    }
+
+    /// Ends a deletion. The topics that are not in `deleted` stay marked, so that another deletion covers them.
+    pub fn end_deletion(&mut self, deleted: &BTreeSet<TopicId>) {
+        let mut state = self.state.clone();
+        state.deleting.retain(|topic| !deleted.contains(topic));
+        self.deleting_until = 0;
+        self.write_state(state);
+    }
+
+    /// Allows for a deletion that the previous coordinator may still be sending. Call this after a load.
+    pub fn resume_deletion(&mut self, now: Millis) {
+        if !self.state.deleting.is_empty() {
+            self.deleting_until = now.saturating_add(CHANGE_MS_MAX);
+        }
+    }
+
+    /// Forgets deleted topics. The share coordinator deletes their state by itself.
+    pub fn retain_topics(&mut self, exists: &dyn Fn(TopicId) -> bool) {
+        if self.state.names.keys().all(|topic| exists(*topic)) {
+            return;
+        }
+        let mut state = self.state.clone();
+        state.initializing.retain(|topic, _| exists(*topic));
+        state.initialized.retain(|topic, _| exists(*topic));
+        state.deleting.retain(|topic| exists(*topic));
+        self.attempts.retain(|(topic, _), _| exists(*topic));
+        self.write_state(state);
+    }
+
+    /// Begins to initialize the subscribed partitions that have no state and no call in progress.
+    pub(super) fn initialize_subscribed(&mut self, cx: &Cx<'_>, retry_ms: Millis) -> Option<Initialization> {
+        let mut start_offsets = BTreeMap::new();
+        for name in self.subscribed.keys() {
+            let (Some(topic), Some(count)) = (cx.topics.id_of(name), cx.topics.partitions_of(name)) else { continue };
+            let initialized = self.state.initialized.get(&topic).map_or(0, BTreeSet::len);
+            if initialized >= usize::try_from(count).unwrap_or(0) || self.is_deleting(cx.now, topic) {
+                continue;
+            }
+            for partition in 0..count {
+                let is_due = self.attempts.get(&(topic, partition)).is_none_or(|attempt| attempt.retry_at <= cx.now);
+                if is_due && !self.is_initialized(topic, partition) {
+                    start_offsets.insert((topic, partition), UNRESOLVED_OFFSET);
+                }
+            }
+        }
+        if start_offsets.is_empty() {
+            return None;
+        }
+        Some(self.begin_initialization(cx, start_offsets, retry_ms))
+    }
+
+    fn begin_initialization(
+        &mut self,
+        cx: &Cx<'_>,
+        start_offsets: BTreeMap<TopicPartition, Offset>,
+        retry_ms: Millis,
+    ) -> Initialization {
+        let (mut state, state_epoch) = (self.state.clone(), self.epoch);
+        for &(topic, partition) in start_offsets.keys() {
+            self.attempts
+                .insert((topic, partition), Attempt { state_epoch, retry_at: cx.now.saturating_add(retry_ms) });
+            // An initialized partition stays so. If altering it fails, no heartbeat may reset its start offset.
+            if !self.is_initialized(topic, partition) {
+                state.initializing.entry(topic).or_default().insert(partition);
+            }
+            state.deleting.remove(&topic);
+            state.names.entry(topic).or_insert_with(|| cx.topics.name_of(topic).unwrap_or_default().to_owned());
+        }
+        if state.initializing != self.state.initializing {
+            self.initializing_until = cx.now.saturating_add(INITIALIZE_WAIT_MS_MAX);
+        }
+        self.write_state(state);
+        Initialization { state_epoch, start_offsets }
+    }
+
+    fn is_initialized(&self, topic: TopicId, partition: Partition) -> bool {
+        self.state.initialized.get(&topic).is_some_and(|partitions| partitions.contains(&partition))
+    }
+
+    /// Whether a call that deletes the topic's state may still arrive, and would remove any new state.
+    fn is_deleting(&self, now: Millis, topic: TopicId) -> bool {
+        now < self.deleting_until && self.state.deleting.contains(&topic)
+    }
+
+    /// Writes `state` unless it is unchanged.
+    fn write_state(&mut self, mut state: StatePartitions) {
+        let StatePartitions { initializing, initialized, deleting, names } = &mut state;
+        initializing.retain(|_, partitions| !partitions.is_empty());
+        names.retain(|id, _| initializing.contains_key(id) || initialized.contains_key(id) || deleting.contains(id));
+        if state != self.state {
+            self.write(Record::State(Some(state)));
+        }
+    }
+}
