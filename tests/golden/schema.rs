@@ -108,7 +108,9 @@ fn default(field: &FieldInfo) -> String {
         Some("i64::MIN") => "-9223372036854775808",
         Some("Some(Vec::new())") => "[]",
         Some(text) if text.ends_with("::default())") => "{}",
-        Some("Some(Bytes::Borrowed(&[]))" | "Some(Records::Bytes(Vec::new().into()))") => "\"\"",
+        Some("Some(Bytes::Borrowed(&[]))") => "\"\"",
+        // Kafka's default for records is always null, even where null cannot be encoded.
+        Some("Some(Records::Bytes(Vec::new().into()))") => "null",
         Some(text) => {
             let text = text.strip_prefix("Some(").and_then(|t| t.strip_suffix(')')).unwrap_or(text);
             let text = text.strip_prefix("Str::Borrowed(").and_then(|t| t.strip_suffix(')')).unwrap_or(text);
