@@ -34,7 +34,7 @@ message! {
     }
     struct DescribeShareGroupOffsetsRequestGroup<'a> {
         group_id: Str<'a> [0..],
-        topics: Option<Vec<DescribeShareGroupOffsetsRequestTopic<'a>>> [0.., null 0..],
+        topics: Option<Vec<DescribeShareGroupOffsetsRequestTopic<'a>>> [0.., null 0.., default Some(Vec::new())],
     }
     struct DescribeShareGroupOffsetsRequestTopic<'a> {
         topic_name: Str<'a> [0..],
