@@ -1,19 +1,19 @@
-//! Refuses to switch a cluster that has enabled transactions to a release without them.
+//! Refuses to switch a cluster to a release that cannot read what the cluster has stored.
 
+use crate::fleet::agent::features::{FeaturesInUse, MissingFeatures};
 use crate::fleet::agent::service::VerifyRelease;
-use crate::fleet::agent::transactions::{PredatesTransactions, TransactionsEnabled};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
-use crate::fleet::release::{Release, Version, supports_transactions};
+use crate::fleet::release::{Release, StoredFeature, Version, missing_features};
 use crate::fleet::topology::{HostArgs, Topology};
 use crate::output::failure::{Failure, Kind};
 
 /// Checks a release on this machine, before it is copied to the hosts.
 ///
 /// # Errors
-/// The release lacks transactions and the cluster has enabled them, or a selected host cannot be asked.
+/// The release lacks a feature that the cluster uses, or a selected host cannot be asked.
 pub fn check_local_release(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<(), Failure> {
-    if supports_transactions(&release.dir)? { Ok(()) } else { refuse_if_enabled(hosts, topology, &release.version) }
+    refuse_if_used(hosts, topology, &release.version, &missing_features(&release.dir)?)
 }
 
 /// Checks a release that is installed on the selected hosts.
@@ -24,32 +24,33 @@ pub fn check_installed_release(hosts: &HostArgs, topology: &Topology, version: &
     let nodes = hosts.nodes(topology)?;
     let results = each(&nodes, hosts.concurrency(), |node| {
         let (mut agent, place) = start_agent_read_only(topology, node, hosts.connect_options())?;
-        agent.call(&PredatesTransactions(VerifyRelease { place, version: version.clone() }))
+        agent.call(&MissingFeatures(VerifyRelease { place, version: version.clone() }))
     });
-    let is_older = results.into_iter().collect::<Result<Vec<bool>, Failure>>()?.contains(&true);
-    if is_older { refuse_if_enabled(hosts, topology, version.as_str()) } else { Ok(()) }
+    let mut missing = results.into_iter().collect::<Result<Vec<Vec<StoredFeature>>, Failure>>()?.concat();
+    missing.sort_unstable();
+    missing.dedup();
+    refuse_if_used(hosts, topology, version.as_str(), &missing)
 }
 
-/// Asks every host of the cluster, because a selected one may be stopped and hold no partition of the state log.
-fn refuse_if_enabled(hosts: &HostArgs, topology: &Topology, version: &str) -> Result<(), Failure> {
+/// Asks every host of the cluster, because a selected one may be stopped and hold no partition of a state topic.
+fn refuse_if_used(
+    hosts: &HostArgs,
+    topology: &Topology,
+    version: &str,
+    missing: &[StoredFeature],
+) -> Result<(), Failure> {
+    if missing.is_empty() {
+        return Ok(());
+    }
     let selected = hosts.nodes(topology)?;
     let results = each(&topology.nodes, hosts.concurrency(), |node| {
         let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
-        agent.call(&TransactionsEnabled(deployment))
+        agent.call(&FeaturesInUse { deployment, features: missing.to_vec() })
     });
     for (node, result) in topology.nodes.iter().zip(results) {
-        match result {
-            Ok(Some(evidence)) => {
-                let message = format!(
-                    "release {version} does not support transactions, which cluster {} has enabled",
-                    topology.name
-                );
-                return Err(Failure { kind: Kind::Preflight, ..Failure::new("TRANSACTIONS_ENABLED", message) }
-                    .because(format!("on {}, {evidence}", node.host))
-                    .hint(
-                        "choose a release with transactions: this one would serve aborted records to read_committed \
-                         consumers, and transactions cannot be disabled",
-                    ));
+        match result.map(|used| used.into_iter().next()) {
+            Ok(Some((feature, evidence))) => {
+                return Err(refusal(feature, version, &topology.name).because(format!("on {}, {evidence}", node.host)));
             }
             // A host may have been left out because it is unreachable.
             Err(failure) if selected.iter().any(|chosen| chosen.id == node.id) => return Err(failure),
@@ -57,4 +58,30 @@ fn refuse_if_enabled(hosts: &HostArgs, topology: &Topology, version: &str) -> Re
         }
     }
     Ok(())
+}
+
+fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
+    let (code, name, verb, consequence) = match feature {
+        StoredFeature::Transactions => (
+            "TRANSACTIONS_ENABLED",
+            "transactions",
+            "enabled",
+            "would serve aborted records to read_committed consumers, and transactions cannot be disabled",
+        ),
+        StoredFeature::ShareGroups => (
+            "SHARE_GROUPS_ENABLED",
+            "share groups",
+            "enabled",
+            "cannot read their records in __consumer_offsets and __share_group_state",
+        ),
+        StoredFeature::SecurityRecords => (
+            "SECURITY_RECORDS_STORED",
+            "ACLs, quotas and SCRAM users",
+            "stored",
+            "cannot read the metadata log, which keeps their records even after they are deleted",
+        ),
+    };
+    let message = format!("release {version} does not support {name}, which cluster {cluster} has {verb}");
+    Failure { kind: Kind::Preflight, ..Failure::new(code, message) }
+        .hint(format!("choose a release with {name}: this one {consequence}"))
 }

@@ -9,6 +9,7 @@ pub mod daemons;
 pub mod diagnostics;
 pub mod election;
 pub mod facts;
+pub mod features;
 pub mod health;
 pub mod inspect;
 pub mod link;
@@ -18,7 +19,6 @@ pub mod metrics;
 pub mod rebalance;
 pub mod service;
 pub mod tail;
-pub mod transactions;
 pub mod zookeeper;
 
 pub use link::Link;
@@ -123,8 +123,8 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         zookeeper::DeleteZnodes::NAME => one::<zookeeper::DeleteZnodes>(question, link),
         membership::ChangeMembership::NAME => one::<membership::ChangeMembership>(question, link),
         rebalance::Rebalance::NAME => one::<rebalance::Rebalance>(question, link),
-        transactions::TransactionsEnabled::NAME => one::<transactions::TransactionsEnabled>(question, link),
-        transactions::PredatesTransactions::NAME => one::<transactions::PredatesTransactions>(question, link),
+        features::FeaturesInUse::NAME => one::<features::FeaturesInUse>(question, link),
+        features::MissingFeatures::NAME => one::<features::MissingFeatures>(question, link),
         other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }
 }

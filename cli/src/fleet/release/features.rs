@@ -2,25 +2,65 @@
 
 use super::home::cannot;
 use crate::output::failure::Failure;
-use kq::meta::feature::TRANSACTION;
+use kq::meta::feature::{SHARE, TRANSACTION};
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::BufRead;
 use std::path::Path;
 
-/// Whether the kqd of the release in `dir` supports transactions. Such a kqd contains the feature's name, because it
-/// sends it to clients. The file is searched and not run, because the agent may be root and the file's owner not.
+/// A feature that stores data which a release without the feature cannot read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum StoredFeature {
+    Transactions,
+    ShareGroups,
+    /// ACLs, quotas and SCRAM users.
+    SecurityRecords,
+}
+
+impl StoredFeature {
+    const ALL: [StoredFeature; 3] =
+        [StoredFeature::Transactions, StoredFeature::ShareGroups, StoredFeature::SecurityRecords];
+
+    /// The gauge of kqd that is not 0 once the cluster uses the feature. ApiVersions lists features even before that.
+    pub fn gauge(self) -> &'static str {
+        match self {
+            StoredFeature::Transactions => "kqd_transactions_enabled",
+            StoredFeature::ShareGroups => "kqd_share_groups_enabled",
+            StoredFeature::SecurityRecords => "kqd_security_entries",
+        }
+    }
+
+    /// A kqd that supports a feature contains its name, because it sends the name to clients or to the controller.
+    fn is_supported_by(self, program: &[u8]) -> bool {
+        match self {
+            StoredFeature::Transactions => contains(program, TRANSACTION.name),
+            StoredFeature::ShareGroups => contains(program, SHARE.name),
+            // This name is not in a table, so the optimizer may split it into instruction operands.
+            StoredFeature::SecurityRecords => {
+                contains(program, "kq.security.records") || contains(program, self.gauge())
+            }
+        }
+    }
+}
+
+/// Returns the features that the kqd of the release in `dir` lacks. The file is searched and not run, because the agent
+/// may be root and the file's owner not.
 ///
 /// # Errors
 /// The release's kqd cannot be read.
-pub fn supports_transactions(dir: &Path) -> Result<bool, Failure> {
+pub fn missing_features(dir: &Path) -> Result<Vec<StoredFeature>, Failure> {
     let path = dir.join("bin/kqd");
     let program = fs::read(&path).map_err(|error| cannot("read", &path, &error))?;
-    let (name, mut rest) = (TRANSACTION.name.as_bytes(), program.as_slice());
+    Ok(StoredFeature::ALL.into_iter().filter(|feature| !feature.is_supported_by(&program)).collect())
+}
+
+fn contains(program: &[u8], text: &str) -> bool {
+    let (text, mut rest) = (text.as_bytes(), program);
     // Unlike a comparison at every position, this is also fast in an unoptimized build.
-    while rest.skip_until(name[0]).is_ok_and(|skipped| skipped > 0) {
-        if rest.starts_with(&name[1..]) {
-            return Ok(true);
+    while rest.skip_until(text[0]).is_ok_and(|skipped| skipped > 0) {
+        if rest.starts_with(&text[1..]) {
+            return true;
         }
     }
-    Ok(false)
+    false
 }

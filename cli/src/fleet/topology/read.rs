@@ -451,8 +451,12 @@ pub(super) fn check_replication(
             .at(more.line)
             .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
     }
-    // These are not errors, because release 0.1.0 accepted any value and only transactions depend on them.
+    // These are not errors, because release 0.1.0 accepted any value and only some clients depend on them.
     let state_log = ["transaction.state.log.replication.factor", "transaction.state.log.min.isr"];
     let consequence = ": add brokers or lower the value before you use transactions";
-    Ok(state_log.into_iter().filter_map(|name| exceeds_brokers(name, consequence)).collect())
+    let mut warnings: Vec<_> = state_log.into_iter().filter_map(|name| exceeds_brokers(name, consequence)).collect();
+    let share_state = ["share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr"];
+    let consequence = ": add brokers or lower the value before you use share groups";
+    warnings.extend(share_state.into_iter().filter_map(|name| exceeds_brokers(name, consequence)));
+    Ok(warnings)
 }
