@@ -138,17 +138,19 @@ fn a_row_of_the_comparison_runs() {
     assert_eq!(std::fs::read_dir(dir).unwrap().count(), 0, "files were left behind");
 }
 
-/// The command fails unless a `read_committed` consumer finds the records of all commits, including the warm-up's.
+/// The command fails unless a `read_committed` consumer finds the records of all commits, including the warm-up's,
+/// and the share consumers receive each offset once.
 #[test]
-fn the_transaction_row_runs_alone() {
+fn the_transaction_and_share_rows_run_alone() {
     let dir = scratch("compare-txn");
     std::fs::create_dir_all(&dir).unwrap();
     let short = format!("--rounds 1 --seconds 0.3 --warm-seconds 0.1 --warm-bytes 0 --data-dir {}", dir.display());
-    let (code, out, err) = run("", &format!("bench compare --only kqd --row txn {short} -o json"));
+    let (code, out, err) = run("", &format!("bench compare --only kqd --row txn --row share {short} -o json"));
     assert_eq!(code, Some(0), "{err}");
     let value: Value = serde_json::from_str(&out).expect("JSON");
-    let measures = value["data"]["rows"][0]["measures"].as_array().expect("measures");
-    for name in ["commits_per_sec", "p50_ms", "p99_ms", "cpu_us_per_commit"] {
+    let transactions = ["commits_per_sec", "p50_ms", "p99_ms", "cpu_us_per_commit"].map(|name| (0, name));
+    for (row, name) in transactions.into_iter().chain([(1, "records_per_sec"), (1, "p50_ms")]) {
+        let measures = value["data"]["rows"][row]["measures"].as_array().expect("measures");
         let found = measures.iter().find(|measure| measure["measure"] == name);
         assert!(found.and_then(|measure| measure["kqd"].as_f64()).is_some_and(|value| value > 0.0), "{name}: {out}");
     }
@@ -187,7 +189,7 @@ fn a_comparison_says_what_it_lacks() {
         expect![[r#"
             $ kq bench compare --row nonsense
             ! error: invalid value 'nonsense' for '--row <NAME>'
-            !   [possible values: tiny, tiny-synced, 16k-1, 16k-16, 16k-16-synced, 1m-4, fetch-64k, fetch-1m, open-loop, tls-16k, tls-fetch, acls, producer-tool, producer-tool-1000, partitions-5000, memory, start, kill, topic-list, group-join, group-commits, group-load, consumer-tool, txn, 1m-2, leader, coordinator, create, idle]
+            !   [possible values: tiny, tiny-synced, 16k-1, 16k-16, 16k-16-synced, 1m-4, fetch-64k, fetch-1m, open-loop, tls-16k, tls-fetch, acls, producer-tool, producer-tool-1000, partitions-5000, memory, start, kill, topic-list, group-join, group-commits, group-load, consumer-tool, txn, share, 1m-2, leader, coordinator, create, idle]
             ! 
             ! For more information, try '--help'.
             exit 2

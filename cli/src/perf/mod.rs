@@ -8,6 +8,7 @@ pub mod histogram;
 pub mod outbox;
 pub mod payload;
 pub mod reader;
+pub mod share;
 pub mod stats;
 pub mod transactions;
 pub mod writer;

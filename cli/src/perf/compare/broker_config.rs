@@ -57,6 +57,8 @@ pub fn properties(kind: Kind, seats: &[NodePorts], at: usize, data: &Path, promi
         format!("offsets.topic.replication.factor={replicas}"),
         format!("transaction.state.log.replication.factor={replicas}"),
         format!("transaction.state.log.min.isr={in_sync}"),
+        format!("share.coordinator.state.topic.replication.factor={replicas}"),
+        format!("share.coordinator.state.topic.min.isr={in_sync}"),
         // Delete the warm-up data before the next run, so that it is never written back to disk.
         "log.segment.delete.delay.ms=1000".into(),
     ];
@@ -78,8 +80,6 @@ pub fn properties(kind: Kind, seats: &[NodePorts], at: usize, data: &Path, promi
             "controller.listener.names=CONTROLLER".into(),
             "inter.broker.listener.name=PLAINTEXT".into(),
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT".into(),
-            format!("share.coordinator.state.topic.replication.factor={replicas}"),
-            format!("share.coordinator.state.topic.min.isr={in_sync}"),
         ]),
     }
     lines.push("group.initial.rebalance.delay.ms=0\n".into());

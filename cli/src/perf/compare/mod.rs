@@ -16,6 +16,7 @@ pub mod readiness;
 pub mod report;
 pub mod rows;
 pub mod secure;
+pub mod share;
 pub mod svg;
 pub mod target;
 pub mod tools;

@@ -38,6 +38,16 @@ pub struct Transactions {
     pub partitions: u32,
 }
 
+/// A workload of share consumers on one partition, each with its own connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ShareConsumers {
+    pub consumers: usize,
+    /// Size of each record value.
+    pub record_bytes: u32,
+    /// Records in each batch of the partition. A request acquires one batch and accepts the previous one.
+    pub records_per_batch: u16,
+}
+
 /// The workload of a row.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Workload {
@@ -71,6 +81,8 @@ pub enum Workload {
     GroupLoad(u32),
     /// Transactions that are committed one after another, synced.
     Transactions(Transactions),
+    /// Share consumers that accept every record, synced.
+    Share(ShareConsumers),
     /// Wall-clock time of the command that lists topics.
     TopicList,
     /// A workload on a replicated three-broker cluster.

@@ -1,7 +1,7 @@
 //! The single-broker rows of the comparison, each with its workload and targets.
 
 use super::measure::Measure::{self, *};
-use super::plan::{Baseline, Durability, Produce, Transactions, Workload};
+use super::plan::{Baseline, Durability, Produce, ShareConsumers, Transactions, Workload};
 use super::target::Goal::{self, AtLeast, AtMost, Within};
 
 /// One benchmark of the comparison.
@@ -250,6 +250,12 @@ pub const ROWS: &[Row] = &[
         Workload::Transactions(Transactions { producers: 16, records: 10, record_bytes: 100, partitions: 3 }),
         &[(CommitsPerSec, AtLeast(3.0))],
     ),
+    row(
+        "share",
+        "8 share consumers on one partition accept 100 records of 100 B a request, synced",
+        Workload::Share(ShareConsumers { consumers: 8, record_bytes: 100, records_per_batch: 100 }),
+        &[(RecordsPerSec, AtLeast(2.0))],
+    ),
 ];
 
 /// The workloads that the `memory` row runs in sequence.
@@ -265,7 +271,7 @@ mod tests {
         names.sort_unstable();
         names.dedup();
         assert_eq!(names.len(), ROWS.len());
-        assert_eq!(ROWS.iter().filter(|row| !row.targets.is_empty()).count(), 23);
+        assert_eq!(ROWS.iter().filter(|row| !row.targets.is_empty()).count(), 24);
     }
 
     /// A relative target needs a result from Kafka.

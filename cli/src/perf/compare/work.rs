@@ -11,6 +11,7 @@ use super::plan::{Durability, Produce, Workload};
 use super::readiness::{client, has_groups, make_topic};
 use super::rows::{MEMORY_LOADS, ONE as FILL, Row};
 use super::secure;
+use super::share;
 use super::target::Sample;
 use super::tools::{consumer_tool, producer_tool, whole_process};
 use super::transactions;
@@ -90,6 +91,7 @@ pub fn sample(
             groups::load(bench, (row.name, kind), site, groups, kept)
         }
         Workload::Transactions(plan) => transactions::sample(ui, bench, kind, &plan),
+        Workload::Share(plan) => share::sample(bench, kind, &plan),
         Workload::TopicList => measure_topic_list(bench, kind).map(Some),
         Workload::Cluster(work) => trio::sample(bench, kind, work, jvms).map(Some),
     }

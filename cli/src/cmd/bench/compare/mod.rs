@@ -114,6 +114,7 @@ fn run_row(
                 Ok(None) => {
                     let feature = match row.work {
                         Workload::Transactions(_) => "the second transaction protocol (KIP-890)",
+                        Workload::Share(_) => "share groups",
                         _ => "consumer groups",
                     };
                     let note = format!("skipped on {kind}, which does not support {feature}");

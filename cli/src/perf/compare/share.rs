@@ -1,0 +1,134 @@
+//! The share group benchmark: measures acknowledged records on a warm broker that syncs each acknowledgement.
+//!
+//! The partition is filled once. Whenever a group has drained it, a new group starts at offset 0. The time between two
+//! groups is not measured.
+
+use super::bench::Bench;
+use super::broker::{Broker, BrokerSetup, Kind, PROBE};
+use super::child::check_interrupt;
+use super::disk::{sync_filesystem, warm_page_cache};
+use super::load::{Length, measure_cpu, produce};
+use super::measure::Measure::*;
+use super::plan::{Durability, Produce, ShareConsumers};
+use super::readiness::{client, make_topic};
+use super::rows::ONE;
+use super::target::Sample;
+use super::warm_up::warm_up;
+use crate::client::configs::{Documented, Entity};
+use crate::client::groups::{Committed, Offsets};
+use crate::client::{Kafka, To};
+use crate::output::failure::Failure;
+use crate::perf::engine::Engine;
+use crate::perf::share::{FilledPartition, ShareLoad, Totals};
+use kq::api::share_fetch::ShareFetch;
+use kq::share::SHARE_STATE_TOPIC;
+use std::time::Duration;
+
+const TOPIC: &str = "compare";
+/// Batches to write beforehand for each second of a run, and the bounds of their total.
+const BATCHES_PER_SECOND: f64 = 4_000.0;
+const BATCHES_MIN: usize = 100;
+const BATCHES_MAX: usize = 10_000;
+
+/// The connections of the consumers, and the partition that one group after another reads.
+struct Consumers {
+    kafka: Kafka,
+    engine: Engine,
+    count: usize,
+    partition: FilledPartition,
+    groups_created: u32,
+}
+
+/// Runs the row once. Returns `None` if the broker does not support share groups.
+///
+/// # Errors
+/// Fails if the broker or a request fails, or if an offset is delivered twice or skipped.
+pub fn sample(bench: &Bench<'_>, kind: Kind, plan: &ShareConsumers) -> Result<Option<Sample>, Failure> {
+    let setup = BrokerSetup::new(bench, kind, Durability::Synced, "run")?;
+    let broker = setup.start(bench, PROBE, 0)?;
+    let mut kafka = client(broker.address)?;
+    if kafka.link(To::Any)?.connection().version_of::<ShareFetch>().is_err() {
+        return Ok(None);
+    }
+    make_topic(&mut kafka, TOPIC, 1)?;
+    // This could evict the partition from the page cache, so it comes first.
+    warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
+    let batches = ((bench.seconds * BATCHES_PER_SECOND) as usize).clamp(BATCHES_MIN, BATCHES_MAX);
+    let records = batches * usize::from(plan.records_per_batch);
+    let fill = Produce { record_bytes: plan.record_bytes, records_per_batch: plan.records_per_batch.into(), ..ONE };
+    produce(bench, &broker, TOPIC, &fill, Length::Records(records as u64))?;
+
+    kafka.reset_deadline();
+    let leader = kafka.cluster.leader(TOPIC, 0).map_err(|code| Failure::from_error_code(code, TOPIC, None))?.id;
+    let mut streams = Vec::new();
+    for _ in 0..plan.consumers {
+        streams.push(kafka.open(leader)?.into_stream());
+    }
+    let topic_id = kafka.topic(TOPIC)?.id;
+    let mut consumers = Consumers {
+        kafka,
+        engine: Engine::new(streams)?,
+        count: plan.consumers,
+        partition: FilledPartition { topic_id, records, records_per_batch: plan.records_per_batch },
+        groups_created: 0,
+    };
+    // The first group makes the broker create its internal topics, which must not be measured.
+    consumers.create_group()?;
+    check_state_is_synced(&mut consumers.kafka, kind)?;
+    warm_up(bench, &broker, |seconds| consumers.measure(bench, &broker, seconds))?;
+    sync_filesystem(&bench.work);
+    let mut sample = consumers.measure(bench, &broker, bench.seconds)?;
+    sample.insert(PeakMemory, broker.memory_mib().1);
+    Ok(Some(sample))
+}
+
+/// The state topic inherits the broker's flush setting. With `flush.messages=1`, Kafka syncs within the append, before
+/// the high watermark advances and its share coordinator responds.
+fn check_state_is_synced(kafka: &mut Kafka, kind: Kind) -> Result<(), Failure> {
+    let settings = kafka.describe_configs(&[Entity::Topic(SHARE_STATE_TOPIC.into())], Documented::No)?.remove(0)?;
+    if settings.iter().any(|setting| setting.name == "flush.messages" && setting.value.as_deref() == Some("1")) {
+        return Ok(());
+    }
+    let message = format!("{kind} does not sync acknowledgements: flush.messages of {SHARE_STATE_TOPIC} is not 1");
+    Err(Failure::new("BROKER", message))
+}
+
+impl Consumers {
+    /// Creates a share group whose start offset is 0, and returns its id.
+    fn create_group(&mut self) -> Result<String, Failure> {
+        self.groups_created += 1;
+        let group = format!("compare-{}", self.groups_created);
+        let offsets = Offsets::from([((TOPIC.to_string(), 0), Committed::at(0))]);
+        self.kafka.reset_deadline();
+        self.kafka.set_start_offsets(&group, &offsets)?.into_values().collect::<Result<(), Failure>>()?;
+        Ok(group)
+    }
+
+    /// Consumes for `seconds` in total.
+    fn measure(&mut self, bench: &Bench<'_>, broker: &Broker, seconds: f64) -> Result<Sample, Failure> {
+        let (duration, mut totals) = (Duration::from_secs_f64(seconds), Totals::default());
+        let ((), cpu) = measure_cpu(broker, || {
+            while totals.elapsed < duration {
+                let (group, remaining) = (self.create_group()?, duration - totals.elapsed);
+                let client_id = self.kafka.settings().client_id();
+                let load = ShareLoad::new(&group, client_id, self.partition, self.count, &mut totals);
+                load.run(&mut self.engine, remaining, &bench.stop)?;
+                check_interrupt(&bench.stop)?;
+            }
+            Ok(())
+        })?;
+        let Totals { acknowledged, latencies, elapsed } = totals;
+        if acknowledged == 0 {
+            return Err(Failure::new("LOAD", format!("{} delivered no records in {elapsed:?}", broker.kind)));
+        }
+        let mut sample = Sample::from([
+            (RecordsPerSec, acknowledged as f64 / elapsed.as_secs_f64()),
+            (P50, latencies.quantile_ms(0.5)),
+            (P99, latencies.quantile_ms(0.99)),
+            (P999, latencies.quantile_ms(0.999)),
+            (CpuPerRequest, cpu.seconds * 1e6 / latencies.count() as f64),
+        ]);
+        sample.extend(cpu.compiling_percent.map(|percent| (Compiling, percent)));
+        Ok(sample)
+    }
+}

@@ -1,0 +1,299 @@
+//! A workload of share consumers (KIP-932) that read one partition and accept every record.
+//!
+//! Each consumer has one connection and one share session. Like a Java consumer with implicit acknowledgement, it
+//! accepts the records of one ShareFetch response in its next request. It does not decode them. It does not join the
+//! group either, because the partition leader does not check membership.
+
+use super::engine::{Engine, Load};
+use super::frame::{decode, encode};
+use super::histogram::Histogram;
+use super::outbox::Outbox;
+use crate::output::failure::Failure;
+use kq::api::share_fetch::{
+    AcknowledgementBatch, FetchPartition, FetchTopic, PartitionData, ShareFetch, ShareFetchRequest,
+};
+use kq::error::ErrorCode;
+use kq::types::TopicId;
+use std::collections::VecDeque;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+/// The ShareFetch version that every broker with share groups supports.
+const VERSION: i16 = 1;
+/// The share session epoch that closes the session.
+const FINAL_EPOCH: i32 = -1;
+/// The acknowledgement type that accepts a record.
+const ACCEPT: i8 = 1;
+/// The Java consumer's default for `fetch.max.wait.ms`.
+const MAX_WAIT_MS: i32 = 500;
+/// Kafka scans all batches within this limit on every fetch, so the Java default of 50 MiB would count against it.
+const MAX_BYTES: i32 = 64 << 10;
+/// How long the broker may deliver no record.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The partition that the consumers read, which is partition 0 of its topic.
+#[derive(Clone, Copy, Debug)]
+pub struct FilledPartition {
+    pub topic_id: TopicId,
+    /// The number of records, from offset 0 on.
+    pub records: usize,
+    /// The number of records in each batch, and the most that a request asks for.
+    pub records_per_batch: u16,
+}
+
+/// The totals of one or more groups.
+#[derive(Default)]
+pub struct Totals {
+    /// Records whose acknowledgement the broker has confirmed.
+    pub acknowledged: usize,
+    /// The latency of each request.
+    pub latencies: Histogram,
+    pub elapsed: Duration,
+}
+
+struct Consumer {
+    member_id: String,
+    /// The share session epoch of the next request, or of the one in flight.
+    epoch: i32,
+    /// The acquired offsets that the next request, or the one in flight, accepts.
+    acquired: Vec<AcknowledgementBatch>,
+    sent_at: Instant,
+}
+
+/// The state of one group's consumers. A consumer has the index of its connection.
+pub struct ShareLoad<'a> {
+    group: &'a str,
+    client_id: &'a str,
+    partition: FilledPartition,
+    consumers: Vec<Consumer>,
+    /// Consumers whose next request can be sent now.
+    sendable: VecDeque<usize>,
+    open_sessions: usize,
+    /// Whether each offset has been delivered. Every delivery is accepted, so a second one is an error.
+    is_delivered: Vec<bool>,
+    delivered: usize,
+    delivered_at: Instant,
+    /// No consumer asks for records after this time.
+    until: Instant,
+    totals: &'a mut Totals,
+    /// The latest retriable error.
+    last_error: Option<ErrorCode>,
+    failure: Option<Failure>,
+}
+
+impl<'a> ShareLoad<'a> {
+    /// Creates the consumers of a group whose start offset is 0. They add their results to `totals`.
+    pub fn new(
+        group: &'a str,
+        client_id: &'a str,
+        partition: FilledPartition,
+        consumers: usize,
+        totals: &'a mut Totals,
+    ) -> ShareLoad<'a> {
+        let now = Instant::now();
+        let consumer = |index: usize| Consumer {
+            // Kafka 4.1 accepts only a UUID.
+            member_id: kq::types::Uuid((index as u128 + 1).to_be_bytes()).to_text(),
+            epoch: 0,
+            acquired: Vec::new(),
+            sent_at: now,
+        };
+        ShareLoad {
+            group,
+            client_id,
+            partition,
+            consumers: (0..consumers).map(consumer).collect(),
+            sendable: (0..consumers).collect(),
+            open_sessions: consumers,
+            is_delivered: vec![false; partition.records],
+            delivered: 0,
+            delivered_at: now,
+            until: now,
+            totals,
+            last_error: None,
+            failure: None,
+        }
+    }
+
+    /// Consumes for `duration`, until the partition is nearly drained, or until `stop` is set.
+    ///
+    /// # Errors
+    /// Fails on a lost connection, a stall or a rejected request, or if an offset is delivered twice or skipped.
+    pub fn run(mut self, engine: &mut Engine, duration: Duration, stop: &AtomicBool) -> Result<(), Failure> {
+        let began = Instant::now();
+        self.until = began + duration;
+        engine.run(&mut self, stop)?;
+        self.totals.elapsed += began.elapsed();
+        self.finish()
+    }
+
+    fn finish(self) -> Result<(), Failure> {
+        if let Some(failure) = self.failure {
+            return Err(failure);
+        }
+        // After an interrupt, the missing offsets may be in responses that were not read.
+        match self.is_delivered[..self.delivered].iter().position(|is_delivered| !is_delivered) {
+            Some(offset) if self.open_sessions == 0 => {
+                Err(Failure::new("LOAD", format!("group {}: offset {offset} was skipped", self.group)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn handle_partition(&mut self, now: Instant, connection: usize, data: &PartitionData<'_>) -> Result<(), Failure> {
+        let group = self.group;
+        let code = ErrorCode::from_code(data.acknowledge_error_code);
+        if !code.is_none() {
+            let what = format!("group {group} cannot acknowledge records");
+            return Err(Failure::from_error_code(code, what, data.acknowledge_error_message.as_deref()));
+        }
+        match ErrorCode::from_code(data.error_code) {
+            ErrorCode::None => {}
+            code if code.is_retriable() => self.last_error = Some(code),
+            code => {
+                let what = format!("group {group} cannot fetch records");
+                return Err(Failure::from_error_code(code, what, data.error_message.as_deref()));
+            }
+        }
+        for range in &data.acquired_records {
+            let (first_offset, last_offset) = (range.first_offset, range.last_offset);
+            let invalid = |reason: &str| {
+                Failure::new("LOAD", format!("group {group}: offsets {first_offset} to {last_offset} {reason}"))
+            };
+            let indexes = usize::try_from(first_offset).ok().zip(usize::try_from(last_offset).ok());
+            let Some(flags) = indexes.and_then(|(first, last)| self.is_delivered.get_mut(first..=last)) else {
+                return Err(invalid("are not in the partition"));
+            };
+            if flags.contains(&true) {
+                return Err(invalid("include one that was delivered before, and would be acknowledged twice"));
+            }
+            if data.records.bytes().is_empty() {
+                return Err(invalid("were acquired, but the response has no records"));
+            }
+            flags.fill(true);
+            self.delivered += flags.len();
+            self.delivered_at = now;
+            let batch = AcknowledgementBatch { first_offset, last_offset, acknowledge_types: vec![ACCEPT] };
+            self.consumers[connection].acquired.push(batch);
+        }
+        Ok(())
+    }
+
+    /// Whether every consumer could get another batch. A fetch at the end of the partition would wait, and delay the
+    /// confirmation of its acknowledgements.
+    fn has_records_left(&self) -> bool {
+        self.delivered + self.consumers.len() * usize::from(self.partition.records_per_batch) <= self.partition.records
+    }
+}
+
+impl Load for ShareLoad<'_> {
+    fn ready(&mut self, _now: Instant) -> Option<usize> {
+        self.sendable.pop_front()
+    }
+
+    fn put(&mut self, now: Instant, connection: usize, out: &mut Outbox) {
+        let consumer = &mut self.consumers[connection];
+        consumer.sent_at = now;
+        let mut topics = Vec::new();
+        if consumer.epoch == 0 || !consumer.acquired.is_empty() {
+            let partition = FetchPartition { partition_index: 0, acknowledgement_batches: consumer.acquired.clone() };
+            topics.push(FetchTopic { topic_id: self.partition.topic_id, partitions: vec![partition] });
+        }
+        let request = ShareFetchRequest {
+            group_id: Some(self.group.into()),
+            member_id: Some(consumer.member_id.as_str().into()),
+            share_session_epoch: consumer.epoch,
+            max_wait_ms: MAX_WAIT_MS,
+            min_bytes: 1,
+            max_bytes: MAX_BYTES,
+            max_records: self.partition.records_per_batch.into(),
+            batch_size: self.partition.records_per_batch.into(),
+            topics,
+            ..Default::default()
+        };
+        // One request is in flight per connection, so the epoch serves as its correlation ID.
+        out.put(&encode::<ShareFetch>(&request, VERSION, consumer.epoch.max(0), self.client_id));
+    }
+
+    fn due(&self) -> Option<Instant> {
+        None
+    }
+
+    fn answered(&mut self, now: Instant, connection: usize, frame: &[u8]) -> Result<(), Failure> {
+        let consumer = &mut self.consumers[connection];
+        let (epoch, latency) = (consumer.epoch, now.saturating_duration_since(consumer.sent_at));
+        let accepted: i64 = consumer.acquired.drain(..).map(|batch| batch.last_offset - batch.first_offset + 1).sum();
+        let response = decode::<ShareFetch>(frame, VERSION, epoch.max(0))?;
+        let code = ErrorCode::from_code(response.error_code);
+        if !code.is_none() {
+            let what = format!("group {} cannot fetch records", self.group);
+            return Err(Failure::from_error_code(code, what, response.error_message.as_deref()));
+        }
+        for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
+            self.handle_partition(now, connection, data)?;
+        }
+        self.totals.acknowledged += accepted as usize;
+        self.totals.latencies.add(latency, 1);
+        if epoch == FINAL_EPOCH {
+            self.open_sessions -= 1;
+        } else {
+            let continues = now < self.until && self.has_records_left();
+            self.consumers[connection].epoch = if continues { epoch + 1 } else { FINAL_EPOCH };
+            self.sendable.push_back(connection);
+        }
+        Ok(())
+    }
+
+    fn lost(&mut self, _connection: usize, why: Failure) {
+        self.failure.get_or_insert(why);
+    }
+
+    fn tick(&mut self, now: Instant) -> Option<usize> {
+        if now.saturating_duration_since(self.delivered_at) > STALL_TIMEOUT {
+            let message = format!("group {} received no records for {STALL_TIMEOUT:?}", self.group);
+            let mut failure = Failure::new("LOAD", message);
+            failure.causes.extend(self.last_error.map(|code| format!("the last error was {}", code.name())));
+            self.failure.get_or_insert(failure);
+        }
+        None
+    }
+
+    fn is_done(&self) -> bool {
+        self.failure.is_some() || self.open_sessions == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kq::api::share_fetch::AcquiredRecords;
+    use kq::wire::Records;
+
+    /// Delivers these ranges of a partition with 30 records, and returns the error.
+    fn deliver(ranges: &[(i64, i64)]) -> Option<String> {
+        let partition = FilledPartition { topic_id: TopicId::ZERO, records: 30, records_per_batch: 10 };
+        let mut totals = Totals::default();
+        let mut load = ShareLoad::new("g", "kq", partition, 1, &mut totals);
+        let acquired = |&(first_offset, last_offset): &(i64, i64)| AcquiredRecords {
+            first_offset,
+            last_offset,
+            delivery_count: 1,
+        };
+        let data = PartitionData {
+            records: Records::Bytes(vec![0u8].into()),
+            acquired_records: ranges.iter().map(acquired).collect(),
+            ..Default::default()
+        };
+        load.failure = load.handle_partition(Instant::now(), 0, &data).err();
+        load.open_sessions = 0;
+        load.finish().err().map(|failure| failure.message)
+    }
+
+    #[test]
+    fn every_offset_must_be_delivered_once() {
+        assert_eq!(deliver(&[(10, 19), (0, 9)]), None);
+        assert!(deliver(&[(0, 9), (9, 18)]).unwrap().contains("acknowledged twice"));
+        assert!(deliver(&[(0, 9), (20, 29)]).unwrap().contains("offset 10 was skipped"));
+        assert!(deliver(&[(20, 30)]).unwrap().contains("not in the partition"));
+    }
+}
