@@ -64,8 +64,8 @@ pub struct DumpArgs {
     /// Decode tiered storage metadata records (not supported by this version of kq)
     #[arg(long, hide = true)]
     pub remote_log_metadata_decoder: bool,
-    /// Decode share group state records (not supported by this version of kq)
-    #[arg(long, hide = true)]
+    /// Decode __share_group_state records
+    #[arg(long, conflicts_with_all = ["cluster_metadata_decoder", "transaction_log_decoder"])]
     pub share_group_state_decoder: bool,
     #[command(flatten)]
     pub story: VerbosityArgs,
@@ -79,14 +79,16 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
     let later = [
         ("--offsets-decoder", args.offsets_decoder),
         ("--remote-log-metadata-decoder", args.remote_log_metadata_decoder),
-        ("--share-group-state-decoder", args.share_group_state_decoder),
     ];
     if let Some((flag, _)) = later.iter().find(|(_, given)| *given) {
         return Err(Failure::usage(format!("{flag}: this version of kq cannot decode these records"))
             .hint("use --print-data-log to print them undecoded"));
     }
     let decoder = |class: &Option<String>| class.as_deref().map_or(Ok(Decoder::Bytes), Decoder::from_class);
-    let contents = args.print_data_log || args.cluster_metadata_decoder || args.transaction_log_decoder;
+    let contents = args.print_data_log
+        || args.cluster_metadata_decoder
+        || args.transaction_log_decoder
+        || args.share_group_state_decoder;
     let depth = DumpOptions {
         contents,
         records: contents || args.deep_iteration,
@@ -95,6 +97,7 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
         value: decoder(&args.value_decoder_class)?,
         cluster: args.cluster_metadata_decoder,
         transactions: args.transaction_log_decoder,
+        share_state: args.share_group_state_decoder,
         max_bytes: args.max_bytes,
     };
     let index_options = IndexOptions {

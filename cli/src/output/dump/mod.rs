@@ -3,6 +3,7 @@
 pub mod index;
 pub mod metadata;
 pub mod segment;
+mod share_state;
 pub mod snapshot;
 mod transaction_state;
 

@@ -1,6 +1,6 @@
 //! Prints the batches and records of `.log` and `.checkpoint` files.
 
-use super::{base_offset, metadata, transaction_state, unreadable};
+use super::{base_offset, metadata, share_state, transaction_state, unreadable};
 use crate::client::console::decoder::Decoder;
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -28,6 +28,8 @@ pub struct DumpOptions {
     pub cluster: bool,
     /// Decode keys and values as `__transaction_state` records.
     pub transactions: bool,
+    /// Decode keys and values as `__share_group_state` records.
+    pub share_state: bool,
     /// Maximum number of bytes to read from each file.
     pub max_bytes: u64,
 }
@@ -190,6 +192,8 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &DumpOptions, ou
     }
     if depth.transactions && !batch.is_control() {
         put(out, format_args!("{gap}{}", transaction_state::to_text(record.offset, record.key, record.value)));
+    } else if depth.share_state && !batch.is_control() {
+        put(out, format_args!("{gap}{}", share_state::to_text(record.offset, record.key, record.value)));
     } else if depth.contents && !batch.is_control() {
         // The metadata decoder includes a Raft journal record's key in its own output.
         if let Some(key) = record.key.filter(|_| !depth.cluster) {

@@ -16,7 +16,7 @@ pub fn to_text(offset: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> String 
 }
 
 /// Splits off the type of a key or the version of a value.
-fn split_prefix(bytes: &[u8]) -> Result<(i16, &[u8]), String> {
+pub(super) fn split_prefix(bytes: &[u8]) -> Result<(i16, &[u8]), String> {
     let (prefix, body) = bytes.split_first_chunk::<2>().ok_or("the key or value is missing or truncated")?;
     Ok((i16::from_be_bytes(*prefix), body))
 }
