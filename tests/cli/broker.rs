@@ -117,7 +117,8 @@ fn start_apache_kafka(jars: &Path) -> Broker {
          advertised.listeners=PLAINTEXT://{address}\ncontroller.listener.names=CONTROLLER\n\
          listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\nlog.dirs={data}\n\
          offsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\n\
-         transaction.state.log.min.isr=1\n"
+         transaction.state.log.min.isr=1\nshare.coordinator.state.topic.replication.factor=1\n\
+         share.coordinator.state.topic.min.isr=1\n"
     );
     std::fs::File::create(&file).and_then(|mut file| file.write_all(text.as_bytes())).expect("server.properties");
     let mut format = java(jars, "kafka.tools.StorageTool");

@@ -22,6 +22,7 @@ mod playground;
 mod rebalance;
 mod secure;
 mod server_scripts;
+mod share_group;
 mod topic;
 mod topology;
 mod transcript;

@@ -182,7 +182,7 @@ def playground(tmp_path_factory):
     env = {**os.environ, "KQ_CONFIG_HOME": str(directory / "config")}
     settings = ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
                 "super.users=User:ANONYMOUS", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3",
-                "transaction.state.log.num.partitions=3"]
+                "transaction.state.log.num.partitions=3", "share.coordinator.state.topic.num.partitions=3"]
     command = [BIN / "kq", "playground", "-n", 3, "--port", consecutive_ports(6), "--data-dir", directory / "data",
                "--topic", "orders", *(word for setting in settings for word in ("--override", setting))]
     with running(command, r"ready on (\S+)", env) as (process, address):
@@ -297,6 +297,15 @@ def test_groups(browser, playground):
     assert browser.texts("td.after") == ["30", "20", "0"]
     assert browser.confirm("group-commit", MARKUP).texts("td.lag") == ["10", "20", "40"]
     assert MARKUP not in browser.confirm("group-delete", MARKUP).text("tbody")
+
+
+def test_share_groups(browser, playground):
+    playground.kq("group", "seek", "workers", "--share", "--to", "30", "--topic", "orders", "-y")
+    assert "workers Empty Share 0 3 30" in browser.open("groups").text("tbody")
+    assert browser.click("workers").texts("td.lag") == ["10"] * 3 and "Start offset" in browser.text("thead")
+    browser.click("Reset offsets").submit("group-reset", to="shift", value="-5")
+    assert browser.confirm("group-commit", "workers").texts("td.lag") == ["15"] * 3
+    assert "workers" not in browser.confirm("group-delete", "workers").text("tbody")
 
 
 def test_transactions(browser, playground):

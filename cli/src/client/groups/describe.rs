@@ -1,6 +1,7 @@
-//! Describes the members and assignments of classic and consumer-protocol (KIP-848) groups.
+//! Describes the members and assignments of groups, and reads those of classic and consumer-protocol (KIP-848) groups.
 
-use super::{GroupError, GroupResults, Kafka};
+use super::share::describe_share_groups;
+use super::{GroupError, GroupResults, Kafka, OffsetKind};
 use crate::client::To;
 use crate::output::failure::Failure;
 use kq::api::consumer_group_describe::{
@@ -18,13 +19,15 @@ const NOT_FOUND_FROM: i16 = 6;
 const DEAD: &str = "Dead";
 /// The `member_type` of a member that uses the consumer protocol. 0 is a classic member, and -1 is unknown.
 const MEMBER_TYPE_CONSUMER: i8 = 1;
+/// The type of a share group.
+pub(super) const SHARE: &str = "Share";
 
 /// A group as its coordinator describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupDescription {
     /// The group id.
     pub group: String,
-    /// `Classic` or `Consumer`.
+    /// `Classic`, `Consumer` or `Share`.
     pub kind: &'static str,
     /// `consumer`, `connect`; empty for groups that only commit offsets.
     pub protocol_type: String,
@@ -32,9 +35,9 @@ pub struct GroupDescription {
     pub state: String,
     /// The assignor or protocol in use. Empty if there is none.
     pub assignor: String,
-    /// The group epoch (consumer protocol only).
+    /// The group epoch (not in classic groups).
     pub epoch: Option<i32>,
-    /// The target assignment epoch (consumer protocol only).
+    /// The target assignment epoch (not in classic groups).
     pub assignment_epoch: Option<i32>,
     pub coordinator: NodeId,
     pub members: Vec<Member>,
@@ -44,6 +47,14 @@ impl GroupDescription {
     /// Whether the group has no members, so that an admin client may change its offsets.
     pub fn is_inactive(&self) -> bool {
         matches!(self.state.as_str(), "Empty" | DEAD)
+    }
+
+    pub fn is_share(&self) -> bool {
+        self.kind == SHARE
+    }
+
+    pub fn offset_kind(&self) -> OffsetKind {
+        if self.is_share() { OffsetKind::ShareStart } else { OffsetKind::Committed }
     }
 }
 
@@ -56,7 +67,7 @@ pub struct Member {
     pub client_id: String,
     /// The client address in Kafka's format, such as `/127.0.0.1`.
     pub host: String,
-    /// The member epoch (consumer protocol only).
+    /// The member epoch (not in classic groups).
     pub epoch: Option<i32>,
     /// Subscribed topic names, or the subscription regex.
     pub subscribed: Vec<String>,
@@ -78,7 +89,33 @@ impl Member {
 }
 
 impl Kafka {
-    /// Describes groups of either protocol. Errors are returned per group.
+    /// Describes classic, consumer and share groups. Errors are returned per group.
+    ///
+    /// # Errors
+    /// If a coordinator is unreachable.
+    pub fn describe_any_groups(
+        &mut self,
+        groups: &[String],
+    ) -> Result<BTreeMap<String, Result<GroupDescription, Failure>>, Failure> {
+        let mut results = self.describe_groups(groups)?;
+        let not_found = results.iter().filter(|(_, result)| result.as_ref().is_err_and(is_not_found));
+        let rest: Vec<String> = not_found.map(|(group, _)| group.clone()).collect();
+        results.extend(self.call_coordinators(&rest, describe_share_groups)?);
+        Ok(results)
+    }
+
+    /// Like [`Kafka::describe_any_groups`], for one group. Returns `None` if it does not exist.
+    ///
+    /// # Errors
+    /// If the coordinator is unreachable or returns another error.
+    pub fn find_group(&mut self, group: &str) -> Result<Option<GroupDescription>, Failure> {
+        match self.describe_any_groups(&[group.to_string()])?.remove(group) {
+            Some(Err(failure)) if is_not_found(&failure) => Ok(None),
+            result => result.transpose(),
+        }
+    }
+
+    /// Describes classic and consumer groups. Errors are returned per group, and a share group is not found.
     ///
     /// # Errors
     /// If a coordinator is unreachable.
@@ -103,6 +140,10 @@ impl Kafka {
             Ok(descriptions)
         })
     }
+}
+
+fn is_not_found(failure: &Failure) -> bool {
+    failure.code == ErrorCode::GroupIdNotFound.name()
 }
 
 fn describe_consumer_groups(
@@ -207,14 +248,14 @@ fn classic_member(member: &classic::DescribedGroupMember<'_>, protocol_type: &st
 }
 
 /// Sorts members by id, because coordinators return them in arbitrary order.
-fn sorted_by_id(members: impl Iterator<Item = Member>) -> Vec<Member> {
+pub(super) fn sorted_by_id(members: impl Iterator<Item = Member>) -> Vec<Member> {
     let mut members: Vec<Member> =
         members.enumerate().map(|(response_index, member)| Member { response_index, ..member }).collect();
     members.sort_by(|a, b| a.id.cmp(&b.id));
     members
 }
 
-fn sorted(topics: impl Iterator<Item = (String, Vec<i32>)>) -> BTreeMap<String, Vec<i32>> {
+pub(super) fn sorted(topics: impl Iterator<Item = (String, Vec<i32>)>) -> BTreeMap<String, Vec<i32>> {
     let mut by_name: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for (name, partitions) in topics {
         by_name.entry(name).or_default().extend(partitions);

@@ -25,13 +25,12 @@ pub fn sum(standing: &GroupOffsets, topic: Option<&str>) -> LagSummary {
         |line: &&PartitionLag| line.partition.as_ref().is_some_and(|place| topic.is_none_or(|topic| topic == place.0));
     let lines: Vec<&PartitionLag> = standing.partitions.iter().filter(mine).collect();
     let lags = || lines.iter().filter_map(|line| line.lag());
-    let readers: BTreeSet<&str> =
-        lines.iter().filter_map(|line| line.member.as_ref()).map(|member| member.id.as_str()).collect();
+    let members = standing.described.members.iter();
     LagSummary {
         group: standing.described.group.clone(),
         topic: topic.map(str::to_string),
         state: standing.described.state.clone(),
-        members: if topic.is_some() { readers.len() } else { standing.described.members.len() },
+        members: members.filter(|member| topic.is_none_or(|topic| member.assigned.contains_key(topic))).count(),
         partitions: lines.len(),
         uncommitted: lines.len() - lags().count(),
         lag: lags().fold(0, i64::saturating_add),
@@ -49,7 +48,7 @@ pub fn by_topic(standing: &GroupOffsets) -> Vec<LagSummary> {
 /// Returns the first existing partition that has a committed offset but no known log end offset.
 pub fn first_unknown_lag(kafka: &Kafka, standings: &[GroupOffsets]) -> Option<TopicPartition> {
     let is_dark = |line: &&PartitionLag| {
-        let place = line.partition.as_ref().filter(|_| line.committed.is_some() && line.end.is_none());
+        let place = line.partition.as_ref().filter(|_| line.committed.is_some() && line.lag().is_none());
         place.is_some_and(|(topic, partition)| {
             kafka.cluster.leader(topic, *partition).err() != Some(ErrorCode::UnknownTopicOrPartition)
         })

@@ -13,9 +13,10 @@ pub mod positions;
 pub mod reset_plan;
 pub mod reset_target;
 pub mod select;
+mod share;
 
 pub use describe::{GroupDescription, Member};
-pub use offsets::{Committed, Offsets, commit_topics};
+pub use offsets::{Committed, OffsetKind, Offsets, commit_topics};
 
 use super::{Kafka, To};
 use crate::output::failure::{Failure, Kind};

@@ -1,40 +1,49 @@
-//! Selects the committed offsets to delete, and predicts the result for a dry run.
+//! Selects the offsets to delete, and predicts the result for a dry run.
 
 use super::select::{TopicSelection, filter_selected};
-use super::{Member, Offsets};
+use super::{GroupDescription, OffsetKind};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
 use crate::output::failure::Failure;
 use kq::error::ErrorCode;
 use std::collections::BTreeSet;
 
-/// Returns the partitions whose offsets are to be deleted.
+/// Returns the partitions whose offsets are to be deleted, out of those for which the group has `stored` some.
 ///
 /// # Errors
-/// If a selected topic has no committed offsets.
+/// If a selected topic has no offsets, or single partitions of a share group are selected.
 pub fn partitions_to_delete(
     group: &str,
+    kind: OffsetKind,
     topics: &[TopicSelection],
-    current: &Offsets,
+    stored: BTreeSet<TopicPartition>,
 ) -> Result<Vec<TopicPartition>, Failure> {
+    if kind == OffsetKind::ShareStart && topics.iter().any(|selected| !selected.partitions.is_empty()) {
+        return Err(Failure::usage(format!("{group} is a share group, whose offsets are deleted by topic"))
+            .hint("leave out the partitions, or reset them with `kq group seek`"));
+    }
     // Explicitly listed partitions are always included. A whole topic selects only its partitions with a committed
     // offset.
-    let mut places: BTreeSet<TopicPartition> = filter_selected(topics, current.keys().cloned()).into_iter().collect();
+    let mut places: BTreeSet<TopicPartition> = filter_selected(topics, stored.into_iter()).into_iter().collect();
     for selected in topics {
         places.extend(selected.partitions.iter().map(|partition| (selected.topic.clone(), *partition)));
         if !places.iter().any(|place| place.0 == selected.topic) {
-            let what = format!("group {group} has no committed offsets for topic {}", selected.topic);
-            return Err(Failure::new("NO_OFFSET", what).hint("run `kq group describe` to see the committed offsets"));
+            let what = format!("group {group} has no {} for topic {}", kind.plural(), selected.topic);
+            let hint = format!("run `kq group describe` to see the {}", kind.plural());
+            return Err(Failure::new("NO_OFFSET", what).hint(hint));
         }
     }
     Ok(places.into_iter().collect())
 }
 
 /// Returns the error that the coordinator would report for this partition, based on the cached metadata.
-pub fn predict_error(kafka: &Kafka, members: &[Member], place: &TopicPartition) -> Option<ErrorCode> {
+pub fn predict_error(kafka: &Kafka, group: &GroupDescription, place: &TopicPartition) -> Option<ErrorCode> {
+    if group.is_share() && !group.is_inactive() {
+        return Some(ErrorCode::NonEmptyGroup);
+    }
     let (topic, partition) = place;
     let exists = kafka.topic(topic).is_ok_and(|topic| topic.partitions.iter().any(|p| p.index == *partition));
-    let is_read = members.iter().any(|m| m.subscribed.contains(topic) || m.assigned.contains_key(topic));
+    let is_read = group.members.iter().any(|m| m.subscribed.contains(topic) || m.assigned.contains_key(topic));
     match exists {
         false => Some(ErrorCode::UnknownTopicOrPartition),
         true => is_read.then_some(ErrorCode::GroupSubscribedToTopic),

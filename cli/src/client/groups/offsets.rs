@@ -43,7 +43,37 @@ impl Committed {
 /// A group's committed offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, Committed>;
 
+/// The kind of offsets that a group stores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetKind {
+    Committed,
+    /// The start offsets of a share group. All records below one are acknowledged or archived.
+    ShareStart,
+}
+
+impl OffsetKind {
+    /// The name of the offsets in messages.
+    pub fn plural(self) -> &'static str {
+        match self {
+            OffsetKind::Committed => "committed offsets",
+            OffsetKind::ShareStart => "start offsets",
+        }
+    }
+}
+
 impl Kafka {
+    /// Fetches all offsets of one group. An unknown group has none.
+    ///
+    /// # Errors
+    /// If the coordinator is unreachable or returns an error.
+    pub fn group_offsets(&mut self, group: &str, kind: OffsetKind) -> Result<Offsets, Failure> {
+        if kind == OffsetKind::Committed {
+            return Ok(self.committed(&[group.to_string()])?.remove(group).transpose()?.unwrap_or_default());
+        }
+        let offsets = self.share_offsets_of(group)?;
+        offsets.failure.map_or(Ok(offsets.start_offsets), Err)
+    }
+
     /// Fetches all committed offsets of each group. An unknown group has none.
     ///
     /// # Errors
@@ -117,7 +147,7 @@ impl Kafka {
     }
 
     /// Sends a request with per-partition error codes to one group's coordinator.
-    fn call_coordinator(
+    pub(super) fn call_coordinator(
         &mut self,
         group: &str,
         mut ask: impl FnMut(&mut Kafka, NodeId) -> Result<Result<Vec<(TopicPartition, i16)>, GroupError>, Failure>,

@@ -1,39 +1,38 @@
-//! Replaces the committed offsets of a group that has no members.
+//! Replaces the offsets of a group that has no members.
 
-use super::Offsets;
 use super::select::{TopicSelection, filter_selected};
+use super::{OffsetKind, Offsets, explain};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
 use crate::output::failure::Failure;
+use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
-/// Returns the committed offsets of a group that has no members. A group that does not exist has none.
+/// Returns the offsets of a group that has no members, and their kind. A group that does not exist has neither.
 ///
 /// # Errors
 /// If the group has members or cannot be described.
-pub fn offsets_of_inactive_group(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
-    let names = [group.to_string()];
-    match kafka.describe_groups(&names)?.remove(group) {
-        Some(Ok(described)) if !described.is_inactive() => {
-            return Err(Failure::new(
-                "NON_EMPTY_GROUP",
-                format!("group {group} has members: its state is {}", described.state),
-            )
-            .hint(format!("stop the consumers first; `kq group describe {group} --members` lists them")));
-        }
-        Some(Err(failure)) if failure.code != "GROUP_ID_NOT_FOUND" => return Err(failure),
-        _ => {}
+pub fn offsets_of_inactive_group(kafka: &mut Kafka, group: &str) -> Result<(Option<OffsetKind>, Offsets), Failure> {
+    let Some(described) = kafka.find_group(group)? else { return Ok((None, Offsets::new())) };
+    if !described.is_inactive() {
+        return Err(Failure::new(
+            "NON_EMPTY_GROUP",
+            format!("group {group} has members: its state is {}", described.state),
+        )
+        .hint(format!("stop the consumers first; `kq group describe {group} --members` lists them")));
     }
-    kafka.committed(&names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))
+    let kind = described.offset_kind();
+    Ok((Some(kind), kafka.group_offsets(group, kind)?))
 }
 
-/// Commits the offsets and returns each partition's result: `done`, or the Kafka error name.
+/// Stores the offsets and returns each partition's result: `done`, or the Kafka error name.
 ///
 /// # Errors
 /// If the coordinator is unreachable.
 pub fn commit_all(
     kafka: &mut Kafka,
     group: &str,
+    kind: OffsetKind,
     offsets: &Offsets,
     done: &str,
     failures: &mut Vec<Failure>,
@@ -42,7 +41,11 @@ pub fn commit_all(
     if offsets.is_empty() {
         return Ok(results);
     }
-    for (place, result) in kafka.commit(group, offsets)? {
+    let stored = match kind {
+        OffsetKind::Committed => kafka.commit(group, offsets)?,
+        OffsetKind::ShareStart => kafka.set_start_offsets(group, offsets)?,
+    };
+    for (place, result) in stored {
         let word = match result {
             Ok(()) => done.to_string(),
             Err(failure) => {
@@ -56,19 +59,23 @@ pub fn commit_all(
     Ok(results)
 }
 
-/// Returns the source group's committed offsets for the selected partitions.
+/// Returns the source group's offsets for the selected partitions, and their kind.
 ///
 /// # Errors
 /// If the group cannot be described or has no such offsets.
-pub fn offsets_to_copy(kafka: &mut Kafka, group: &str, topics: &[TopicSelection]) -> Result<Offsets, Failure> {
-    let names = [group.to_string()];
-    kafka.describe_groups(&names)?.remove(group).transpose()?;
-    let theirs = kafka.committed(&names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))?;
+pub fn offsets_to_copy(
+    kafka: &mut Kafka,
+    group: &str,
+    topics: &[TopicSelection],
+) -> Result<(OffsetKind, Offsets), Failure> {
+    let not_found = || explain(ErrorCode::GroupIdNotFound, format!("group {group}"), None);
+    let kind = kafka.find_group(group)?.ok_or_else(not_found)?.offset_kind();
+    let theirs = kafka.group_offsets(group, kind)?;
     let wanted = filter_selected(topics, theirs.keys().cloned());
     let offsets: Offsets = theirs.into_iter().filter(|(place, _)| wanted.contains(place)).collect();
     if offsets.is_empty() {
-        return Err(Failure::new("NO_OFFSET", format!("group {group} has no committed offsets to copy"))
+        return Err(Failure::new("NO_OFFSET", format!("group {group} has no {} to copy", kind.plural()))
             .hint(format!("run `kq group describe {group}` to see its offsets")));
     }
-    Ok(offsets)
+    Ok((kind, offsets))
 }

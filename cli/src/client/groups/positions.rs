@@ -1,4 +1,4 @@
-//! Joins a group's committed offsets with the log end offsets and the member assignments.
+//! Joins a group's committed or start offsets with the log end offsets and the member assignments.
 
 use crate::client::Kafka;
 use crate::client::groups::{Committed, GroupDescription, Member, Offsets};
@@ -12,17 +12,22 @@ pub struct PartitionLag {
     pub group: String,
     /// `None` for a member without partitions.
     pub partition: Option<TopicPartition>,
+    /// The committed offset, or the start offset of a share group.
     pub committed: Option<Committed>,
+    /// The lag that a share group's coordinator reports. It leaves out the completed records above the start offset.
+    pub share_lag: Option<i64>,
     /// The log end offset.
     pub end: Option<i64>,
     /// The member that the partition is assigned to. It is shared, because it lists all of its partitions.
+    /// `None` in a share group, where a partition can have many members.
     pub member: Option<Arc<Member>>,
 }
 
 impl PartitionLag {
-    /// Returns `None` if there is no committed offset or the log end offset is unknown.
+    /// Returns `None` if there is no committed offset or the log end offset is unknown. For a share group whose
+    /// coordinator reports no lag, the result is an upper bound.
     pub fn lag(&self) -> Option<i64> {
-        Some(self.end?.saturating_sub(self.committed.as_ref()?.offset).max(0))
+        self.share_lag.or_else(|| Some(self.end?.saturating_sub(self.committed.as_ref()?.offset).max(0)))
     }
 }
 
@@ -43,7 +48,7 @@ pub fn fetch_group_offsets(
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<GroupOffsets>, Failure> {
     let mut described: Vec<GroupDescription> = Vec::new();
-    let mut descriptions = kafka.describe_groups(groups)?;
+    let mut descriptions = kafka.describe_any_groups(groups)?;
     for group in groups {
         match descriptions.remove(group) {
             Some(Ok(found)) => described.push(found),
@@ -63,11 +68,24 @@ pub fn offsets_of(
     described: Vec<GroupDescription>,
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<GroupOffsets>, Failure> {
-    let names: Vec<String> = described.iter().map(|found| found.group.clone()).collect();
+    let names = |is_share: bool| -> Vec<String> {
+        described.iter().filter(|found| found.is_share() == is_share).map(|found| found.group.clone()).collect()
+    };
     let mut committed: BTreeMap<String, Offsets> = BTreeMap::new();
-    for (group, offsets) in kafka.committed(&names)? {
+    for (group, offsets) in kafka.committed(&names(false))? {
         match offsets {
             Ok(offsets) => drop(committed.insert(group, offsets)),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    let mut share_lags: BTreeMap<String, BTreeMap<TopicPartition, i64>> = BTreeMap::new();
+    for (group, offsets) in kafka.share_offsets(&names(true))? {
+        match offsets {
+            Ok(offsets) => {
+                failures.extend(offsets.failure);
+                share_lags.insert(group.clone(), offsets.lags);
+                committed.insert(group, offsets.start_offsets);
+            }
             Err(failure) => failures.push(failure),
         }
     }
@@ -76,7 +94,8 @@ pub fn offsets_of(
     let ends = log_end_offsets(kafka, &places)?;
     let standing = |found: GroupDescription| {
         let offsets = committed.remove(&found.group).unwrap_or_default();
-        let lines = lines(&found, &offsets, &ends);
+        let lags = share_lags.remove(&found.group).unwrap_or_default();
+        let lines = lines(&found, &offsets, &lags, &ends);
         GroupOffsets { described: found, partitions: lines }
     };
     Ok(described.into_iter().map(standing).collect())
@@ -110,27 +129,34 @@ fn owners(described: &GroupDescription) -> BTreeMap<TopicPartition, Arc<Member>>
     owners
 }
 
-fn lines(described: &GroupDescription, offsets: &Offsets, ends: &BTreeMap<TopicPartition, i64>) -> Vec<PartitionLag> {
+fn lines(
+    described: &GroupDescription,
+    offsets: &Offsets,
+    share_lags: &BTreeMap<TopicPartition, i64>,
+    ends: &BTreeMap<TopicPartition, i64>,
+) -> Vec<PartitionLag> {
     let owners = owners(described);
     let places: BTreeSet<&TopicPartition> = offsets.keys().chain(owners.keys()).collect();
     let line = |place: &TopicPartition| PartitionLag {
         group: described.group.clone(),
         partition: Some(place.clone()),
         committed: offsets.get(place).cloned(),
+        share_lag: share_lags.get(place).copied(),
         end: ends.get(place).copied(),
-        member: owners.get(place).cloned(),
+        member: owners.get(place).filter(|_| !described.is_share()).cloned(),
     };
     let idle = described.members.iter().filter(|member| member.assigned.is_empty()).map(|member| PartitionLag {
         group: described.group.clone(),
         partition: None,
         committed: None,
+        share_lag: None,
         end: None,
         member: Some(Arc::new(member.clone())),
     });
     places.into_iter().map(line).chain(idle).collect()
 }
 
-/// Returns the named groups or, if none are named, all classic and consumer groups.
+/// Returns the named groups or, if none are named, all classic, consumer and share groups.
 ///
 /// # Errors
 /// If a broker is unreachable.
@@ -139,8 +165,8 @@ pub fn named_or_all(kafka: &mut Kafka, named: &[String]) -> Result<Vec<String>, 
         return Ok(named.to_vec());
     }
     let listed = kafka.list_groups(&[], &[])?;
-    // Share and streams groups have no committed offsets of this kind.
-    let ours = listed.into_iter().filter(|group| !matches!(group.kind.as_str(), "Share" | "Streams"));
+    // Streams groups are described by another API.
+    let ours = listed.into_iter().filter(|group| group.kind != "Streams");
     Ok(ours.map(|group| group.group).collect())
 }
 
@@ -179,7 +205,7 @@ mod tests {
         let place = |topic: &str, partition| (topic.to_string(), partition);
         let offsets = Offsets::from([(place("a", 0), Committed::at(7)), (place("gone", 3), Committed::at(9))]);
         let ends = BTreeMap::from([(place("a", 0), 10), (place("a", 1), 5)]);
-        let lines = lines(&described, &offsets, &ends);
+        let lines = lines(&described, &offsets, &BTreeMap::new(), &ends);
         let actual: Vec<_> = lines
             .iter()
             .map(|line| (line.partition.clone(), line.lag(), line.member.as_ref().map(|member| member.id.as_str())))
@@ -193,5 +219,12 @@ mod tests {
                 (None, None, Some("m2")),
             ]
         );
+
+        // A share group has one line for a partition with several members, and the lag that its coordinator reports.
+        let members = vec![member("m1", &[("a", &[0])]), member("m2", &[("a", &[0])])];
+        let described = GroupDescription { kind: "Share", members, ..described };
+        let lines = super::lines(&described, &offsets, &BTreeMap::from([(place("a", 0), 1)]), &ends);
+        let actual: Vec<_> = lines.iter().map(|line| (line.lag(), line.member.is_some())).collect();
+        assert_eq!(actual, [(Some(1), false), (None, false)]);
     }
 }

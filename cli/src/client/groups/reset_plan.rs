@@ -3,7 +3,7 @@
 use super::reset_target::Target;
 use super::select::{TopicSelection, existing, filter_selected};
 use crate::client::Kafka;
-use crate::client::groups::Offsets;
+use crate::client::groups::{OffsetKind, Offsets};
 use crate::client::offsets::{EARLIEST, LATEST, OffsetAndTimestamp, TopicPartition};
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -39,8 +39,10 @@ pub fn plan(
             rows.into_iter().filter(|(place, _)| wanted.contains(place)).collect()
         }
         Target::Group(other) => {
-            let source_offsets = kafka.committed(std::slice::from_ref(other))?.remove(other);
-            let theirs = source_offsets.unwrap_or_else(|| Ok(Offsets::new()))?;
+            let mut theirs = kafka.group_offsets(other, OffsetKind::Committed)?;
+            if theirs.is_empty() && kafka.find_group(other)?.is_some_and(|described| described.is_share()) {
+                theirs = kafka.group_offsets(other, OffsetKind::ShareStart)?;
+            }
             let wanted = filter_selected(selected, theirs.keys().cloned());
             wanted.into_iter().filter_map(|place| Some((place.clone(), theirs.get(&place)?.offset))).collect()
         }

@@ -39,7 +39,7 @@ pub enum Kind {
     Broker,
     /// All brokers
     Cluster,
-    /// A consumer group
+    /// A consumer group or a share group
     Group,
 }
 

@@ -10,11 +10,13 @@ use crate::output::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Copy committed offsets from one group to another
+/// Copy offsets from one group to another
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Offset metadata and leader epochs are copied too. The target group must have no members. \
-         Overwriting its existing offsets requires confirmation or -y.\n\nExamples:\n  kq group copy billing \
-         billing-test\n  kq group copy billing billing-v2 --topic orders -y")]
+         Overwriting its existing offsets requires confirmation or -y. Either group may be a share group, of which \
+         only the start offsets are copied. A new target group is a share group if the source \
+         is.\n\nExamples:\n  kq group copy billing billing-test\n  kq group copy billing billing-v2 \
+         --topic orders -y")]
 pub struct Args {
     /// The group to copy from
     #[arg(value_name = "FROM")]
@@ -54,8 +56,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Err(Failure::usage(format!("{} cannot be copied to itself", args.from)));
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let offsets = offsets_to_copy(&mut kafka, &args.from, &args.topics)?;
-    let current = offsets_of_inactive_group(&mut kafka, &args.to)?;
+    let (source_kind, offsets) = offsets_to_copy(&mut kafka, &args.from, &args.topics)?;
+    let (target_kind, current) = offsets_of_inactive_group(&mut kafka, &args.to)?;
+    let kind = target_kind.unwrap_or(source_kind);
     let replaced = offsets.keys().filter(|place| current.contains_key(*place)).count();
     let mut failures = Vec::new();
     let mut results = BTreeMap::new();
@@ -65,7 +68,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 .confirm(ui, &format!("replace the offsets of group {} in {replaced} partition(s)?", args.to))?;
             kafka.reset_deadline();
         }
-        results = commit_all(&mut kafka, &args.to, &offsets, "copied", &mut failures)?;
+        results = commit_all(&mut kafka, &args.to, kind, &offsets, "copied", &mut failures)?;
     }
     let row = |(place, committed): (&TopicPartition, &crate::client::groups::Committed)| Row {
         partition: place.clone(),

@@ -8,7 +8,7 @@ use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 
-/// Delete groups and their committed offsets
+/// Delete groups and their offsets
 #[derive(clap::Args, Debug)]
 #[command(after_help = "A group with members is not deleted. Asks for confirmation; without a terminal, -y is \
          required.\n\nExamples:\n  kq group delete billing\n  kq group delete -y test-1 test-2")]
@@ -49,7 +49,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let groups: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let results: Vec<(String, Result<String, Failure>)> = if args.change.dry_run {
-        let mut results = kafka.describe_groups(&groups)?;
+        let mut results = kafka.describe_any_groups(&groups)?;
         let one = |group: &String| {
             let found = results.remove(group)?;
             Some((group.clone(), found.map(|found| if found.is_inactive() { "empty" } else { "active" }.to_string())))

@@ -1,7 +1,6 @@
 //! `kq group delete-offsets`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::groups::Offsets;
 use crate::client::groups::explain;
 use crate::client::groups::offset_deletion::{partitions_to_delete, predict_error};
 use crate::client::groups::select::TopicSelection;
@@ -12,11 +11,12 @@ use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 
-/// Delete a group's committed offsets for some topics or partitions
+/// Delete a group's offsets for some topics or partitions
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "The group may have members, as long as none of them consumes the topic. Asks for confirmation; \
-         without a terminal, -y is required.\n\nExamples:\n  kq group delete-offsets billing --topic orders\n  kq \
+    after_help = "The group may have members, as long as none of them consumes the topic. A share group must have \
+         no members, and loses the state of whole topics. Asks for confirmation; without a terminal, -y is \
+         required.\n\nExamples:\n  kq group delete-offsets billing --topic orders\n  kq \
          group delete-offsets billing --topic orders:0,1 -y"
 )]
 pub struct Args {
@@ -44,7 +44,7 @@ struct Row {
 const COLUMNS: &[Column<Row>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
     Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
-    Column::new("offset", "integer or null: committed offset", |r| json!(r.offset)),
+    Column::new("offset", "integer or null: committed offset, or start offset of a share group", |r| json!(r.offset)),
     Column::new("result", "string: deleted, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
@@ -54,18 +54,24 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let names = std::slice::from_ref(group);
-    let described = kafka.describe_groups(names)?.remove(group).transpose()?;
-    let current = kafka.committed(names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))?;
-    let places = partitions_to_delete(group, &args.topics, &current)?;
+    let not_found = || explain(ErrorCode::GroupIdNotFound, format!("group {group}"), None);
+    let described = kafka.find_group(group)?.ok_or_else(not_found)?;
+    let kind = described.offset_kind();
+    let (stored, current) = if described.is_share() {
+        let offsets = kafka.share_offsets_of(group)?;
+        (offsets.partitions, offsets.start_offsets)
+    } else {
+        let offsets = kafka.group_offsets(group, kind)?;
+        (offsets.keys().cloned().collect(), offsets)
+    };
+    let places = partitions_to_delete(group, kind, &args.topics, stored)?;
     let mut failures = Vec::new();
     let offset = |place: &TopicPartition| current.get(place).map(|committed| committed.offset);
     let rows: Vec<Row> = if args.change.dry_run {
         kafka.refresh(&places.iter().map(|place| &place.0).collect::<Vec<_>>())?;
-        let members = described.map(|described| described.members).unwrap_or_default();
         let row = |place: &TopicPartition| {
             let (topic, partition) = place;
-            let code = predict_error(&kafka, &members, place);
+            let code = predict_error(&kafka, &described, place);
             failures.extend(code.map(|code| explain(code, format!("topic {topic}, partition {partition}"), None)));
             Row {
                 partition: place.clone(),
@@ -77,7 +83,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     } else {
         args.change.confirm(ui, &format!("delete the offsets of group {group} in {} partition(s)?", places.len()))?;
         kafka.reset_deadline();
-        let results = kafka.delete_offsets(group, &places)?;
+        let results = match described.is_share() {
+            true => kafka.delete_share_offsets(group, &places)?,
+            false => kafka.delete_offsets(group, &places)?,
+        };
         let mut rows = Vec::new();
         for (place, result) in results {
             let result = match result {

@@ -11,7 +11,8 @@ use serde_json::json;
 /// Show the offsets, lag, members or state of groups
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Shows offsets unless --members or --state is given. -o wide adds more details from the \
-         coordinator.\n\nExamples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
+         coordinator. For a share group, CURRENT-OFFSET is the start offset, and only --members shows the \
+         assignment.\n\nExamples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
          kq group describe --only-lag\n  kq group describe --state")]
 pub struct Args {
     /// Group ids [default: all groups]
@@ -42,14 +43,16 @@ const OFFSETS: &[Column<PartitionLag>] = &[
         json!(l.partition.as_ref().map(|place| &place.0))
     }),
     Column::new("partition", "integer or null: partition index", |l| json!(l.partition.as_ref().map(|place| place.1))),
-    Column::new("current_offset", "integer or null: committed offset", |l| {
+    Column::new("current_offset", "integer or null: committed offset, or start offset of a share group", |l| {
         json!(l.committed.as_ref().map(|committed| committed.offset))
     }),
     Column::new("log_end_offset", "integer or null: the offset after the last record", |l| json!(l.end)),
     Column::new("lag", "integer or null: records left to read", |l| json!(l.lag())),
-    Column::new("consumer_id", "string or null: member that the partition is assigned to", |l| {
-        json!(l.member.as_ref().map(|m| &m.id))
-    }),
+    Column::new(
+        "consumer_id",
+        "string or null: member that the partition is assigned to; null in a share group",
+        |l| json!(l.member.as_ref().map(|m| &m.id)),
+    ),
     Column::new("host", "string or null: host of that member", |l| json!(l.member.as_ref().map(|m| &m.host))),
     Column::new("client_id", "string or null: client.id of that member", |l| {
         json!(l.member.as_ref().map(|m| &m.client_id))
@@ -74,7 +77,7 @@ const MEMBERS: &[Column<InGroup>] = &[
     Column::new("host", "string: host of the member", |(_, m)| json!(m.host)),
     Column::new("client_id", "string: client.id of the member", |(_, m)| json!(m.client_id)),
     Column::new("partitions", "integer: number of assigned partitions", |(_, m)| json!(m.partitions())),
-    Column::wide("epoch", "integer or null: member epoch (consumer protocol only)", |(_, m)| json!(m.epoch)),
+    Column::wide("epoch", "integer or null: member epoch (not in classic groups)", |(_, m)| json!(m.epoch)),
     Column::wide("assignment", "object: partitions by topic", |(_, m)| json!(m.assigned)),
     Column::wide("target", "object or null: target assignment, if it differs from the current one", |(_, m)| {
         json!(m.target)
@@ -85,11 +88,11 @@ const MEMBERS: &[Column<InGroup>] = &[
 const STATE: &[Column<GroupDescription>] = &[
     Column::new("group", "string: group id", |g| json!(g.group)),
     Column::new("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
-    Column::new("type", "string: Classic or Consumer", |g| json!(g.kind)),
+    Column::new("type", "string: Classic, Consumer or Share", |g| json!(g.kind)),
     Column::new("assignment_strategy", "string: the assignor in use", |g| json!(g.assignor)),
     Column::new("state", "string: Stable, Empty, …", |g| json!(g.state)),
     Column::new("members", "integer: number of members", |g| json!(g.members.len())),
-    Column::wide("epoch", "integer or null: group epoch (consumer protocol only)", |g| json!(g.epoch)),
+    Column::wide("epoch", "integer or null: group epoch (not in classic groups)", |g| json!(g.epoch)),
     Column::wide("assignment_epoch", "integer or null: epoch of the target assignment", |g| json!(g.assignment_epoch)),
 ];
 
@@ -112,7 +115,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             lines.extend(more.into_iter().filter(|line| !args.only_lag || line.lag().is_some_and(|lag| lag > 0)));
         }
     } else {
-        for (_, found) in kafka.describe_groups(&groups)? {
+        for (_, found) in kafka.describe_any_groups(&groups)? {
             match found {
                 Ok(found) => described.push(found),
                 Err(failure) => failures.push(failure),

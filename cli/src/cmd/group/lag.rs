@@ -27,10 +27,11 @@ enum By {
     Partition,
 }
 
-/// Show consumer group lag; exit with 10 if it exceeds --max-lag
+/// Show the lag of groups; exit with 10 if it exceeds --max-lag
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Partitions without a committed offset have no lag; `kq group describe` lists \
-         them.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing \
+         them. The lag of a share group is the number of records that are neither acknowledged nor \
+         archived.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing \
          --max-lag 1000 || page-someone\n  kq group lag --watch")]
 pub struct Args {
     /// Group ids [default: all groups]
@@ -84,7 +85,7 @@ const PARTITIONS: &[Column<PartitionLag>] = &[
     Column::new("group", "string: group id", |l| json!(l.group)),
     Column::new("topic", "string: topic name", |l| json!(l.partition.as_ref().map(|place| &place.0))),
     Column::new("partition", "integer: partition index", |l| json!(l.partition.as_ref().map(|place| place.1))),
-    Column::new("current_offset", "integer or null: committed offset", |l| {
+    Column::new("current_offset", "integer or null: committed offset, or start offset of a share group", |l| {
         json!(l.committed.as_ref().map(|committed| committed.offset))
     }),
     Column::new("log_end_offset", "integer or null: the offset after the last record", |l| json!(l.end)),

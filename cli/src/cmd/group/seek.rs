@@ -5,7 +5,7 @@ use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group};
 use crate::client::groups::reset_plan::{plan, to_csv};
 use crate::client::groups::reset_target::Target;
 use crate::client::groups::select::TopicSelection;
-use crate::client::groups::{Committed, Offsets};
+use crate::client::groups::{Committed, OffsetKind, Offsets};
 use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
@@ -20,9 +20,11 @@ use std::path::PathBuf;
 #[command(
     after_help = "The group must have no members. An offset outside the log is clamped to the log's start or end. \
          CSV files use Kafka's format:\none TOPIC,PARTITION,OFFSET per line, optionally preceded by the \
-         group.\n\nExamples:\n  kq group seek billing --to earliest\n  kq group seek billing --to \
+         group.\n\nIn a share group, the start offset moves and every record from there on is delivered again, even if \
+         it was acknowledged.\n\nExamples:\n  kq group seek billing --to earliest\n  kq group seek billing --to \
          @2026-11-23T08:00:00Z --topic orders -y\n  kq group seek billing --to -100 --topic orders:0,1 -y\n  kq \
-         group seek billing --to current --export before.csv\n  kq group seek billing --to file:before.csv -y"
+         group seek billing --to current --export before.csv\n  kq group seek billing --to file:before.csv -y\n  \
+         kq group seek workers --share --to earliest --topic jobs -y"
 )]
 pub struct Args {
     /// Group id
@@ -38,6 +40,9 @@ pub struct Args {
     /// Reset only this topic, or these partitions of it [default: all partitions with a committed offset]
     #[arg(long = "topic", value_name = "T[:0,1]")]
     topics: Vec<TopicSelection>,
+    /// Create the group as a share group if it does not exist
+    #[arg(long)]
+    share: bool,
     /// Write the new offsets to this file as CSV; - is standard output
     #[arg(long, value_name = "FILE")]
     export: Option<PathBuf>,
@@ -63,7 +68,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("group", "string: group id", |r| json!(r.group)),
     Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
     Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
-    Column::new("current_offset", "integer or null: previously committed offset", |r| json!(r.before)),
+    Column::new(
+        "current_offset",
+        "integer or null: previously committed offset, or start offset of a share group",
+        |r| json!(r.before),
+    ),
     Column::new("new_offset", "integer: offset that -y commits", |r| json!(r.after)),
     Column::new("result", "string: moved, same, planned (without -y), or the Kafka error name", |r| json!(r.result)),
 ];
@@ -75,7 +84,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let target = Target::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let current = offsets_of_inactive_group(&mut kafka, group)?;
+    let (existing_kind, current) = offsets_of_inactive_group(&mut kafka, group)?;
+    let kind = existing_kind.unwrap_or(if args.share { OffsetKind::ShareStart } else { OffsetKind::Committed });
+    if args.share && kind != OffsetKind::ShareStart {
+        return Err(Failure::new("INCONSISTENT_GROUP_PROTOCOL", format!("group {group} is not a share group"))
+            .hint("leave out --share, or choose another group id"));
+    }
     let plan = plan(ui, &mut kafka, group, &current, &target, &args.topics)?;
     if plan.is_empty() {
         return Err(Failure::new("NO_OFFSET", format!("group {group}: there are no partitions to reset"))
@@ -90,7 +104,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut results = BTreeMap::new();
     if args.yes {
         let offsets: Offsets = plan.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect();
-        results = commit_all(&mut kafka, group, &offsets, "moved", &mut failures)?;
+        results = commit_all(&mut kafka, group, kind, &offsets, "moved", &mut failures)?;
     }
     let rows: Vec<Row> = plan
         .iter()

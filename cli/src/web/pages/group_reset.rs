@@ -6,13 +6,14 @@ use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group};
 use crate::client::groups::reset_plan::{plan, read_csv_rows, to_csv};
 use crate::client::groups::reset_target::Target;
 use crate::client::groups::select::TopicSelection;
-use crate::client::groups::{Committed, Offsets};
+use crate::client::groups::{Committed, Offsets, explain};
 use crate::output::failure::Failure;
 use crate::output::{Settings, Ui, Verbosity};
 use crate::time::{now_ms, parse_time};
 use crate::web::paging::paginate;
 use crate::web::request::Request;
 use crate::web::route::Reply;
+use kq::error::ErrorCode;
 use minijinja::{Value, context};
 
 /// `Target::parse` is not used, because it also accepts a path, and a request must not read local files.
@@ -33,12 +34,13 @@ fn parse_target(request: &Request, to: &str) -> Result<Target, Failure> {
 
 pub fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
-    let group = heading(&describe(kafka, name)?);
+    let described = describe(kafka, name)?;
+    let group = heading(&described);
     let Some(to) = request.get("to") else { return Ok(Reply::page("group_reset.html", context! { group })) };
     let target = parse_target(request, to)?;
     let selection = request.get("topic").map(|text| text.trim().parse::<TopicSelection>());
     let selection = selection.transpose().map_err(Failure::usage)?;
-    let current = kafka.committed(&[name.to_owned()])?.remove(name).transpose()?.unwrap_or_default();
+    let current = kafka.group_offsets(name, described.offset_kind())?;
     let ui = Ui::new("ui", Settings { verbosity: Verbosity::Quiet, ..Settings::default() });
     let planned = plan(&ui, kafka, name, &current, &target, selection.as_slice())?;
     let (mut replayed, mut skipped) = (0_i64, 0_i64);
@@ -63,10 +65,11 @@ pub fn commit(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     let planned = read_csv_rows(request.require("plan")?, name, Some(name)).map_err(Failure::usage)?;
-    offsets_of_inactive_group(kafka, name)?;
+    let (kind, _) = offsets_of_inactive_group(kafka, name)?;
+    let kind = kind.ok_or_else(|| explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None))?;
     let offsets: Offsets = planned.into_iter().map(|(key, offset)| (key, Committed::at(offset))).collect();
     let mut failures = Vec::new();
-    commit_all(kafka, name, &offsets, "moved", &mut failures)?;
+    commit_all(kafka, name, kind, &offsets, "moved", &mut failures)?;
     let (failed, count) = (failures.len(), offsets.len());
     match failures.pop() {
         Some(failure) => Err(failure.because(format!("{failed} of {count} partitions were not reset"))),

@@ -19,8 +19,7 @@ const MEMBER_PARTITIONS_MAX: usize = 100;
 /// # Errors
 /// If the group does not exist or its coordinator is unreachable.
 pub fn describe(kafka: &mut Kafka, name: &str) -> Result<GroupDescription, Failure> {
-    let described = kafka.describe_groups(&[name.to_owned()])?.remove(name);
-    described.unwrap_or_else(|| Err(explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None)))
+    kafka.find_group(name)?.ok_or_else(|| explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None))
 }
 
 /// The argument of the `group_heading` macro.
@@ -33,6 +32,8 @@ pub fn heading(group: &GroupDescription) -> Value {
         coordinator => group.coordinator,
         members => group.members.len(),
         is_inactive => group.is_inactive(),
+        is_share => group.is_share(),
+        offsets => group.offset_kind().plural(),
     }
 }
 
@@ -42,9 +43,9 @@ fn total_lag(kafka: &Kafka, offsets: &GroupOffsets, summary: &LagSummary) -> Opt
     (is_complete && summary.uncommitted < summary.partitions).then_some(summary.lag)
 }
 
-/// Whether the group commits offsets. Share and streams groups are described by other APIs.
+/// Whether the group's offsets can be shown. Streams groups are described by another API.
 fn has_offsets(group: &GroupListing) -> bool {
-    !matches!(group.kind.as_str(), "Share" | "Streams")
+    group.kind != "Streams"
 }
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
