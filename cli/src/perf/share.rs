@@ -167,7 +167,7 @@ impl<'a> ShareLoad<'a> {
             if flags.contains(&true) {
                 return Err(invalid("include one that was delivered before, and would be acknowledged twice"));
             }
-            if data.records.bytes().is_empty() {
+            if data.records.as_ref().is_none_or(|records| records.bytes().is_empty()) {
                 return Err(invalid("were acquired, but the response has no records"));
             }
             flags.fill(true);
@@ -280,7 +280,7 @@ mod tests {
             delivery_count: 1,
         };
         let data = PartitionData {
-            records: Records::Bytes(vec![0u8].into()),
+            records: Some(Records::Bytes(vec![0u8].into())),
             acquired_records: ranges.iter().map(acquired).collect(),
             ..Default::default()
         };
