@@ -12,7 +12,7 @@ use crate::metrics::Sink;
 use crate::security::principal::Principal;
 use crate::security::sasl::TokenValidator;
 use crate::share::SHARE_STATE_TOPIC;
-use crate::types::{ConnId, Millis, Uuid};
+use crate::types::{ConnId, Epoch, Millis, Partition, TopicId, Uuid};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -207,6 +207,13 @@ impl Node {
     /// Number of ACLs, quotas and SCRAM entries in this node's metadata, for metrics.
     pub fn security_entries(&self) -> usize {
         self.broker.state.image.security_entries()
+    }
+
+    /// The leader epoch and the log generation of a partition, if this node leads it.
+    pub fn leadership(&self, topic: TopicId, partition: Partition) -> Option<(Epoch, u32)> {
+        let replicas = &self.broker.replicas;
+        let leader = replicas.leader_at(replicas.find(topic, partition)?, -1).ok()?;
+        Some((leader.epoch, leader.generation))
     }
 
     /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.

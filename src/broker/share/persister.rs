@@ -11,8 +11,8 @@ use crate::types::Millis;
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 
-/// How long a call is retried. This outlasts the fencing of a failed broker, and leaves time for one more attempt within
-/// a client's default request timeout.
+/// How long a call is retried. This outlasts the fencing of a failed broker, and leaves time for one more attempt
+/// within a client's default request timeout.
 const RETRY_MS_MAX: Millis = 15_000;
 /// Backoff after the first failure. It doubles with each failure.
 const BACKOFF_MS_MIN: Millis = 10;

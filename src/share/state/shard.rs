@@ -149,7 +149,7 @@ impl Shard {
                 return Err(fenced_state_epoch(state_epoch, entry));
             }
             // A delayed retry must not discard what a leader has stored since the first attempt.
-            if state_epoch == stored_epoch && start_offset < 0 {
+            if state_epoch == stored_epoch {
                 return entry.write(cx, &no_change(-1));
             }
             (epoch, leader_epoch) = (entry.current.epoch.wrapping_add(1), entry.current.state.leader_epoch);

@@ -1,5 +1,5 @@
-//! Tests of the share coordinator's state machine. After each operation, a shard that is loaded from the pruned log must
-//! agree with the running one.
+//! Tests of the share coordinator's state machine. After each operation, a shard that is loaded from the pruned log
+//! must agree with the running one.
 
 use super::batches::combine;
 use super::record::{Record, Snapshot, Value};
@@ -161,9 +161,12 @@ fn a_read_fences_older_leaders_even_after_a_reload() {
 fn a_new_state_epoch_resets_the_state_and_fences_its_writers() {
     let mut f = Fixture::initialized(&[1]);
     f.run(1, write(5, 10, 1, &[batch(12, 12, Archived, 1)])).unwrap();
-    f.run(1, initialize(STATE_EPOCH, -1)).unwrap();
-    assert_eq!(f.summary(1), (10, 1), "a repeated initialization changes nothing");
+    for start_offset in [-1, 4] {
+        f.run(1, initialize(STATE_EPOCH, start_offset)).unwrap();
+        assert_eq!(f.summary(1), (10, 1), "a repeated initialization changes nothing");
+    }
     f.run(1, initialize(STATE_EPOCH + 1, 4)).unwrap();
+    assert_eq!(f.summary(1), (4, 0));
     assert_eq!(f.run(1, write(5, 20, 0, &[])), Err(ErrorCode::FencedStateEpoch));
     assert_eq!(f.run(1, initialize(STATE_EPOCH, 0)), Err(ErrorCode::FencedStateEpoch));
     assert_eq!(f.run(1, read(4)), Err(ErrorCode::FencedLeaderEpoch));
