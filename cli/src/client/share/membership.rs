@@ -125,7 +125,7 @@ impl Membership {
             group_id: shared.group.as_str().into(),
             member_id: shared.member_id.as_str().into(),
             member_epoch: self.epoch,
-            rack_id: shared.settings.get("client.rack").filter(|rack| !rack.is_empty()).map(Into::into),
+            rack_id: None,
             subscribed_topic_names: (self.epoch != LEAVE_EPOCH).then(|| vec![shared.topic.as_str().into()]),
         };
         let answer = self.kafka.call::<ShareGroupHeartbeat>(To::Broker(coordinator), &request)?;

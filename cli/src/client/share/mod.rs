@@ -13,7 +13,7 @@ mod start;
 mod state;
 
 pub use records::{RecordId, ShareRecord};
-pub use start::start_from_beginning;
+pub use start::prepare_group;
 
 use super::Settings;
 use crate::output::Ui;

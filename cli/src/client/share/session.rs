@@ -150,7 +150,7 @@ impl Session {
             member_id: Some(shared.member_id.as_str().into()),
             share_session_epoch: self.epoch,
             max_wait_ms: shared.limits.max_wait_ms.min(allowance.wait_ms_max),
-            min_bytes: shared.limits.min_bytes,
+            min_bytes: shared.limits.min_bytes.max(1),
             max_bytes: shared.limits.max_bytes.min(shared.limits.partition_max_bytes),
             max_records,
             batch_size: max_records,
@@ -223,7 +223,8 @@ impl Session {
         for range in &ranges {
             leader.locks.acquire(id, range.first_offset, range.last_offset, now, self.lock_duration);
         }
-        state.acquired.push(Acquisition { id, ranges, batches: data.records.bytes().to_vec() });
+        let batches = data.records.as_ref().map(|records| records.bytes().to_vec()).unwrap_or_default();
+        state.acquired.push(Acquisition { id, ranges, batches });
         true
     }
 

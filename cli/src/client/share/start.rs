@@ -1,4 +1,4 @@
-//! `--from-beginning` for a share group, whose start position is a group config and not a client setting.
+//! A share group's start position and isolation level, which are group configs and not client settings.
 
 use crate::client::config_resources::{Bootstrap, ConfigChanges, Resource, ResourceKind};
 use crate::client::{Kafka, To};
@@ -8,11 +8,24 @@ use crate::output::failure::Failure;
 const RESET: &str = "share.auto.offset.reset";
 const EARLIEST: &str = "earliest";
 
-/// Makes `group` start at the earliest record of each partition that it has not read yet.
+/// Client settings that a share group ignores, with the group configs that replace them.
+const REPLACED: [(&str, &str); 2] = [("auto.offset.reset", RESET), ("isolation.level", "share.isolation.level")];
+
+/// Warns about client settings without effect, and applies `--from-beginning`.
 ///
 /// # Errors
-/// The group is configured to start elsewhere, or its config cannot be read or changed.
-pub fn start_from_beginning(kafka: &mut Kafka, ui: &Ui, group: &str) -> Result<(), Failure> {
+/// With `from_beginning`: the group is configured to start elsewhere, or its config cannot be read or changed.
+pub fn prepare_group(kafka: &mut Kafka, ui: &Ui, group: &str, from_beginning: bool) -> Result<(), Failure> {
+    for (setting, config) in REPLACED {
+        if let Some(value) = kafka.settings().get(setting) {
+            ui.warn(format!("share groups ignore {setting}; use `kq config set group {group} {config}={value}`"));
+        }
+    }
+    if from_beginning { start_from_beginning(kafka, ui, group) } else { Ok(()) }
+}
+
+/// Makes `group` start at the earliest record of each partition that it has not read yet.
+fn start_from_beginning(kafka: &mut Kafka, ui: &Ui, group: &str) -> Result<(), Failure> {
     let resource = Resource { kind: ResourceKind::Group, name: group };
     let hint = format!("omit --from-beginning, or run `kq config set group {group} {RESET}={EARLIEST}` first");
     let explain = |mut failure: Failure| {

@@ -12,6 +12,20 @@ use regex_lite::Regex;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The flags that only affect how records are printed.
+const FORMAT_FLAGS: [&str; 10] = [
+    "output",
+    "format",
+    "print",
+    "meta_only",
+    "key_deserializer",
+    "value_deserializer",
+    "formatter",
+    "formatter_config",
+    "formatter_property",
+    "property",
+];
+
 /// The output format for records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum OutputFormat {
@@ -73,6 +87,14 @@ pub struct ConsumerArgs {
     /// Join this consumer group, sharing partitions with its members and resuming from its committed offsets
     #[arg(short = 'g', long, value_name = "GROUP")]
     pub group: Option<String>,
+    /// Join this share group: each record goes to one member, and is accepted once it is printed
+    #[arg(long, value_name = "GROUP")]
+    pub queue: Option<String>,
+    /// With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION,
+    /// KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0
+    /// accepts the record; any other releases it for another delivery
+    #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS)]
+    pub exec: Option<String>,
     /// Wait for a topic that does not exist yet
     #[arg(long)]
     pub wait_topic: bool,
@@ -171,6 +193,30 @@ impl ConsumerArgs {
             }
         }
         Ok(Some(group.into()))
+    }
+
+    /// Checks that the other flags make sense for share group `group`, and returns the topic.
+    ///
+    /// # Errors
+    /// Returns a usage error that explains why a flag cannot be used.
+    pub fn queue_topic(&self, group: &str) -> Result<&str, Failure> {
+        let seek = format!("the broker chooses the records; `kq group seek {group}` moves the group's start offsets");
+        let isolation =
+            format!("set it for the whole group: `kq config set group {group} share.isolation.level=LEVEL`");
+        let refused = [
+            (self.group.is_some(), "--group", "--group joins a consumer group and --queue a share group; choose one"),
+            (!self.partition.is_empty(), "--partition", "the group coordinator assigns the partitions"),
+            (self.offset.is_some(), "--offset", seek.as_str()),
+            (self.tail.is_some(), "--tail", seek.as_str()),
+            (self.exit_at_end, "--exit-at-end", "use --timeout-ms to exit when no more records arrive"),
+            (self.isolation_level.is_some(), "--isolation-level", isolation.as_str()),
+            (!self.grep.is_empty(), "--grep", "records that do not match would leave the queue unseen"),
+        ];
+        let refuse = |flag: &str, hint: &str| Failure::usage(format!("{flag} cannot be used with --queue")).hint(hint);
+        match refused.into_iter().find(|(is_given, ..)| *is_given) {
+            Some((_, flag, hint)) => Err(refuse(flag, hint)),
+            None => self.topic.as_deref().ok_or_else(|| refuse("--include", "name the topic with --topic")),
+        }
     }
 
     /// The range of offsets to read.

@@ -1,7 +1,7 @@
 //! `kq console-consumer`: prints records from topics to stdout.
 //!
 //! Reads all partitions, or with --group only the assigned ones. Verifies every batch's checksum, and prints the record
-//! count to stderr on exit.
+//! count to stderr on exit. With --queue, it is a member of a share group instead.
 
 mod args;
 
@@ -15,6 +15,8 @@ use crate::client::consumer::offset_resolver::TopicPartition;
 use crate::client::consumer::output::OutputRecord;
 use crate::client::consumer::standalone::StandaloneConsumer;
 use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
+use crate::client::share::console::{QueueOptions, consume};
+use crate::client::share::{ShareConsumer, prepare_group};
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Ui, no_reader};
@@ -34,6 +36,9 @@ const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(1);
 /// Fails if a topic does not exist, a partition cannot be read, or data is corrupt.
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.connect(), None)?;
+    if let Some(group) = &args.queue {
+        return run_queue(ui, &mut kafka, args, group);
+    }
     let group = args.group(kafka.settings().get("group.id"))?;
     let settings = kafka.settings();
     let range = args.range(settings.get("auto.offset.reset"))?;
@@ -109,6 +114,38 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
             result = result.and_then(|next| closed.map(|()| next));
         }
     }
+    finish(ui, args, shown, &interrupted, result.map(drop))
+}
+
+fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -> Result<(), Failure> {
+    let topic = args.queue_topic(group)?;
+    let output = args.output()?;
+    let options = QueueOptions {
+        output: &output,
+        exec: args.exec.as_deref(),
+        max_messages: args.max_messages,
+        idle_timeout: args.idle_timeout(),
+        skip_on_error: args.skip_message_on_error,
+    };
+    let interrupted = stop_flag()?;
+    let (mut processed, mut result) = (0, Ok(()));
+    if !partitions(args, kafka, &interrupted)?.is_empty() {
+        prepare_group(kafka, ui, group, args.from_beginning)?;
+        let consumer = ShareConsumer::join(kafka.settings(), group, topic, &interrupted)?;
+        let consumed = consume(ui, &consumer, &options, &interrupted, &mut processed);
+        result = consumed.and(consumer.close(ui));
+    }
+    finish(ui, args, processed, &interrupted, result)
+}
+
+/// Prints the record count, and exits with code 130 after a signal.
+fn finish(
+    ui: &mut Ui,
+    args: &ConsumerArgs,
+    shown: u64,
+    interrupted: &AtomicBool,
+    result: Result<(), Failure>,
+) -> Result<(), Failure> {
     if args.enable_systest_events {
         ui.text("shutdown_complete\n")?;
         ui.flush()?;
@@ -119,7 +156,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     if interrupted.load(Ordering::Relaxed) && result.is_ok() {
         std::process::exit(130);
     }
-    result.map(|_| ())
+    result
 }
 
 /// The source of records.
