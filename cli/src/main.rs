@@ -9,6 +9,7 @@ mod output;
 mod password;
 mod perf;
 mod playground;
+mod push;
 mod scripts;
 mod signal;
 mod time;

@@ -23,6 +23,7 @@ mod logs;
 mod playground;
 mod profile;
 mod ps;
+mod push;
 mod quorum;
 mod quota;
 mod release;
@@ -56,6 +57,7 @@ Topics and records
   topic             create, list, describe, alter, delete, trim, offsets, elect-leaders, move
   console-producer  write records: `kq console-producer -t orders`
   console-consumer  read records: `kq console-consumer -t orders --from-beginning`
+  push              deliver records to a URL: `kq push -t orders -g hooks --url URL`
 
 Groups and transactions
   group             list, describe, lag, seek, delete, delete-offsets, copy
@@ -129,6 +131,7 @@ enum Command {
     ConsoleProducer(Box<console_producer::ProducerArgs>),
     #[command(alias = "consume")]
     ConsoleConsumer(Box<console_consumer::ConsumerArgs>),
+    Push(Box<push::Args>),
     DumpLog(Box<dump_log::DumpArgs>),
     /// List and describe consumer groups, monitor their lag and reset their offsets
     #[command(alias = "groups", subcommand_required = true, arg_required_else_help = true)]
@@ -247,6 +250,9 @@ impl Cli {
             Command::ConsoleConsumer(args) => perform("console-consumer", args.story.settings(Format::Table), |ui| {
                 console_consumer::run(ui, ctx, &args)
             }),
+            Command::Push(args) => {
+                perform("push", args.verbosity.settings(Format::Table), |ui| push::run(ui, ctx, &args))
+            }
             Command::Group { verb } => verb.run(ctx),
             Command::Txn { verb } => verb.run(ctx),
             Command::Cluster { verb } => verb.run(ctx),

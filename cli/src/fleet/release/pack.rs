@@ -15,11 +15,12 @@ use std::process::Command;
 use tar::{Builder, EntryType, Header};
 
 /// The text files bundled with every release, by path.
-const TEXTS: [(&str, &str); 11] = [
+const TEXTS: [(&str, &str); 12] = [
     ("CHANGELOG.md", include_str!("../../../../CHANGELOG.md")),
     ("LICENSE", include_str!("../../../../LICENSE")),
     ("config/consumer.properties", include_str!("../../../../config/consumer.properties")),
     ("config/grafana/kq.json", include_str!("../../../../config/grafana/kq.json")),
+    ("config/kq-push@.service", include_str!("../../../../config/kq-push@.service")),
     ("config/kqd.service", include_str!("../../../../config/kqd.service")),
     ("config/producer.properties", include_str!("../../../../config/producer.properties")),
     ("config/prometheus/alerts.yml", include_str!("../../../../config/prometheus/alerts.yml")),

@@ -1,0 +1,108 @@
+//! `kq push`: delivers the records of a topic to an HTTP receiver.
+
+use crate::args::{ConnectArgs, VerbosityArgs};
+use crate::client::share::{ShareConsumer, prepare_group};
+use crate::cmd::Ctx;
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use crate::push::{self, Endpoint, Limits};
+use crate::signal::stop_flag;
+use crate::time::parse_duration;
+use kq::config::security::Secret;
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Deliver each record of a topic as an HTTP POST, as a member of a share group
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "2xx accepts a record. 408, 429, 5xx, redirects and timeouts are retried with backoff while the \
+         record stays locked. Any other 4xx rejects it, and so does failing again and again while other records \
+         succeed. A rejected record is dropped unless the group has errors.deadletterqueue.topic.name. Delivery is at \
+         least once, in no particular order. Instances with the same group share the work.\n\n\
+         The body is the record's value. The headers are Kq-Topic, Kq-Partition, Kq-Offset, Kq-Timestamp, \
+         Kq-Delivery-Count, and, percent-encoded, Kq-Key and Kq-Headers.\n\n\
+         Examples:\n  kq push -t orders -g hooks --url http://127.0.0.1:8080/orders\n  \
+         kq push -t orders -g hooks --url https://example.com/in --batch 100 --hmac-file key"
+)]
+pub struct Args {
+    /// Topic to deliver
+    #[arg(short = 't', long, value_name = "TOPIC")]
+    topic: String,
+    /// Share group to join
+    #[arg(short = 'g', long, value_name = "GROUP")]
+    group: String,
+    /// The receiver's http or https URL
+    #[arg(long, value_name = "URL", value_parser = secret)]
+    url: Secret,
+    /// Make a new group start at the earliest record instead of the next one
+    #[arg(long)]
+    from_beginning: bool,
+    /// Add a header to every request
+    #[arg(short = 'H', long, value_name = "NAME: VALUE", value_parser = secret)]
+    header: Vec<Secret>,
+    /// Add the headers in this file, one per line. Use it for credentials, which a command line would reveal
+    #[arg(long, value_name = "FILE")]
+    header_file: Option<PathBuf>,
+    /// Sign requests with HMAC-SHA256 in Kq-Signature, using the key in this file
+    #[arg(long, value_name = "FILE")]
+    hmac_file: Option<PathBuf>,
+    /// Like --hmac-file, using the key in the environment variable of this name
+    #[arg(long, value_name = "NAME", conflicts_with = "hmac_file")]
+    hmac_env: Option<String>,
+    /// Send up to N records per request, as lines of JSON like those of `kq console-consumer --output json`
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    batch: Option<u16>,
+    /// Maximum number of concurrent requests. Fewer are sent while the receiver is slow or failing
+    #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=512))]
+    max_in_flight: u16,
+    /// Retry a request that has no response after this long
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
+    request_timeout: Duration,
+    /// Longest pause between retries, unless Retry-After asks for more
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
+    max_backoff: Duration,
+    /// Release a record that has been failing for this long, which uses one of its delivery attempts. Time during
+    /// which the receiver is unreachable or answers 429, 502 or 503 does not count
+    #[arg(long, value_name = "TIME", default_value = "2h", value_parser = positive_duration)]
+    max_hold: Duration,
+    #[command(flatten)]
+    connect: ConnectArgs,
+    #[command(flatten)]
+    pub verbosity: VerbosityArgs,
+}
+
+/// Accepts any text, because clap would print a value that a parser refuses.
+fn secret(text: &str) -> Result<Secret, Infallible> {
+    Ok(Secret::new(text))
+}
+
+fn positive_duration(text: &str) -> Result<Duration, String> {
+    const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
+    let duration = parse_duration(text)?;
+    if duration.is_zero() || duration > DURATION_MAX {
+        return Err("expected more than 0s and at most 365d".into());
+    }
+    Ok(duration)
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    let headers = push::extra_headers(&args.header, args.header_file.as_deref())?;
+    let key = push::signing_key(args.hmac_file.as_deref(), args.hmac_env.as_deref())?;
+    let endpoint = Endpoint::new(&args.url, headers, key, args.request_timeout)?;
+    let limits = Limits {
+        in_flight_max: args.max_in_flight.into(),
+        batch: args.batch.map(usize::from),
+        backoff_max: args.max_backoff,
+        hold_max: args.max_hold,
+    };
+    let mut kafka = ctx.kafka(ui, &args.connect, None)?;
+    kafka.require_topics(&[&args.topic])?;
+    prepare_group(&mut kafka, ui, &args.group, args.from_beginning)?;
+    let stop = stop_flag()?;
+    let consumer = ShareConsumer::join(kafka.settings(), &args.group, &args.topic, &stop)?;
+    drop(kafka);
+    ui.note(format!("Pushing {} to {} as a member of {}", args.topic, endpoint.origin(), args.group));
+    let result = push::run(ui, &consumer, &endpoint, &args.topic, limits, &stop);
+    result.and(consumer.close(ui))
+}

@@ -1,0 +1,243 @@
+//! The HTTP side of `kq push`: headers, the signature, and the meaning of each response.
+//!
+//! URLs, header values and response bodies may contain credentials, so messages show none of them.
+
+use super::message::Message;
+use crate::output::failure::Failure;
+use crate::password;
+use crate::time::now_ms;
+use jiff::fmt::rfc2822::DateTimeParser;
+use kq::config::security::Secret;
+use kq::config::text::Legacy;
+use reqwest::Url;
+use reqwest::blocking::Client;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use reqwest::redirect::Policy;
+use ring::hmac;
+use std::error::Error;
+use std::io::Read;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::time::Duration;
+
+/// A longer `Retry-After` is shortened to this, so that one wrong response cannot stop delivery for days.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(15 * 60);
+/// A response body is read and discarded so that its connection can be reused. A longer one closes the connection.
+const RESPONSE_BYTES_MAX: u64 = 64 << 10;
+const HEADER_FILE_BYTES_MAX: u64 = 64 << 10;
+/// Headers that determine how a request is framed.
+const RESERVED_HEADERS: [&str; 2] = ["content-length", "transfer-encoding"];
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Outcome {
+    Accepted,
+    /// The receiver will never accept this request.
+    Refused,
+    /// An error or a timeout, caused by either the request or the receiver.
+    Failed,
+    /// The receiver cannot take requests now, whatever they contain.
+    Unavailable,
+}
+
+pub struct Response {
+    pub outcome: Outcome,
+    pub retry_after: Option<Duration>,
+    /// The status or the error, for messages.
+    pub description: String,
+}
+
+/// The receiver's URL, and what every request to it contains.
+pub struct Endpoint {
+    client: Client,
+    url: Url,
+    headers: HeaderMap,
+    key: Option<hmac::Key>,
+    timeout: Duration,
+}
+
+impl Endpoint {
+    /// # Errors
+    /// The URL is invalid, or the system's CA certificates cannot be loaded.
+    pub fn new(url: &Secret, headers: HeaderMap, key: Option<hmac::Key>, timeout: Duration) -> Result<Self, Failure> {
+        let expected = "--url: expected an http:// or https:// URL";
+        let url = Url::parse(url.expose()).map_err(|error| Failure::usage(expected).because(error))?;
+        if !matches!(url.scheme(), "http" | "https") {
+            return Err(Failure::usage(expected));
+        }
+        if !url.username().is_empty() || url.password().is_some() {
+            return Err(Failure::usage("--url contains credentials, which other users can see in the process list")
+                .hint("put an Authorization header in a file, and pass it with --header-file"));
+        }
+        // Records and credentials go to the given host only.
+        let builder =
+            Client::builder().user_agent(concat!("kq/", env!("CARGO_PKG_VERSION"))).redirect(Policy::none()).no_proxy();
+        // A host that is down must show as a failure to connect, not as a request that timed out.
+        let builder = builder.connect_timeout(timeout / 2);
+        // A machine without CA certificates can still use an http URL.
+        let client = if url.scheme() == "http" { builder.tls_certs_only([]).build() } else { builder.build() };
+        let client = client.map_err(|error| {
+            Failure::new("HTTP", "cannot create the HTTP client")
+                .because(root_cause(error))
+                .hint("install the system's CA certificates, or name a PEM file in SSL_CERT_FILE")
+        })?;
+        Ok(Endpoint { client, url, headers, key, timeout })
+    }
+
+    /// The scheme, host and port.
+    pub fn origin(&self) -> String {
+        self.url.origin().ascii_serialization()
+    }
+
+    /// Sends one request, and waits for its response or its timeout.
+    pub fn post(&self, messages: &[Message], is_batch: bool) -> Response {
+        let body = messages.iter().map(|message| message.body.as_slice()).collect::<Vec<_>>().concat();
+        let record_headers = messages.first().map(|message| message.headers.as_slice()).unwrap_or_default();
+        let mut headers = self.headers.clone();
+        let content_type = if is_batch { "application/x-ndjson" } else { "application/octet-stream" };
+        headers.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static(content_type));
+        let mut request = self.client.post(self.url.clone()).timeout(self.timeout).headers(headers);
+        for (name, value) in record_headers {
+            request = request.header(name.as_str(), value.as_str());
+        }
+        if let Some(key) = &self.key {
+            request = request.header("kq-signature", signature(key, now_ms() / 1000, record_headers, &body));
+        }
+        match request.body(body).send() {
+            Ok(response) => {
+                let status = response.status();
+                let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+                let retry_after = retry_after.and_then(|text| parse_retry_after(text, now_ms()));
+                let _ = std::io::copy(&mut response.take(RESPONSE_BYTES_MAX), &mut std::io::sink());
+                let note = if status.is_redirection() { "; redirects are not followed, so correct --url" } else { "" };
+                let description = format!("the receiver answered {status}{note}");
+                Response { outcome: classify(status.as_u16()), retry_after, description }
+            }
+            Err(error) => {
+                let outcome = if error.is_connect() { Outcome::Unavailable } else { Outcome::Failed };
+                let description = format!("no response from {}: {}", self.origin(), root_cause(error));
+                Response { outcome, retry_after: None, description }
+            }
+        }
+    }
+}
+
+/// Parses the values of `--header` and the lines of `--header-file`.
+///
+/// # Errors
+/// The file cannot be read, or a header is invalid or reserved.
+pub fn extra_headers(flags: &[Secret], file: Option<&Path>) -> Result<HeaderMap, Failure> {
+    let mut headers = HeaderMap::new();
+    for flag in flags {
+        add_header(&mut headers, flag.expose()).map_err(|why| Failure::usage(format!("--header: {why}")))?;
+    }
+    if let Some(path) = file {
+        let text = kqd::input::read_text(path, HEADER_FILE_BYTES_MAX, Legacy::Refuse)
+            .map_err(|error| Failure::usage(format!("--header-file: cannot read {}", path.display())).because(error))?;
+        for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
+            add_header(&mut headers, line)
+                .map_err(|why| Failure::usage(format!("{}: line {}: {why}", path.display(), index + 1)))?;
+        }
+    }
+    Ok(headers)
+}
+
+fn add_header(headers: &mut HeaderMap, line: &str) -> Result<(), String> {
+    let (name, value) = line.split_once(':').ok_or("expected NAME: VALUE")?;
+    let name = HeaderName::from_bytes(name.trim().as_bytes()).map_err(|_| "not a valid header name")?;
+    if name.as_str().starts_with("kq-") || RESERVED_HEADERS.contains(&name.as_str()) {
+        return Err(format!("{name} is reserved for kq"));
+    }
+    let mut value =
+        HeaderValue::from_str(value.trim()).map_err(|_| format!("the value of {name} has a control character"))?;
+    value.set_sensitive(true);
+    headers.append(name, value);
+    Ok(())
+}
+
+/// Reads the HMAC key from a file or from an environment variable. It is one line of text.
+///
+/// # Errors
+/// The key is missing, empty or not such a line.
+pub fn signing_key(file: Option<&Path>, variable: Option<&str>) -> Result<Option<hmac::Key>, Failure> {
+    let secret = match (file, variable) {
+        (Some(path), _) => password::from_file(path)?,
+        (None, Some(name)) => {
+            // The name is not shown, in case it is the key itself.
+            let value = std::env::var_os(name).ok_or_else(|| {
+                Failure::usage("--hmac-env: no environment variable has this name")
+                    .hint("pass the name of the variable, not its value")
+            })?;
+            password::read(value.as_bytes(), "--hmac-env")?
+        }
+        (None, None) => return Ok(None),
+    };
+    Ok(Some(hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes())))
+}
+
+/// Signs the time, a `name:value` line for each of the record's headers, an empty line and the body. The time lets
+/// the receiver refuse replays.
+fn signature(key: &hmac::Key, unix_seconds: i64, headers: &[(String, String)], body: &[u8]) -> String {
+    let mut context = hmac::Context::with_key(key);
+    context.update(format!("{unix_seconds}\n").as_bytes());
+    headers.iter().for_each(|(name, value)| context.update(format!("{name}:{value}\n").as_bytes()));
+    context.update(b"\n");
+    context.update(body);
+    let digits: Vec<String> = context.sign().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("t={unix_seconds},v1={}", digits.concat())
+}
+
+fn classify(status: u16) -> Outcome {
+    match status {
+        200..=299 => Outcome::Accepted,
+        // A redirect means that the URL is wrong, which is no reason to give up a record.
+        300..=399 | 429 | 502 | 503 => Outcome::Unavailable,
+        400..=407 | 409..=428 | 430..=499 => Outcome::Refused,
+        _ => Outcome::Failed,
+    }
+}
+
+/// Parses a number of seconds or an HTTP date (RFC 9110, section 10.2.3).
+fn parse_retry_after(text: &str, now_ms: i64) -> Option<Duration> {
+    let delay = if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        Duration::from_secs(text.parse().unwrap_or(u64::MAX))
+    } else {
+        let at_ms = DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond();
+        Duration::from_millis(u64::try_from(at_ms.saturating_sub(now_ms)).unwrap_or(0))
+    };
+    Some(delay.min(RETRY_AFTER_MAX))
+}
+
+fn root_cause(error: reqwest::Error) -> String {
+    let error = error.without_url();
+    let mut cause: &dyn Error = &error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Outcome::{Accepted, Failed, Refused, Unavailable};
+    use super::*;
+
+    #[test]
+    fn only_a_client_error_refuses_a_record() {
+        let outcomes = [204, 307, 400, 408, 429, 431, 500, 503].map(classify);
+        assert_eq!(outcomes, [Accepted, Unavailable, Refused, Failed, Unavailable, Refused, Failed, Unavailable]);
+    }
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date_and_has_a_limit() {
+        for (text, seconds) in [
+            ("7", Some(7)),
+            ("99999999999999999999999", Some(900)),
+            ("Thu, 01 Jan 1970 00:02:00 GMT", Some(60)),
+            ("Thu, 01 Jan 1970 00:00:01 GMT", Some(0)),
+            ("-1", None),
+            ("", None),
+        ] {
+            assert_eq!(parse_retry_after(text, 60_000), seconds.map(Duration::from_secs), "{text}");
+        }
+    }
+}

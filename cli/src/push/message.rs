@@ -1,0 +1,33 @@
+//! A record in the form in which it is sent.
+
+use crate::client::consumer::output::Output;
+use crate::client::share::{RecordId, ShareRecord};
+
+#[derive(Default)]
+pub struct Message {
+    pub id: RecordId,
+    /// Lower-case HTTP header names and their values, sorted by name.
+    pub headers: Vec<(String, String)>,
+    pub body: Vec<u8>,
+}
+
+impl Message {
+    /// A record for a batch is one line of JSON. Otherwise the body is the value, and the rest is in headers.
+    pub fn new(record: &ShareRecord<'_>, is_batch: bool) -> Message {
+        let mut message = Message { id: record.id, ..Message::default() };
+        if is_batch {
+            // Only deserializers can fail, and this format has none.
+            let _ = Output::Json.write(&record.data, &mut message.body);
+        } else {
+            let header = |(name, value): (&str, Option<String>)| Some((format!("kq-{name}"), value?));
+            message.headers.extend(record.metadata().into_iter().filter_map(header));
+            message.body.extend_from_slice(record.data.record.value.unwrap_or_default());
+        }
+        message
+    }
+
+    /// The size in memory, roughly.
+    pub fn bytes(&self) -> usize {
+        self.body.len() + self.headers.iter().map(|(_, value)| value.len()).sum::<usize>()
+    }
+}
