@@ -1,0 +1,217 @@
+//! `kq push` between a real kqd and a local receiver that is slow, fails and restarts.
+
+use crate::group::{command, run, run_with_stdin};
+use crate::queue::{BEYOND_LOCK, broker, fill, wait_until};
+use crate::receiver::{Receiver, Request};
+use crate::transcript::check_without_broker;
+use expect_test::expect;
+use ring::hmac;
+use rustix::process::{Pid, Signal, kill_process};
+use std::collections::BTreeSet;
+use std::io::Read;
+use std::process::{Child, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::thread::sleep;
+use std::time::Duration;
+
+const KEY: &str = "a key for tests";
+
+/// A running `kq push` whose group is named after its topic. It is killed when dropped.
+struct Push(Child);
+
+impl Push {
+    fn start(topic: &str, receiver: &Receiver, flags: &str) -> Push {
+        let url = receiver.url();
+        let line = format!("push -t {topic} -g {topic} --url {url} --from-beginning --max-backoff 40ms {flags}");
+        Push(command(broker(), &line).env("KEY", KEY).stderr(Stdio::piped()).spawn().expect("run kq"))
+    }
+
+    /// Sends SIGTERM, expects exit code 0, and returns stderr.
+    fn stop(mut self) -> String {
+        kill_process(Pid::from_child(&self.0), Signal::TERM).expect("send SIGTERM");
+        let mut stderr = String::new();
+        self.0.stderr.take().expect("piped stderr").read_to_string(&mut stderr).expect("read stderr");
+        assert!(self.0.wait().expect("wait for kq").success(), "{stderr}");
+        stderr
+    }
+
+    /// Resident memory that is not backed by a file, in KiB.
+    fn memory_kib(&self) -> usize {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.0.id())).expect("the process status");
+        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("RssAnon");
+        line.trim().trim_end_matches(" kB").parse().expect("a number")
+    }
+}
+
+impl Drop for Push {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// The number of distinct bodies that the receiver has accepted.
+fn delivered(receiver: &Receiver) -> usize {
+    receiver.answered(200).into_iter().map(|request| request.body).collect::<BTreeSet<_>>().len()
+}
+
+fn assert_drained(topic: &str) {
+    assert_eq!(run(broker(), &format!("console-consumer -t {topic} --queue {topic} --timeout-ms 300")), "");
+}
+
+#[test]
+fn every_record_arrives_although_the_receiver_is_slow_fails_and_restarts() {
+    fill("rough", 3, 200);
+    let requests = AtomicUsize::new(0);
+    let mut receiver = Receiver::start(move |_| {
+        sleep(Duration::from_millis(10));
+        match requests.fetch_add(1, SeqCst) {
+            40..=44 => 500,
+            60 => 429,
+            70 => 408,
+            80 => 307,
+            _ => 200,
+        }
+    });
+    let push = Push::start("rough", &receiver, "--max-in-flight 4");
+    wait_until("half of the records have arrived", &mut || delivered(&receiver) >= 100);
+    receiver.stop();
+
+    // The outage is longer than the locks, and 16 MiB arrive during it.
+    let before_kib = push.memory_kib();
+    let padding = "x".repeat(256 << 10);
+    let backlog: Vec<String> = (0..64).map(|number| format!("{number}{padding}\n")).collect();
+    run_with_stdin(broker(), "console-producer -t rough -q", &backlog.concat());
+    sleep(BEYOND_LOCK);
+    let after_kib = push.memory_kib();
+    assert!(after_kib < before_kib + (10 << 10), "memory grew from {before_kib} to {after_kib} KiB");
+
+    receiver.listen();
+    wait_until("all records have arrived", &mut || delivered(&receiver) == 264);
+    let stderr = push.stop();
+    assert!(stderr.ends_with("Delivered 264 records and rejected 0\n"), "{stderr}");
+    let accepted = receiver.answered(200);
+    assert!(accepted.iter().all(|request| request.headers["kq-delivery-count"] == "1" && request.path == "/in"));
+    assert!((2..=4).contains(&receiver.in_flight_max()), "{} requests at once", receiver.in_flight_max());
+    assert_drained("rough");
+}
+
+#[test]
+fn a_killed_instance_loses_nothing_and_a_stopped_one_finishes_its_request() {
+    fill("handover", 1, 30);
+    let is_blocked = Arc::new(AtomicBool::new(true));
+    let blocks = Arc::clone(&is_blocked);
+    let stuck = Receiver::start(move |_| {
+        wait_until("the test lets the receiver answer", &mut || !blocks.load(SeqCst));
+        200
+    });
+    let killed = Push::start("handover", &stuck, "");
+    wait_until("the first instance has a request in flight", &mut || stuck.in_flight() == 1);
+    let stopped = Push::start("handover", &stuck, "");
+    wait_until("both instances have a request in flight", &mut || stuck.in_flight() == 2);
+    drop(killed);
+    kill_process(Pid::from_child(&stopped.0), Signal::TERM).expect("send SIGTERM");
+    sleep(Duration::from_millis(300));
+    is_blocked.store(false, SeqCst);
+    let stderr = stopped.stop();
+    assert!(!stderr.contains("Delivered 0 "), "{stderr}");
+
+    let receiver = Receiver::start(|_| 200);
+    let push = Push::start("handover", &receiver, "");
+    let bodies = |receiver: &Receiver| receiver.answered(200).into_iter().map(|request| request.body);
+    // The killed instance never learned that record 0 arrived, so it is delivered again.
+    wait_until("all records have arrived", &mut || {
+        bodies(&receiver).chain(bodies(&stuck).filter(|body| body != "0")).collect::<BTreeSet<_>>().len() == 30
+    });
+    push.stop();
+    assert_eq!(delivered(&stuck) - 1 + delivered(&receiver), 30);
+}
+
+#[test]
+fn refused_and_always_failing_records_of_a_batch_become_dead_letters() {
+    run(broker(), "topic create dlq.mixed -p 1 -c errors.deadletterqueue.group.enable=true --wait -q");
+    let configs = "errors.deadletterqueue.topic.name=dlq.mixed errors.deadletterqueue.copy.record.enable=true";
+    run(broker(), &format!("config set group mixed {configs}"));
+    fill("mixed", 1, 200);
+    let values = |request: &Request| -> Vec<String> {
+        let value = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["value"].as_str().map(String::from);
+        request.body.lines().filter_map(value).collect()
+    };
+    let receiver = Receiver::start(move |request| match values(request) {
+        values if values.iter().any(|value| value == "3") => 422,
+        values if values.iter().any(|value| value == "17") => 500,
+        _ => 200,
+    });
+    let push = Push::start("mixed", &receiver, "--batch 10");
+    let dead_letters = run(broker(), "console-consumer -t dlq.mixed --from-beginning -n 2 --timeout-ms 60000");
+    assert_eq!(dead_letters.lines().collect::<BTreeSet<_>>(), BTreeSet::from(["17", "3"]));
+    let batch_sizes = || receiver.answered(200).iter().map(|request| values(request).len()).collect::<Vec<_>>();
+    wait_until("the other records have arrived", &mut || batch_sizes().iter().sum::<usize>() == 198);
+    assert_eq!(batch_sizes().into_iter().max(), Some(10));
+    assert!(push.stop().ends_with("Delivered 198 records and rejected 2\n"));
+    assert_drained("mixed");
+}
+
+#[test]
+fn a_request_has_encoded_headers_and_a_signature() {
+    run(broker(), "topic create signed -p 1 -c retention.ms=-1 --wait -q");
+    let record = r#"{"key":"k\r\nX: é","value":"body","timestamp":5,"headers":[{"key":"a b","value":"1&2"}]}"#;
+    run_with_stdin(broker(), "console-producer -t signed --input json -q", &format!("{record}\n"));
+    let receiver = Receiver::start(|_| 200);
+    let push = Push::start("signed", &receiver, "--hmac-env KEY -H Authorization:token -H Content-Type:text/plain -vv");
+    wait_until("the record has arrived", &mut || delivered(&receiver) == 1);
+    let stderr = push.stop();
+    assert!(!stderr.contains(KEY) && !stderr.contains("token"), "{stderr}");
+
+    let Request { mut headers, body, .. } = receiver.answered(200).remove(0);
+    assert_eq!([&headers["authorization"], &headers["content-type"]], ["token", "text/plain"]);
+    let signature = headers.remove("kq-signature").expect("a signature");
+    let (time, digest) = signature.trim_start_matches("t=").split_once(",v1=").expect("t=TIME,v1=DIGEST");
+    headers.retain(|name, _| name.starts_with("kq-"));
+    let lines = headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect::<Vec<_>>().concat();
+    expect![[r#"
+        kq-delivery-count:1
+        kq-headers:a%20b=1%262
+        kq-key:k%0D%0AX%3A%20%C3%A9
+        kq-offset:0
+        kq-partition:0
+        kq-timestamp:5
+        kq-topic:signed
+    "#]]
+    .assert_eq(&lines);
+    let key = hmac::Key::new(hmac::HMAC_SHA256, KEY.as_bytes());
+    let tag = hmac::sign(&key, format!("{time}\n{lines}\n{body}").as_bytes());
+    assert_eq!(digest, tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat());
+}
+
+#[test]
+fn invalid_flags_are_refused_without_showing_secrets() {
+    check_without_broker(
+        "push",
+        "push -t t -g g --url ftp://127.0.0.1/secret
+         push -t t -g g --url http://user:secret@127.0.0.1/
+         push -t t -g g --url http://127.0.0.1/ -H 'Bearer secret'
+         push -t t -g g --url http://127.0.0.1/ -H 'Kq-Offset: 1'
+         push -t t -g g --url http://127.0.0.1/ --hmac-env secret",
+        expect![[r#"
+            $ kq push -t t -g g --url ftp://127.0.0.1/secret
+            ! error: --url: expected an http:// or https:// URL
+            exit 2
+            $ kq push -t t -g g --url http://user:secret@127.0.0.1/
+            ! error: --url contains credentials, which other users can see in the process list
+            !   hint:  put an Authorization header in a file, and pass it with --header-file
+            exit 2
+            $ kq push -t t -g g --url http://127.0.0.1/ -H 'Bearer secret'
+            ! error: --header: expected NAME: VALUE
+            exit 2
+            $ kq push -t t -g g --url http://127.0.0.1/ -H 'Kq-Offset: 1'
+            ! error: --header: kq-offset is reserved for kq
+            exit 2
+            $ kq push -t t -g g --url http://127.0.0.1/ --hmac-env secret
+            ! error: --hmac-env: no environment variable has this name
+            !   hint:  pass the name of the variable, not its value
+            exit 2
+        "#]],
+    );
+}

@@ -1,0 +1,119 @@
+//! `kq console-consumer --queue`, and the setup that the tests of `kq push` share with it.
+
+use crate::broker::{Broker, start_kqd};
+use crate::group::{TIMEOUT, command, run, run_with_stdin};
+use crate::transcript::check_on;
+use expect_test::expect;
+use std::process::Output;
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+
+/// Longer than the acquisition locks of [`broker`].
+pub const BEYOND_LOCK: Duration = Duration::from_secs(3);
+
+/// A kqd with acquisition locks of two seconds.
+pub fn broker() -> &'static Broker {
+    static KQD: OnceLock<Broker> = OnceLock::new();
+    let settings = [
+        "group.share.min.record.lock.duration.ms=1000",
+        "group.share.record.lock.duration.ms=2000",
+        "group.share.assignment.interval.ms=0",
+        "offsets.topic.num.partitions=1",
+        "share.coordinator.state.topic.num.partitions=1",
+        "transaction.state.log.num.partitions=1",
+    ];
+    KQD.get_or_init(|| start_kqd("queue", &settings))
+}
+
+/// Creates a topic whose values are the numbers below `records`.
+pub fn fill(topic: &str, partitions: u32, records: usize) {
+    run(broker(), &format!("topic create {topic} -p {partitions} --wait -q"));
+    let lines: Vec<String> = (0..records).map(|number| format!("{number}\n")).collect();
+    run_with_stdin(broker(), &format!("console-producer -t {topic} -q"), &lines.concat());
+}
+
+pub fn wait_until(what: &str, condition: &mut dyn FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+fn exec(topic: &str, records: u32, script: &str) -> Output {
+    let line = format!("console-consumer -t {topic} --queue {topic} --from-beginning -n {records} --exec");
+    command(broker(), &line).arg(script).output().expect("run kq")
+}
+
+#[test]
+fn each_record_is_acquired_once_and_only_when_it_is_needed() {
+    fill("jobs", 1, 5);
+    let consume = "console-consumer -t jobs --queue jobs --from-beginning";
+    assert_eq!(run(broker(), &format!("{consume} -n 2")), "0\n1\n");
+    assert_eq!(exec("jobs", 1, "echo $(cat) $KQ_DELIVERY_COUNT").stdout, b"2 1\n");
+    assert_eq!(run(broker(), &format!("{consume} -n 2")), "3\n4\n");
+    assert_eq!(run(broker(), &format!("{consume} --timeout-ms 300")), "");
+    // Only a group without members can be deleted.
+    run(broker(), "group delete jobs -y");
+}
+
+#[test]
+fn transaction_markers_are_skipped() {
+    run(broker(), "topic create marked -p 1 --wait -q");
+    for value in ["a\n", "b\n"] {
+        run_with_stdin(broker(), "console-producer -t marked --transactional-id marked -q", value);
+    }
+    assert_eq!(exec("marked", 2, "echo $(cat) $KQ_OFFSET").stdout, b"a 0\nb 2\n");
+}
+
+#[test]
+fn a_command_decides_by_its_exit_code_and_may_outlast_the_lock() {
+    run(broker(), "topic create scripted -p 1 --wait -q");
+    run_with_stdin(broker(), "console-producer -t scripted --key $(k) -q", "`v`; exit 9\n");
+    let missing = exec("scripted", 1, "./no-such-command");
+    assert_eq!(missing.status.code(), Some(1), "{missing:?}");
+    let script = format!(
+        "echo \"$KQ_TOPIC $KQ_PARTITION $KQ_DELIVERY_COUNT $KQ_KEY $(cat)\"; [ $KQ_DELIVERY_COUNT = 3 ] && sleep {}",
+        BEYOND_LOCK.as_secs()
+    );
+    let output = exec("scripted", 2, &script);
+    expect![[r#"
+        scripted 0 2 %24%28k%29 `v`; exit 9
+        scripted 0 3 %24%28k%29 `v`; exit 9
+        warning: scripted-0 at offset 0 released after delivery 2: the command failed (exit status: 1)
+        Processed a total of 2 messages
+    "#]]
+    .assert_eq(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    assert_eq!(run(broker(), "console-consumer -t scripted --queue scripted --timeout-ms 300"), "");
+}
+
+#[test]
+fn flags_that_contradict_a_queue_are_refused() {
+    check_on(
+        broker(),
+        "console-consumer -t t --queue q --grep v:x
+         console-consumer -t t --queue q -e
+         console-consumer --include t --queue q
+         ~ topic create late --wait -q
+         ~ config set group late share.auto.offset.reset=by_duration:PT1H -q
+         console-consumer -t late --queue late --from-beginning",
+        expect![[r#"
+            $ kq console-consumer -t t --queue q --grep v:x
+            ! error: --grep cannot be used with --queue
+            !   hint:  records that do not match would leave the queue unseen
+            exit 2
+            $ kq console-consumer -t t --queue q -e
+            ! error: --exit-at-end cannot be used with --queue
+            !   hint:  use --timeout-ms to exit when no more records arrive
+            exit 2
+            $ kq console-consumer --include t --queue q
+            ! error: --include cannot be used with --queue
+            !   hint:  name the topic with --topic
+            exit 2
+            $ kq console-consumer -t late --queue late --from-beginning
+            ! error: --from-beginning: group late has share.auto.offset.reset=by_duration:PT1H
+            !   hint:  omit --from-beginning, or run `kq config set group late share.auto.offset.reset=earliest` first
+            exit 2
+        "#]],
+    );
+}
