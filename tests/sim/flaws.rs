@@ -3,13 +3,13 @@
 //! flaw. `KQ_FLAW` with a seed prints the trace, as in `KQ_FLAW=LateAnswerTaken KQ_LATE_ANSWER_SEED=0`.
 
 use crate::world::Verbosity;
-use crate::{CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, TRANSACTIONS, attempt, number};
+use crate::{CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, SHARES, TRANSACTIONS, attempt, number};
 use kq::flaw::{Flaw, Planted};
 
 /// Number of seeds within which each flaw must be detected.
 const SEEDS_MAX: u64 = 1_000;
 
-const FLAWS: [Flaw; 13] = [
+const FLAWS: [Flaw; 15] = [
     Flaw::OldEpochResumed,
     Flaw::EarlierFetchCounted,
     Flaw::JoiningNotCounted,
@@ -23,6 +23,8 @@ const FLAWS: [Flaw; 13] = [
     Flaw::VerificationSkipped,
     Flaw::MarkersNotResent,
     Flaw::MarkerNotRetried,
+    Flaw::AcceptAnsweredBeforeWrite,
+    Flaw::UnstoredOffsetsSkipped,
 ];
 
 /// Enables the flaw named by `KQ_FLAW`, for tracing one seed.
@@ -115,4 +117,14 @@ fn flaw_markers_not_resent() {
 #[test]
 fn flaw_marker_not_retried() {
     assert_detected(Flaw::MarkerNotRetried, TRANSACTIONS);
+}
+
+#[test]
+fn flaw_accept_answered_before_write() {
+    assert_detected(Flaw::AcceptAnsweredBeforeWrite, SHARES);
+}
+
+#[test]
+fn flaw_unstored_offsets_skipped() {
+    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES);
 }

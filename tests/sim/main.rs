@@ -1,13 +1,14 @@
 //! Deterministic simulator: runs the production core with a virtual clock, disks that lose unsynced writes, and clients
 //! that check every response.
 //!
-//! There are five simulations: producers and consumers, groups, the metadata quorum alone, multi-node clusters, and
-//! transactions on such clusters. A third of the clusters use ZooKeeper. A seed reproduces a failure:
+//! There are six simulations: producers and consumers, groups, the metadata quorum alone, multi-node clusters, and
+//! transactions and share groups on such clusters. A third of the clusters use ZooKeeper. A seed reproduces a failure:
 //! `KQ_SEED=17 cargo test --profile ci --test sim`, or `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`,
-//! `KQ_TXN_SEED=17`.
+//! `KQ_TXN_SEED=17`, `KQ_SHARE_SEED=17`.
 //!
 //! `KQ_SIM_SEEDS` sets the number of seeds, `KQ_CLUSTER_SEEDS` overrides it for clusters, and `KQ_FIRST_SEED` sets the
-//! first seed. `KQ_SIM_GO_ON` reports all failing seeds instead of stopping at the first.
+//! first seed. Share groups run half as many. `KQ_SIM_GO_ON` reports all failing seeds instead of stopping at the
+//! first.
 
 #![allow(clippy::disallowed_methods, reason = "environment variables select the seeds")]
 
@@ -44,6 +45,7 @@ fn seeds((name, _): Kind) -> u64 {
     let all = number("KQ_SIM_SEEDS").unwrap_or(SEEDS);
     match name {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
+        "KQ_SHARE_SEED" => all / 2,
         _ => all,
     }
 }
@@ -61,11 +63,14 @@ const QUORUM: Kind = ("KQ_QUORUM_SEED", quorum::run);
 const CLUSTER: Kind = ("KQ_CLUSTER_SEED", cluster::run);
 /// Transactional writers and `read_committed` consumers on a cluster.
 const TRANSACTIONS: Kind = ("KQ_TXN_SEED", cluster::transactions::run);
+/// Share consumers on a cluster.
+const SHARES: Kind = ("KQ_SHARE_SEED", cluster::shares::run);
 /// Scripted scenarios that random runs hit too rarely.
 const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::scenarios::earlier_fetch);
 const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::scenarios::late_answer);
 const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::scenarios::meeting_changes);
-const KINDS: [Kind; 8] = [DATA, GROUPS, QUORUM, CLUSTER, TRANSACTIONS, EARLIER_FETCH, LATE_ANSWER, MEETING_CHANGES];
+const KINDS: [Kind; 9] =
+    [DATA, GROUPS, QUORUM, CLUSTER, TRANSACTIONS, SHARES, EARLIER_FETCH, LATE_ANSWER, MEETING_CHANGES];
 
 /// Runs one seed. On failure, panics with the command that reproduces it.
 fn run_seed(kind: Kind, seed: u64, telling: Verbosity) -> Summary {
@@ -110,6 +115,7 @@ fn quarter(kind: Kind, first: u64) -> Option<Summary> {
         all.commits += summary.commits;
         all.transactions += summary.transactions;
         all.dropped += summary.dropped;
+        all.dead_letters += summary.dead_letters;
         all.slowest_ms = all.slowest_ms.max(summary.slowest_ms);
     }
     assert_eq!(failures, 0, "seeds failed");
@@ -144,6 +150,16 @@ fn transaction_quarter(first: u64) {
         all.crashes, all.transactions, all.reads, all.dropped, all.commits
     );
     let counts = [all.crashes, all.transactions, all.reads, all.dropped, all.commits];
+    assert!(!counts.contains(&0), "the simulation made no progress");
+}
+
+fn share_quarter(first: u64) {
+    let Some(all) = quarter(SHARES, first) else { return };
+    println!(
+        "{} crashes, {} assignments, {} records delivered, {} acknowledged, {} dead letters",
+        all.crashes, all.assignments, all.reads, all.commits, all.dead_letters
+    );
+    let counts = [all.crashes, all.assignments, all.reads, all.commits, all.dead_letters];
     assert!(!counts.contains(&0), "the simulation made no progress");
 }
 
@@ -233,6 +249,26 @@ fn transactions_third_quarter() {
 #[test]
 fn transactions_last_quarter() {
     transaction_quarter(3);
+}
+
+#[test]
+fn shares_first_quarter() {
+    share_quarter(0);
+}
+
+#[test]
+fn shares_second_quarter() {
+    share_quarter(1);
+}
+
+#[test]
+fn shares_third_quarter() {
+    share_quarter(2);
+}
+
+#[test]
+fn shares_last_quarter() {
+    share_quarter(3);
 }
 
 #[test]

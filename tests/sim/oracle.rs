@@ -2,6 +2,7 @@
 
 pub mod groups;
 pub mod offsets;
+pub mod shares;
 pub mod transactions;
 
 use kq::types::{Offset, TopicId};
@@ -70,9 +71,10 @@ pub struct Oracle {
     pub groups: BTreeMap<String, groups::Group>,
     /// Assignments received by members, for the run's summary.
     pub assignments: u64,
-    /// Offsets committed, for the run's summary.
+    /// Offsets committed or acknowledged, for the run's summary.
     pub commits: u64,
     pub transactions: transactions::Transactions,
+    pub shares: shares::Shares,
 }
 
 impl Oracle {

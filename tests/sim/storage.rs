@@ -8,6 +8,7 @@ use kq::config::BrokerSettings;
 use kq::event::{Effect, Input, LogName, QueryResult, StorageError, StorageQuery};
 use kq::log::memory::MemoryDisk;
 use kq::log::{DiskFile, DiskResult, LogConfig};
+use kq::share::SHARE_STATE_TOPIC;
 use kq::storage::{Job, JobResult, LogDir, LogManager, Pass, Worker};
 use kq::types::{Epoch, FileRange, LogId, META_LOG, Millis, Offset};
 use kq::wire::header::RequestHeader;
@@ -16,6 +17,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+
+/// The dead-letter topic of the share group simulation.
+pub const DEAD_LETTER_TOPIC: &str = "dlq.workers";
 
 pub enum StorageEvent {
     /// A worker takes its next job.
@@ -95,11 +99,14 @@ impl Storage {
     }
 
     /// Scales a log's settings down, so that segments roll and expire within a short run.
-    fn shrink(&self, config: &LogConfig) -> Arc<LogConfig> {
+    fn shrink(&self, log: LogId, config: &LogConfig) -> Arc<LogConfig> {
+        // The share coordinator prunes its own topic, and the final checks need every dead letter.
+        let is_kept = |name: &LogName| [SHARE_STATE_TOPIC, DEAD_LETTER_TOPIC].contains(&name.topic.as_str());
+        let expires = config.delete && !self.names.get(&log).is_some_and(is_kept);
         Arc::new(LogConfig {
             segment_bytes: self.segment_bytes,
             index_interval_bytes: self.index_interval_bytes,
-            retention_bytes: if config.delete { self.retention_bytes } else { -1 },
+            retention_bytes: if expires { self.retention_bytes } else { -1 },
             file_delete_delay_ms: 20,
             ..config.clone()
         })
@@ -110,9 +117,9 @@ impl Storage {
         match &mut effect {
             Effect::Open { log, name, config, .. } => {
                 self.names.insert(*log, name.clone());
-                *config = self.shrink(config);
+                *config = self.shrink(*log, config);
             }
-            Effect::Configure { config, .. } => *config = self.shrink(config),
+            Effect::Configure { log, config, .. } => *config = self.shrink(*log, config),
             Effect::Append { log, base_offset, epoch, batch, .. } if self.written.is_some() => {
                 let name = self.names[log].clone();
                 self.appending

@@ -91,12 +91,14 @@ pub struct Summary {
     pub crashes: u64,
     /// Assignments received by members.
     pub assignments: u64,
-    /// Offsets committed.
+    /// Offsets committed, or acknowledged by share consumers.
     pub commits: u64,
     /// Transactions committed.
     pub transactions: u64,
     /// Aborted records that `read_committed` consumers dropped.
     pub dropped: u64,
+    /// Records of a share group that are in its dead-letter topic.
+    pub dead_letters: u64,
     /// The longest recovery time of a cluster after all faults healed, in milliseconds.
     pub slowest_ms: u64,
 }

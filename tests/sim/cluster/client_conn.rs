@@ -9,6 +9,7 @@ use super::net::{Direction, Initiator, Packet};
 use super::observer::Observer;
 use super::quorum_admin::QuorumAdmin;
 use super::reassigner::Reassigner;
+use super::shares::{self, ShareAdmin, ShareConsumer, ShareMember};
 use super::transactions::{OffsetReader, TxnReader, TxnWriter};
 use super::{Cluster, Event};
 use crate::admin::Admin;
@@ -53,6 +54,12 @@ pub enum AnyClient {
     TxnReader(TxnReader),
     /// Fetches a group's offset with `require_stable`.
     OffsetReader(OffsetReader),
+    /// Configures a share group and polls its lag.
+    ShareAdmin(ShareAdmin),
+    /// Sends the heartbeats of a share group's member.
+    ShareMember(ShareMember),
+    /// Acquires and acknowledges the records of one partition.
+    ShareConsumer(ShareConsumer),
 }
 
 impl AnyClient {
@@ -69,6 +76,9 @@ impl AnyClient {
             AnyClient::TxnWriter(client) => client,
             AnyClient::TxnReader(client) => client,
             AnyClient::OffsetReader(client) => client,
+            AnyClient::ShareAdmin(client) => client,
+            AnyClient::ShareMember(client) => client,
+            AnyClient::ShareConsumer(client) => client,
         }
     }
 }
@@ -131,6 +141,8 @@ impl ClientConn {
             AnyClient::TxnWriter(writer) => writer.target(),
             AnyClient::TxnReader(reader) => reader.target(),
             AnyClient::OffsetReader(reader) => Target::CoordinatorOf(reader.group.clone()),
+            AnyClient::ShareAdmin(_) | AnyClient::ShareMember(_) => Target::CoordinatorOf(shares::GROUP.to_owned()),
+            AnyClient::ShareConsumer(consumer) => Target::LeaderOf(shares::QUEUE, consumer.partition),
             AnyClient::Admin(_)
             | AnyClient::QuorumAdmin(_)
             | AnyClient::Reassigner(_)
@@ -290,6 +302,12 @@ impl Cluster {
     }
 
     fn call(&mut self, seat: usize, conn: u64, act: impl FnOnce(&mut dyn Client, &mut Cx<'_>)) {
+        if let AnyClient::ShareConsumer(consumer) = &mut self.clients[seat].client {
+            consumer.conn = conn;
+        }
+        if matches!(self.clients[seat].client, AnyClient::ShareConsumer(_) | AnyClient::ShareAdmin(_)) {
+            self.observe_share_leaders();
+        }
         let changes_target = matches!(self.clients[seat].client, AnyClient::TxnWriter(_) | AnyClient::TxnReader(_));
         let target = changes_target.then(|| self.clients[seat].target());
         // A producer may have several requests in flight, so the current state counts too.

@@ -253,7 +253,7 @@ impl Cluster {
     }
 
     /// Possibly injects a fault at a critical point, where a crash would leave work half done: the first write of a
-    /// leader epoch, an AlterPartition request, or the sending of transaction markers.
+    /// leader epoch, an AlterPartition request, or the sending of transaction markers or share state.
     pub(super) fn critical_point(&mut self, h: usize) {
         if self.faults_ended
             || self.critical_fault_one_in == 0

@@ -7,6 +7,7 @@ use super::invariants::{compare, compare_keys, from};
 use super::{Cluster, Event};
 use crate::storage::Content;
 use kq::group::OFFSETS_TOPIC;
+use kq::share::SHARE_STATE_TOPIC;
 use kq::txn::STATE_TOPIC;
 use kq::types::Millis;
 use std::collections::BTreeMap;
@@ -46,9 +47,11 @@ impl Cluster {
             self.oracle.violated(format!("{name} never finishes"));
         }
         self.await_transaction_ends();
+        self.drain_share_group();
         self.await_convergence();
         self.read_everything();
         self.audit_transactions();
+        self.audit_dead_letters();
     }
 
     fn is_idle(&mut self) -> bool {
@@ -160,7 +163,7 @@ impl Cluster {
             let Some(process) = &mut host.process else { return Err(format!("n{} is not running", h + 1)) };
             for content in process.store.contents().expect("working disks") {
                 let known = self.topics.iter().any(|topic| topic.id == Some(content.name.topic_id));
-                if known || [OFFSETS_TOPIC, STATE_TOPIC].contains(&content.name.topic.as_str()) {
+                if known || [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC].contains(&content.name.topic.as_str()) {
                     logs.entry(content.name.dir_name()).or_default().push((h, content));
                 }
             }

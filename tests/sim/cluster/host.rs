@@ -87,6 +87,8 @@ pub struct Process {
     pub stopping: bool,
     /// The node keeps a replica offline, and its log asks the operator for `--accept-lost-logs`.
     pub misses_logs: bool,
+    /// Number of times that the share coordinator has refused a write of this leader, which then dropped its locks.
+    pub share_unloads: u64,
     /// Outgoing peer connections.
     pub peer_conns: BTreeMap<(NodeId, PeerChannel), u64>,
     /// Peer addresses.
@@ -230,6 +232,7 @@ impl Cluster {
             store,
             stopping: false,
             misses_logs: false,
+            share_unloads: 0,
             peer_conns: BTreeMap::new(),
             addresses: BTreeMap::new(),
             lost_at: BTreeMap::new(),
@@ -354,8 +357,10 @@ impl Cluster {
             {
                 self.invariants.begins_late(h, place);
             }
-            process.misses_logs |=
-                matches!(&effect, Effect::Note { message, .. } if message.contains("--accept-lost-logs"));
+            if let Effect::Note { message, .. } = &effect {
+                process.misses_logs |= message.contains("--accept-lost-logs");
+                process.share_unloads += u64::from(message.contains("share-partition unloaded"));
+            }
             match process.store.submit(now, effect) {
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.replied(h, conn.0, slot, chunks),
                 Some(Effect::Close { conn, reason }) => self.close(h, conn.0, &reason),
@@ -371,7 +376,9 @@ impl Cluster {
                     }
                 },
                 Some(Effect::Send { node, lane, frame }) => {
-                    if frame.starts_with(&ALTER_PARTITION.to_be_bytes()) || lane == PeerChannel::Markers {
+                    if frame.starts_with(&ALTER_PARTITION.to_be_bytes())
+                        || matches!(lane, PeerChannel::Markers | PeerChannel::Share)
+                    {
                         self.critical_point(h);
                     }
                     self.send(h, node, lane, frame);

@@ -16,6 +16,7 @@ mod observer;
 mod quorum_admin;
 mod reassigner;
 pub mod scenarios;
+pub mod shares;
 pub mod transactions;
 
 use crate::admin::Admin;
@@ -137,6 +138,7 @@ fn run_scenario(mut cluster: Cluster, telling: Verbosity, life: impl FnOnce(&mut
         None => Ok(Summary {
             acks: cluster.oracle.acks,
             reads: cluster.oracle.reads,
+            assignments: cluster.oracle.assignments,
             commits: cluster.oracle.commits,
             transactions: cluster.oracle.transactions.committed(),
             dropped: cluster.oracle.transactions.dropped,

@@ -69,6 +69,19 @@ pub struct Conn {
 }
 
 impl Conn {
+    /// The index of the client that opened the connection, unless a node did.
+    pub fn client(&self) -> Option<usize> {
+        match self.near {
+            Initiator::Client(index) => Some(index),
+            Initiator::Node(..) => None,
+        }
+    }
+
+    /// Whether the accepting node has the connection open.
+    pub fn is_accepted(&self) -> bool {
+        self.far_open
+    }
+
     /// The receiving host in this direction, or `None` for a client.
     pub fn host_at(&self, way: Direction) -> Option<usize> {
         match (way, self.near) {
@@ -383,7 +396,7 @@ impl Cluster {
         if let Initiator::Client(seat) = conn.near
             && !matches!(
                 self.clients[seat].client,
-                AnyClient::Admin(_) | AnyClient::QuorumAdmin(_) | AnyClient::Reassigner(_)
+                AnyClient::Admin(_) | AnyClient::QuorumAdmin(_) | AnyClient::Reassigner(_) | AnyClient::ShareAdmin(_)
             )
         {
             let name = self.clients[seat].client.client().name();

@@ -8,7 +8,6 @@ use kq::api::alter_partition_reassignments::{
 use kq::api::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse, TopicPartitions};
 use kq::error::ErrorCode;
 use kq::group::OFFSETS_TOPIC;
-use kq::txn::STATE_TOPIC;
 use kq::types::{Millis, NodeId};
 
 const REASSIGN_VERSION: i16 = 1;
@@ -30,8 +29,8 @@ pub struct Reassigner {
     /// The last reassigned partition, which awaits a preferred leader election.
     moved: Option<(String, i32)>,
     asked: Option<ReassignerRequest>,
-    /// Transaction coordinators move too.
-    moves_state_topic: bool,
+    /// The topic of the transaction or share coordinators, if they move too.
+    state_topic: Option<&'static str>,
 }
 
 impl Reassigner {
@@ -40,21 +39,14 @@ impl Reassigner {
         Reassigner { nodes, rest_ms_max: Some(rest_ms_max), ..Reassigner::scripted() }
     }
 
-    /// Like [`Reassigner::new`], for a cluster that uses transactions.
-    pub fn with_state_topic(nodes: usize, rest_ms_max: Millis) -> Reassigner {
-        Reassigner { moves_state_topic: true, ..Reassigner::new(nodes, rest_ms_max) }
+    /// Like [`Reassigner::new`], for a cluster that uses transactions or share groups.
+    pub fn with_state_topic(nodes: usize, rest_ms_max: Millis, state_topic: &'static str) -> Reassigner {
+        Reassigner { state_topic: Some(state_topic), ..Reassigner::new(nodes, rest_ms_max) }
     }
 
     /// Creates a client that only acts on commands.
     pub fn scripted() -> Reassigner {
-        Reassigner {
-            nodes: REPLICAS,
-            rest_ms_max: None,
-            command: None,
-            moved: None,
-            asked: None,
-            moves_state_topic: false,
-        }
+        Reassigner { nodes: REPLICAS, rest_ms_max: None, command: None, moved: None, asked: None, state_topic: None }
     }
 
     /// Assigns the first partition to these replicas and elects the first as leader.
@@ -72,8 +64,7 @@ impl Reassigner {
         match cx.topics.get(index) {
             Some(topic) if self.command.is_some() => (topic.name.clone(), 0),
             Some(topic) => (topic.name.clone(), cx.rng.below(i64::from(topic.partitions)) as i32),
-            None if self.moves_state_topic && cx.rng.one_in(2) => (STATE_TOPIC.to_owned(), 0),
-            None => (OFFSETS_TOPIC.to_owned(), 0),
+            None => (self.state_topic.filter(|_| cx.rng.one_in(2)).unwrap_or(OFFSETS_TOPIC).to_owned(), 0),
         }
     }
 

@@ -24,7 +24,7 @@ use crate::oracle::Cleanup;
 use crate::rng::Rng;
 use crate::world::{Summary, Verbosity};
 use kq::event::{Input, Peer};
-use kq::txn::Protocol;
+use kq::txn::{Protocol, STATE_TOPIC};
 use kq::types::{ConnId, Millis};
 use reader::Audit;
 
@@ -78,9 +78,8 @@ fn new_cluster(seed: u64) -> Cluster {
     for (index, topic) in topics.iter().enumerate() {
         clients.extend((0..topic.partitions).map(|partition| AnyClient::TxnReader(TxnReader::new((index, partition)))));
     }
-    clients.extend(
-        profile.moves_ms.map(|pause_ms| AnyClient::Reassigner(Reassigner::with_state_topic(brokers, pause_ms))),
-    );
+    let reassigner = |pause_ms| Reassigner::with_state_topic(brokers, pause_ms, STATE_TOPIC);
+    clients.extend(profile.moves_ms.map(reassigner).map(AnyClient::Reassigner));
     let zookeeper = (seed % ENSEMBLE_ONE_IN == 2).then(|| SimZooKeeper::new(brokers, 60 + rng.below(140)));
     let state_partitions = 1 + rng.below(2);
     let roles = vec![Role::Both; brokers];
