@@ -5,10 +5,10 @@ mod meta;
 mod quotas;
 mod rules;
 mod sasl;
+mod share;
 mod wiring;
 
-use crate::trio::world::World;
-use kq::api::Api;
+use crate::trio::world::{World, call};
 use kq::api::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use kq::security::acl::{Operation, PatternType, Permission, ResourceKind};
@@ -32,12 +32,6 @@ fn connect_as(world: &mut World, id: NodeId, user: &str) -> ConnId {
     let conn = world.connect(id);
     world.node(id).set_certificate_principal(conn, user);
     conn
-}
-
-/// Sends a request and returns its response. The frame is leaked, so that the response can borrow from it.
-fn call<A: Api>(world: &mut World, conn: ConnId, version: i16, request: &A::Request<'_>) -> A::Response<'static> {
-    let body: &'static [u8] = world.ask(conn, version, request, <[u8]>::to_vec).leak();
-    <A::Response<'static> as Message<'static>>::read(body, version).expect("a valid response")
 }
 
 /// Creates a literal ACL for any host as `admin`, and waits until every node has it.

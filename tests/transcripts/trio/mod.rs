@@ -7,6 +7,7 @@ mod full;
 mod monitoring;
 mod producers;
 mod rules;
+mod share;
 mod throttles;
 mod transactions;
 pub mod world;

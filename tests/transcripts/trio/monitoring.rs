@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Values by series, written as the name followed by the label values.
 #[derive(Default)]
-struct Samples {
+pub(super) struct Samples {
     values: BTreeMap<String, f64>,
     slices: usize,
 }
@@ -24,7 +24,7 @@ impl Sink for Samples {
 
 impl Samples {
     #[track_caller]
-    fn check(&self, expected: &[(&str, u32)]) {
+    pub(super) fn check(&self, expected: &[(&str, u32)]) {
         for (series, value) in expected {
             assert_eq!(self.values.get(*series), Some(&f64::from(*value)), "{series} in {:#?}", self.values);
         }
@@ -32,7 +32,7 @@ impl Samples {
 }
 
 /// Scrapes the nodes and sums their series.
-fn scrape(world: &mut World, ids: &[NodeId]) -> Samples {
+pub(super) fn scrape(world: &mut World, ids: &[NodeId]) -> Samples {
     let mut samples = Samples::default();
     for id in ids {
         let mut cursor = MetricsCursor::default();

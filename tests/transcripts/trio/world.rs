@@ -1,6 +1,7 @@
 //! In-memory cluster with lossless, instant connections and disks. Time advances only to the nodes' deadlines.
 
 use super::disk::Disk;
+use kq::api::Api;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, parse_properties};
 use kq::event::*;
@@ -80,6 +81,12 @@ pub struct World {
 
 fn default_peer(listener: usize) -> Peer {
     Peer { listener, host: "h".to_owned() }
+}
+
+/// Sends a request and returns its response. The frame is leaked, so that the response can borrow from it.
+pub fn call<A: Api>(world: &mut World, conn: ConnId, version: i16, request: &A::Request<'_>) -> A::Response<'static> {
+    let body: &'static [u8] = world.ask(conn, version, request, <[u8]>::to_vec).leak();
+    <A::Response<'static> as Message<'static>>::read(body, version).expect("a valid response")
 }
 
 impl World {
@@ -222,6 +229,16 @@ impl World {
         self.nodes[&id].node.as_ref().is_some_and(Node::is_ready)
     }
 
+    /// The ready node with the lowest id.
+    pub fn first_ready(&self) -> NodeId {
+        self.nodes.keys().copied().find(|id| self.is_ready(*id)).expect("a ready node")
+    }
+
+    /// Whether a response waits on a client's connection.
+    pub fn has_reply(&self, conn: ConnId) -> bool {
+        self.replies.iter().any(|(to, _)| *to == conn)
+    }
+
     pub fn unclean_elections(&self) -> u64 {
         self.nodes.values().filter_map(|place| place.node.as_ref()).map(Node::unclean_elections).sum()
     }
@@ -311,7 +328,7 @@ impl World {
     }
 
     pub fn reply<T>(&mut self, conn: ConnId, key: i16, flexible: bool, read: impl FnOnce(&[u8]) -> T) -> T {
-        let came = self.run(60_000, |world| world.replies.iter().any(|(to, _)| *to == conn));
+        let came = self.run(60_000, |world| world.has_reply(conn));
         assert!(came, "no reply to request {key}: {:#?}", self.log_lines);
         let at = self.replies.iter().position(|(to, _)| *to == conn).expect("a response");
         let (_, bytes) = self.replies.remove(at).expect("a response");
@@ -420,6 +437,7 @@ impl World {
         line.next_slot += 1;
         let listener = match lane {
             PeerChannel::Fetch | PeerChannel::Verify | PeerChannel::Markers => PLAINTEXT,
+            PeerChannel::Share | PeerChannel::DeadLetters => PLAINTEXT,
             PeerChannel::Quorum | PeerChannel::Observe | PeerChannel::Control => CONTROLLER,
         };
         self.in_flight.push_back(InFlight::Frame { to: node, conn, slot, peer: default_peer(listener), bytes });

@@ -2,7 +2,7 @@
 
 mod consumer;
 mod coordinator;
-mod producer;
+pub(super) mod producer;
 mod reads;
 mod writes;
 
@@ -49,18 +49,18 @@ fn three_nodes() -> (World, Roles) {
 }
 
 impl World {
-    fn await_ready(&mut self, ids: &[NodeId]) {
+    pub(super) fn await_ready(&mut self, ids: &[NodeId]) {
         assert!(self.run(30_000, |world| ids.iter().all(|id| world.is_ready(*id))), "{:#?}", self.log_lines);
         self.settle();
     }
 
-    fn settle(&mut self) {
+    pub(super) fn settle(&mut self) {
         self.run(SETTLE_MS, |_| false);
     }
 
     /// Repeats `attempt` until it has a result.
     #[track_caller]
-    fn retry<T>(&mut self, mut attempt: impl FnMut(&mut World) -> Option<T>) -> T {
+    pub(super) fn retry<T>(&mut self, mut attempt: impl FnMut(&mut World) -> Option<T>) -> T {
         for _ in 0..600 {
             if let Some(result) = attempt(self) {
                 return result;
@@ -71,7 +71,7 @@ impl World {
     }
 
     /// Cuts the power of these nodes and starts them again. Held requests are lost.
-    fn power_cycle(&mut self, ids: &[NodeId]) {
+    pub(super) fn power_cycle(&mut self, ids: &[NodeId]) {
         ids.iter().for_each(|id| self.kill(*id));
         self.release();
         ids.iter().for_each(|id| self.start(*id));
@@ -79,7 +79,12 @@ impl World {
     }
 
     /// Creates a topic with one partition. Its first replica is the leader.
-    fn create_on(&mut self, name: &'static str, replicas: &[NodeId], configs: &[(&'static str, &'static str)]) {
+    pub(super) fn create_on(
+        &mut self,
+        name: &'static str,
+        replicas: &[NodeId],
+        configs: &[(&'static str, &'static str)],
+    ) {
         let config = |&(name, value): &(&'static str, &'static str)| CreatableTopicConfig {
             name: name.into(),
             value: Some(value.into()),
