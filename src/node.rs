@@ -9,6 +9,7 @@ use crate::group::CoordinatorStats;
 use crate::meta::InitialCredential;
 use crate::meta::feature;
 use crate::metrics::Sink;
+use crate::record::ValidationSummary;
 use crate::security::principal::Principal;
 use crate::security::sasl::TokenValidator;
 use crate::share::SHARE_STATE_TOPIC;
@@ -221,6 +222,12 @@ impl Node {
         self.broker.connections.bytes()
     }
 
+    /// The bytes decompressed to validate a connection's last Produce request, or 0 if a summary would not have helped.
+    /// The daemon uses it to choose the connections for [`Node::step_summarized`].
+    pub fn decompressed_bytes(&self, conn: ConnId) -> usize {
+        self.broker.connections.decompressed_bytes(conn)
+    }
+
     /// The impact of stopping this broker, according to its metadata.
     pub fn before_restart(&self) -> BeforeRestart {
         self.broker.cache().before_restart()
@@ -270,6 +277,21 @@ impl Node {
             _ => broker.on_input(input, out),
         }
         self.finish_step(now, earlier, out);
+    }
+
+    /// Like [`Node::step`] for a frame, with the result of [`api::produce::summarize`] for the same bytes. The effects
+    /// are the same, but the checks that the summary covers are not repeated.
+    pub fn step_summarized<'a>(
+        &mut self,
+        now: Millis,
+        frame: api::Frame<'a>,
+        summary: ValidationSummary,
+        out: &mut Vec<Effect<'a>>,
+    ) {
+        let api::Frame { conn, slot, peer, bytes } = frame;
+        self.broker.connections.set_summary(conn, slot, summary);
+        self.step(now, Input::Frame { conn, slot, peer, bytes }, out);
+        self.broker.connections.drop_unused_summary(conn, slot);
     }
 
     /// Runs the work that follows every input. The effects of this step begin at `out[earlier]`.

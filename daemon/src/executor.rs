@@ -12,6 +12,7 @@ use crate::logging::{self, LogLimit};
 use crate::net::connection::ClientConnections;
 use crate::net::outbound::{FilePart, Part};
 use crate::net::peers::Peers;
+use crate::net::threads::NetworkThreads;
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
@@ -46,6 +47,7 @@ pub struct EffectExecutor {
     pub connections: ClientConnections,
     /// Outgoing connections to other nodes.
     pub peers: Peers,
+    pub network: NetworkThreads,
     /// The TLS stores and threads.
     pub relays: Relays,
     /// Finished TLS handshakes, with the subjects of the clients' certificates.
@@ -97,6 +99,7 @@ impl EffectExecutor {
         EffectExecutor {
             connections: ClientConnections::default(),
             peers: Peers::default(),
+            network: NetworkThreads::new(&settings, mailbox.clone(), relays.clone()),
             relays: relays.clone(),
             handshakes: Vec::new(),
             zookeeper,
@@ -155,6 +158,7 @@ impl EffectExecutor {
                     }
                     Effect::Settings { settings } => {
                         self.workers.configure(&settings);
+                        self.network.configure(&settings);
                         self.settings = settings;
                     }
                     Effect::Stopped => self.stopped = true,
@@ -217,6 +221,7 @@ impl EffectExecutor {
                 }
                 self.storage.complete(self.now, result);
             }
+            Completion::Network(result) => self.network.complete(result),
             Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
             Completion::Handshake { conn, subject } => self.handshakes.push((conn, subject)),
             Completion::Login(result) => self.peers.continue_login(self.now, result),

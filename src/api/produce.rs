@@ -4,8 +4,11 @@
 //! (KAFKA-18659). v10 adds leader hints (KIP-951), v12 the second transaction protocol (KIP-890), and v13
 //! topic ids (KIP-516).
 
+mod summarize;
 mod validate;
 mod verify;
+
+pub use summarize::summarize;
 
 use super::metadata::is_internal;
 use super::{Api, Context};
@@ -124,7 +127,7 @@ pub(super) fn handle<'a>(
         }
     }
     let sender = Sender { to: cx.to, listener: cx.peer.listener, is_admin: cx.client_id == ADMIN_CLIENT };
-    let mut checks = Checks::default();
+    let mut checks = Checks { summary: broker.connections.take_summary(cx.to.conn, cx.to.slot), ..Checks::default() };
     if broker.state.settings.security.authorizer.is_some() && cx.to.version >= 13 {
         let topics = request.topic_data.iter().enumerate();
         let unknown = topics.filter(|(_, topic)| broker.state.image.topic_by_id(topic.topic_id).is_none());
@@ -185,7 +188,11 @@ fn append_and_respond<'a>(
                         }
                     };
                     let appended = checked.map_err(BatchRejection::from).and_then(|()| {
-                        broker.replicas.append_produced(cx, log, acks, bytes, checks.validated.remove(&(t, p)))
+                        let validation = checks.validated.remove(&(t, p));
+                        match checks.summary {
+                            Some(_) => broker.replicas.append_summarized(cx, log, acks, bytes, validation),
+                            None => broker.replicas.append_produced(cx, log, acks, bytes, validation),
+                        }
                     });
                     appended.inspect(|info| waits.push(Wait { log, until: info.end, place: (t, p), batch }))
                 }

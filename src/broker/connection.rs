@@ -5,6 +5,7 @@
 //! one by one.
 
 use crate::event::{Effect, Peer};
+use crate::record::ValidationSummary;
 use crate::types::{ConnId, NodeId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -81,6 +82,10 @@ pub struct Connections {
     queue_count: usize,
     bytes: usize,
     orphaned: usize,
+    /// By connection and slot, for the Produce request that is being dispatched and for deferred ones.
+    summaries: BTreeMap<(ConnId, u64), ValidationSummary>,
+    /// The decompression work of each open connection's last Produce request, if it had any.
+    decompressed_bytes: BTreeMap<ConnId, usize>,
 }
 
 impl Connections {
@@ -108,6 +113,35 @@ impl Connections {
     /// Whether closed connections have left so much work queued that no more is offloaded.
     pub fn is_overloaded(&self) -> bool {
         self.orphaned >= ORPHANED_CONNS_MAX
+    }
+
+    /// Keeps the summary of a Produce request for its handler.
+    pub(crate) fn set_summary(&mut self, conn: ConnId, slot: u64, summary: ValidationSummary) {
+        self.summaries.insert((conn, slot), summary);
+    }
+
+    pub(crate) fn take_summary(&mut self, conn: ConnId, slot: u64) -> Option<ValidationSummary> {
+        self.summaries.remove(&(conn, slot))
+    }
+
+    /// Drops the summary of a request that was just dispatched, unless the request was deferred.
+    pub(crate) fn drop_unused_summary(&mut self, conn: ConnId, slot: u64) {
+        let queue = self.by_id.get(&conn).and_then(|c| c.queues[OrderingClass::Produce as usize].as_ref());
+        if queue.and_then(|queue| queue.deferred.back()).is_none_or(|request| request.slot != slot) {
+            self.summaries.remove(&(conn, slot));
+        }
+    }
+
+    pub(crate) fn decompressed_bytes(&self, conn: ConnId) -> usize {
+        self.decompressed_bytes.get(&conn).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn set_decompressed_bytes(&mut self, conn: ConnId, bytes: usize) {
+        if bytes == 0 {
+            self.decompressed_bytes.remove(&conn);
+        } else if !self.is_orphaned(conn) {
+            self.decompressed_bytes.insert(conn, bytes);
+        }
     }
 
     /// Defers the request and returns true if another one is active. It is dispatched again by [`Effect::Again`].
@@ -142,6 +176,7 @@ impl Connections {
         let Some(entry) = connection.queues.iter_mut().find(is_active) else { return };
         let Some(queue) = entry else { return };
         self.bytes -= queue.bytes;
+        self.summaries.remove(&(conn, slot));
         if let Some(next) = queue.deferred.pop_front() {
             (queue.slot, queue.bytes) = (next.slot, next.bytes.len());
             return out.push(next.redispatch());
@@ -201,6 +236,7 @@ impl Connections {
     /// Drops a closed connection, and returns the broker that used it. Its Produce requests stay queued, for those with
     /// `acks=0`.
     pub fn disconnected(&mut self, conn: ConnId) -> Option<NodeId> {
+        self.decompressed_bytes.remove(&conn);
         let Connection { queues: [produce, controller], broker, is_orphaned, .. } = self.by_id.remove(&conn)?;
         if let Some(queue) = controller {
             self.queue_count -= 1;
@@ -217,6 +253,22 @@ impl Connections {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_summary_is_kept_only_while_its_request_is_deferred() {
+        let (mut connections, mut out, conn) = (Connections::default(), Vec::new(), ConnId(1));
+        connections.acquire(OrderingClass::Produce, conn, 0, 0);
+        let request = DeferredRequest { conn, slot: 1, peer: Peer { listener: 0, host: String::new() }, bytes: vec![] };
+        assert!(connections.defer_if_blocked(OrderingClass::Produce, conn, 1, || request));
+        for slot in [1, 2] {
+            connections.set_summary(conn, slot, ValidationSummary::EMPTY);
+            connections.drop_unused_summary(conn, slot);
+        }
+        connections.release(conn, 0, &mut out);
+        assert_eq!(connections.summaries.keys().collect::<Vec<_>>(), [&(conn, 1)]);
+        connections.release(conn, 1, &mut out);
+        assert!(connections.summaries.is_empty());
+    }
 
     #[test]
     fn orphaned_requests_are_counted_until_released() {

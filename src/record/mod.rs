@@ -24,6 +24,7 @@ pub mod producer;
 pub mod records;
 mod scan;
 mod stream;
+pub(crate) mod summary;
 pub(crate) mod transactions;
 
 pub use batch::{BatchHeader, Batches, HEADER_BYTES, TimestampType, batches, check, check_produced};
@@ -32,6 +33,7 @@ pub use compress::Codec;
 pub use error::RecordError;
 pub use marker::Marker;
 pub use records::{Decoded, Headers, Record, Records, decode};
+pub use summary::ValidationSummary;
 
 #[cfg(test)]
 mod golden;

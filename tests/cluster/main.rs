@@ -16,6 +16,7 @@ mod group_configs;
 mod groups;
 mod hostile;
 mod limits;
+mod network_threads;
 mod observability;
 mod roles;
 mod settings;

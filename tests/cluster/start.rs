@@ -142,7 +142,7 @@ fn a_server_properties_file_of_kafkas_starts_it_unchanged() {
         "# as Kafka ships it, but for the paths and the ports\n\
          process.roles=broker,controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=localhost:{port}\n\
          listeners=PLAINTEXT://localhost:0,CONTROLLER://:{port}\ninter.broker.listener.name=PLAINTEXT\n\
-         controller.listener.names=CONTROLLER\nnum.network.threads=3\nnum.io.threads=8\n\
+         controller.listener.names=CONTROLLER\nbackground.threads=10\nnum.io.threads=8\n\
          socket.send.buffer.bytes=102400\nsocket.receive.buffer.bytes=102400\nsocket.request.max.bytes=104857600\n\
          num.partitions=1\nnum.recovery.threads.per.data.dir=2\noffsets.topic.replication.factor=1\n\
          transaction.state.log.min.isr=1\n\
@@ -155,7 +155,7 @@ fn a_server_properties_file_of_kafkas_starts_it_unchanged() {
     command.arg(&file).args(["--override", "http.listener=127.0.0.1:0", "--ready"]);
     let broker = Broker::run(command, dir.path());
     assert_eq!(broker.client().create("t", 1, &[]), 0);
-    assert!(broker.server_log().contains("num.network.threads is accepted"), "{}", broker.server_log());
+    assert!(broker.server_log().contains("background.threads is accepted"), "{}", broker.server_log());
     assert_eq!(broker.stop(), Some(0));
 }
 

@@ -122,7 +122,7 @@ impl EventLoop {
         let on_handshake = move |subject: Option<String>| mailbox.post(Completion::Handshake { conn: id, subject });
         epoll::delete(&self.epoll, &link.out.socket)?;
         let tcp = link.out.socket.try_clone()?;
-        link.out.socket = executor.relays.accept(tcp, &ip.to_string(), listener, Box::new(on_handshake))?;
+        link.out.socket = executor.relays.accept(tcp, &ip.to_string(), listener, Box::new(on_handshake))?.into();
         epoll::add(&self.epoll, &link.out.socket, EventData::new_u64(id.0), link.interest)?;
         Ok(())
     }

@@ -5,6 +5,7 @@ mod acceptor;
 mod admission;
 mod config_reload;
 mod memory_pool;
+mod offload;
 mod peers;
 mod requests;
 mod scrapes;
@@ -205,7 +206,7 @@ impl EventLoop {
         }
         // A broker that is still opening its logs has no requests to finish.
         let stopped = self.executor.stopped || (self.signals_seen > 0 && !self.executor.ready);
-        Ok(stopped.then_some(LoopExit::Stopped))
+        Ok((stopped && !self.executor.network.is_writing()).then_some(LoopExit::Stopped))
     }
 
     fn wait(&mut self) -> Result<(), String> {
@@ -255,11 +256,12 @@ impl EventLoop {
             if flags.intersects(EventFlags::IN | EventFlags::HUP | EventFlags::ERR) {
                 self.readable.push(id);
             }
-        } else if flags.intersects(EventFlags::HUP | EventFlags::ERR) {
+        } else if flags.intersects(EventFlags::HUP | EventFlags::ERR) && !link.is_read_offloaded {
             // The client is gone, and no read is pending that would detect it.
             self.disconnected.push(id);
         }
         if flags.contains(EventFlags::OUT) {
+            link.awaits_writable = false;
             self.executor.connections.mark_dirty(id);
         }
     }
@@ -330,7 +332,8 @@ impl EventLoop {
         let Some(link) = self.executor.connections.get(id) else { return };
         // A client that is waiting for the broker is not idle.
         let is_throttled = link.memory_throttled || link.muted_until > now;
-        let busy = (is_throttled || link.out.waiting() > 0 && !link.out.has_unsent()) && idle_ms >= 0;
+        let is_offloaded = link.is_read_offloaded || link.out.is_lent();
+        let busy = (is_throttled || is_offloaded || link.out.waiting() > 0 && !link.out.has_unsent()) && idle_ms >= 0;
         let due = if busy { now + idle_ms.max(1) } else { link.last_active.saturating_add(idle_ms.max(0)) };
         if idle_ms < 0 {
             self.executor.timers.add(now + 60_000, Timer::Idle(id));
@@ -372,6 +375,30 @@ impl EventLoop {
         }
     }
 
+    /// Counts the bytes of a write and acts on its end. Returns whether the connection is still usable.
+    fn finish_write(&mut self, id: ConnId, sent: u64, end: WriteEnd) -> bool {
+        let executor = &mut self.executor;
+        let Some(link) = executor.connections.get(id) else { return false };
+        if sent > 0 {
+            link.mark_active(executor.now);
+            executor.metrics.bytes_out += sent;
+        }
+        match end {
+            WriteEnd::Done | WriteEnd::Blocked => {}
+            WriteEnd::Cold(file, position, length) => {
+                link.cold = true;
+                executor.metrics.cold_reads += 1;
+                executor.warm(id, file, position, length);
+            }
+            WriteEnd::Broken(why) => {
+                tracing::debug!("closed a connection: {why}");
+                self.disconnected.push(id);
+                return false;
+            }
+        }
+        true
+    }
+
     fn flush(&mut self, id: ConnId) {
         let executor = &mut self.executor;
         let now = executor.now;
@@ -381,24 +408,12 @@ impl EventLoop {
             link.muted_until = link.muted_until.max(now + Millis::from(throttle_ms));
             executor.timers.add(link.muted_until, Timer::Unmute(id));
         }
-        if !link.cold {
+        let may_write = !link.cold && !link.awaits_writable && !link.out.is_lent();
+        if may_write && !self.offload_write(id) {
+            let Some(link) = self.executor.connections.get(id) else { return };
             let (sent, end) = link.out.write();
-            if sent > 0 {
-                link.mark_active(now);
-                executor.metrics.bytes_out += sent;
-            }
-            match end {
-                WriteEnd::Done | WriteEnd::Blocked => {}
-                WriteEnd::Cold(file, position, length) => {
-                    link.cold = true;
-                    executor.metrics.cold_reads += 1;
-                    executor.warm(id, file, position, length);
-                }
-                WriteEnd::Broken(why) => {
-                    tracing::debug!("closed a connection: {why}");
-                    self.disconnected.push(id);
-                    return;
-                }
+            if !self.finish_write(id, sent, end) {
+                return;
             }
         }
         let Some(link) = self.executor.connections.get(id) else { return };

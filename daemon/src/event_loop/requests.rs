@@ -11,10 +11,10 @@ use crate::net::admission::Admission;
 use crate::net::connection::index_of;
 use crate::net::inbound::{NextFrame, READ_BYTES_MAX, ReadEnd};
 use crate::net::peers::NODE_FRAME_BYTES_MAX;
-use kq::api::Api;
 use kq::api::api_versions::ApiVersions;
 use kq::api::sasl_authenticate::SaslAuthenticate;
 use kq::api::sasl_handshake::SaslHandshake;
+use kq::api::{Api, Frame};
 use kq::event::{Input, Level};
 use kq::types::ConnId;
 use rustix::fd::AsFd;
@@ -46,6 +46,7 @@ pub(super) struct Staged {
 impl EventLoop {
     /// Reads the ready connections and stages their frames.
     pub(super) fn receive(&mut self) {
+        self.finish_offloaded();
         for id in std::mem::take(&mut self.resumed) {
             self.take_frames(id);
             self.executor.connections.mark_dirty(id);
@@ -58,24 +59,36 @@ impl EventLoop {
                 self.executor.connections.mark_dirty(id);
                 continue;
             }
+            let is_admitted = link.admission == Admission::Admitted;
+            if is_admitted && self.offload_read(id) {
+                continue;
+            }
+            let Some(link) = self.executor.connections.get(id) else { continue };
             let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) else { continue };
             // Before the login, the length prefix is checked before the buffer may grow.
-            let bytes_max = if link.admission == Admission::Admitted { READ_BYTES_MAX } else { 1 };
+            let bytes_max = if is_admitted { READ_BYTES_MAX } else { 1 };
             let (n, end) = inbound.read_until(link.out.socket.as_fd(), &mut self.buffers, bytes_max);
-            link.received(n, now);
-            self.executor.metrics.bytes_in += n as u64;
-            self.take_frames(id);
-            match end {
-                ReadEnd::Drained | ReadEnd::More => {}
-                ReadEnd::MemoryThrottled => self.wait_for_memory(id),
-                ReadEnd::Closed => {
-                    // Process the requests it has already sent before the connection is removed.
-                    self.run_stage();
-                    self.disconnected.push(id);
-                }
-            }
+            self.finish_read(id, n, end);
         }
         self.readable = readable;
+    }
+
+    /// Counts the bytes of a read and stages the frames that it has completed.
+    pub(super) fn finish_read(&mut self, id: ConnId, bytes: usize, end: ReadEnd) {
+        let now = self.executor.now;
+        let Some(link) = self.executor.connections.get(id) else { return };
+        link.received(bytes, now);
+        self.executor.metrics.bytes_in += bytes as u64;
+        self.take_frames(id);
+        match end {
+            ReadEnd::Drained | ReadEnd::More => {}
+            ReadEnd::MemoryThrottled => self.wait_for_memory(id),
+            ReadEnd::Closed => {
+                // Process the requests it has already sent before the connection is removed.
+                self.run_stage();
+                self.disconnected.push(id);
+            }
+        }
     }
 
     /// Stages complete frames from a connection's buffer, up to its in-flight limit. Processes the stage whenever it
@@ -163,11 +176,17 @@ impl EventLoop {
         for staged in stage.iter() {
             let Some(inbound) = inbounds.get(index_of(staged.conn)).and_then(Option::as_ref) else { continue };
             let bytes = inbound.bytes(staged.bytes.clone());
-            let input = Input::Frame { conn: staged.conn, slot: staged.slot, peer: &inbound.peer, bytes };
+            let (conn, slot, peer) = (staged.conn, staged.slot, &inbound.peer);
+            let check = inbound.check_of(slot);
             let started = is_measured.then(Instant::now);
-            node.step(executor.now, input, &mut effects);
+            match check.summary {
+                Some(summary) => {
+                    node.step_summarized(executor.now, Frame { conn, slot, peer, bytes }, summary, &mut effects)
+                }
+                None => node.step(executor.now, Input::Frame { conn, slot, peer, bytes }, &mut effects),
+            }
             if let Some(started) = started {
-                node.record_request_time(staged.conn, started.elapsed().as_micros() as u64);
+                node.record_request_time(conn, check.micros + started.elapsed().as_micros() as u64);
             }
         }
         executor.perform(node, effects);

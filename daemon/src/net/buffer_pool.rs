@@ -44,6 +44,11 @@ impl BufferPool {
         }
     }
 
+    /// A pool that grants no reservation.
+    pub fn exhausted() -> BufferPool {
+        BufferPool { budget_bytes: 0, ..BufferPool::default() }
+    }
+
     /// Takes a buffer from the pool, or allocates one.
     pub fn get(&mut self) -> Vec<u8> {
         self.spare.pop().unwrap_or_else(|| Vec::with_capacity(BUFFER_BYTES))

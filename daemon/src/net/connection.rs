@@ -37,6 +37,10 @@ pub struct ClientConnection {
     pub cold: bool,
     /// Close the connection once the ready responses are sent.
     pub closing: bool,
+    /// A network thread is reading the connection, and has its `Inbound`.
+    pub is_read_offloaded: bool,
+    /// A network thread could not write everything. The next write waits until epoll reports the socket as writable.
+    pub awaits_writable: bool,
     dirty: bool,
     progress_bytes: usize,
 }
@@ -50,8 +54,11 @@ impl ClientConnection {
     /// The events that epoll should watch now.
     pub fn desired_interest(&self, now: Millis) -> EventFlags {
         let mut wanted = EventFlags::empty();
-        wanted.set(EventFlags::IN, self.accepts_requests(now) && !self.backlog && !self.memory_throttled);
-        wanted.set(EventFlags::OUT, self.out.has_unsent() && !self.cold);
+        let may_read = !self.backlog && !self.memory_throttled && !self.is_read_offloaded;
+        wanted.set(EventFlags::IN, self.accepts_requests(now) && may_read);
+        wanted.set(EventFlags::OUT, self.out.has_unsent() && !self.cold && !self.out.is_lent());
+        // epoll always reports a hangup. Edge triggering keeps it from doing so on every pass until the read returns.
+        wanted.set(EventFlags::ET, self.is_read_offloaded);
         wanted
     }
 
@@ -135,6 +142,8 @@ impl ClientConnections {
             memory_throttled: false,
             cold: false,
             closing: false,
+            is_read_offloaded: false,
+            awaits_writable: false,
             dirty: false,
             progress_bytes: 0,
         };

@@ -2,11 +2,16 @@
 //! idle connection holds no buffer.
 
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool, SPARE_BYTES_MAX};
+use kq::api::produce::summarize;
 use kq::event::Peer;
+use kq::record::{HEADER_BYTES, ValidationSummary};
 use rustix::buffer::spare_capacity;
 use rustix::fd::AsFd;
 use rustix::io::Errno;
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Instant;
 
 /// Maximum number of bytes read from one connection per pass.
 pub const READ_BYTES_MAX: usize = 1024 * 1024;
@@ -21,6 +26,17 @@ pub struct Inbound {
     frames: u64,
     /// Bytes of the memory budget reserved for the first frame. `None` if the connection is exempt from the budget.
     reserved: Option<usize>,
+    last_frame_bytes: usize,
+    /// By slot.
+    checks: BTreeMap<u64, FrameCheck>,
+}
+
+/// The result of checking a frame on a network thread.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FrameCheck {
+    pub summary: Option<ValidationSummary>,
+    /// The time that the check took, which counts against the request quota.
+    pub micros: u64,
 }
 
 /// Why a read stopped.
@@ -50,7 +66,15 @@ pub enum NextFrame {
 impl Inbound {
     /// Creates the state for a client connection.
     pub fn new(peer: Peer) -> Inbound {
-        Inbound { peer, buffer: Vec::new(), taken: 0, frames: 0, reserved: Some(0) }
+        Inbound {
+            peer,
+            buffer: Vec::new(),
+            taken: 0,
+            frames: 0,
+            reserved: Some(0),
+            last_frame_bytes: 0,
+            checks: BTreeMap::new(),
+        }
     }
 
     /// Like [`Inbound::new`], for a connection with another node, which is exempt from the memory budget.
@@ -106,6 +130,7 @@ impl Inbound {
         }
         self.taken = end;
         self.frames += 1;
+        self.last_frame_bytes = end - start;
         NextFrame::Frame(self.frames - 1, start..end)
     }
 
@@ -114,11 +139,46 @@ impl Inbound {
         &self.buffer[frame]
     }
 
+    /// Size of the previous or the incoming frame, whichever is larger.
+    pub fn recent_frame_bytes(&self) -> usize {
+        self.last_frame_bytes.max(self.frame_bytes())
+    }
+
+    /// Provides a buffer for a read on another thread. Returns false if frames are staged or memory is exhausted.
+    pub fn prepare_to_lend(&mut self, buffers: &mut BufferPool) -> bool {
+        self.taken == 0 && self.ensure_capacity(buffers)
+    }
+
+    /// Checks the batches of the complete frames, decompressing at most about `budget` bytes.
+    pub fn check_frames(&mut self, mut budget: usize) {
+        let (mut rest, mut slot) = (&self.buffer[self.taken..], self.frames);
+        while let Some((length, body)) = rest.split_first_chunk::<4>()
+            && let Some((frame, later)) = body.split_at_checked(u32::from_be_bytes(*length) as usize)
+        {
+            // A shorter frame has no batch, and its entry would take more memory than its bytes.
+            if frame.len() > HEADER_BYTES {
+                let started = Instant::now();
+                // After a panic the connection must still return to the event loop.
+                let summary = catch_unwind(AssertUnwindSafe(|| summarize(frame, &mut budget))).unwrap_or(None);
+                self.checks.insert(slot, FrameCheck { summary, micros: started.elapsed().as_micros() as u64 });
+            }
+            (rest, slot) = (later, slot + 1);
+        }
+    }
+
+    /// The result of [`Inbound::check_frames`] for a frame that has not been consumed.
+    pub fn check_of(&self, slot: u64) -> FrameCheck {
+        self.checks.get(&slot).copied().unwrap_or_default()
+    }
+
     /// Discards the frames returned so far. Returns the buffer to the pool if it is empty.
     pub fn consume(&mut self, buffers: &mut BufferPool) {
         if self.taken > 0 {
             self.buffer.drain(..self.taken);
             self.taken = 0;
+            if !self.checks.is_empty() {
+                self.checks = self.checks.split_off(&self.frames);
+            }
             self.release(buffers);
         }
         self.recycle_buffer(buffers);
@@ -279,6 +339,22 @@ mod tests {
         inbound.consume(&mut buffers);
         assert_eq!(inbound.buffer.capacity(), 0);
         drop(sender.join());
+    }
+
+    #[test]
+    fn a_lent_buffer_grows_only_after_the_event_loop_has_reserved_memory() {
+        let (ours, mut theirs, mut inbound, _) = inbound();
+        let (mut buffers, mut exhausted) = (BufferPool::new(1), BufferPool::exhausted());
+        theirs.write_all(&[&100_000i32.to_be_bytes()[..], &[5; 100_000]].concat()).unwrap();
+        assert!(inbound.prepare_to_lend(&mut buffers) && buffers.can_reserve());
+        assert_eq!(inbound.read(&ours, &mut exhausted), (BUFFER_BYTES, ReadEnd::MemoryThrottled));
+        assert!(inbound.prepare_to_lend(&mut buffers) && !buffers.can_reserve());
+        inbound.read(&ours, &mut exhausted);
+        inbound.check_frames(0);
+        assert_eq!((inbound.next(100_000), inbound.checks.len()), (NextFrame::Frame(0, 4..100_004), 1));
+        assert!(!inbound.prepare_to_lend(&mut buffers));
+        inbound.consume(&mut buffers);
+        assert!(buffers.can_reserve() && inbound.checks.is_empty());
     }
 
     #[test]

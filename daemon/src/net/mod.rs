@@ -7,3 +7,4 @@ pub mod inbound;
 pub mod listener;
 pub mod outbound;
 pub mod peers;
+pub mod threads;

@@ -8,6 +8,7 @@ use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use std::collections::VecDeque;
 use std::io::IoSlice;
+use std::sync::Arc;
 
 /// Maximum number of requests per connection that are waiting for a response.
 pub const IN_FLIGHT_MAX: usize = 64;
@@ -67,13 +68,22 @@ struct Reply {
 /// The sending half of a connection.
 #[derive(Debug)]
 pub struct Outbound {
-    pub socket: OwnedFd,
+    /// Shared with the network threads, so that the descriptor is not reused while one of them has it.
+    pub socket: Arc<OwnedFd>,
     first_slot: u64,
     slots: VecDeque<Slot>,
     queue: VecDeque<Part>,
     /// Bytes of the first queued part that are already sent.
     sent: usize,
     unsent_bytes: usize,
+    lent: Option<Lent>,
+}
+
+/// The size of the queue that a network thread is writing. It still counts against the connection's limits.
+#[derive(Clone, Copy, Debug)]
+struct Lent {
+    parts: usize,
+    memory_bytes: usize,
 }
 
 /// Why a write stopped.
@@ -91,7 +101,19 @@ pub enum WriteEnd {
 
 impl Outbound {
     pub fn new(socket: OwnedFd) -> Outbound {
-        Outbound { socket, first_slot: 0, slots: VecDeque::new(), queue: VecDeque::new(), sent: 0, unsent_bytes: 0 }
+        Outbound::on(Arc::new(socket))
+    }
+
+    fn on(socket: Arc<OwnedFd>) -> Outbound {
+        Outbound {
+            socket,
+            first_slot: 0,
+            slots: VecDeque::new(),
+            queue: VecDeque::new(),
+            sent: 0,
+            unsent_bytes: 0,
+            lent: None,
+        }
     }
 
     /// Reserves the response slot for a request. Slots are numbered from 0, without gaps.
@@ -167,7 +189,33 @@ impl Outbound {
 
     /// Whether the send queue has data.
     pub fn has_unsent(&self) -> bool {
-        !self.queue.is_empty()
+        !self.queue.is_empty() || self.is_lent()
+    }
+
+    /// Bytes in the send queue, including file ranges.
+    pub fn queued_bytes(&self) -> u64 {
+        self.queue.iter().map(Part::bytes).sum::<u64>() - self.sent as u64
+    }
+
+    /// Moves the send queue into a value that another thread can write. This one must not be written until
+    /// [`Outbound::restore`].
+    pub fn lend(&mut self) -> Outbound {
+        let (queue, sent) = (std::mem::take(&mut self.queue), std::mem::take(&mut self.sent));
+        let memory_bytes = queue.iter().map(Part::memory_bytes).sum::<usize>() - sent;
+        self.lent = Some(Lent { parts: queue.len(), memory_bytes });
+        Outbound { queue, sent, unsent_bytes: memory_bytes, ..Outbound::on(Arc::clone(&self.socket)) }
+    }
+
+    /// Puts the unsent rest of a lent queue before the responses that were queued meanwhile.
+    pub fn restore(&mut self, mut rest: Outbound) {
+        let Some(lent) = self.lent.take() else { return };
+        self.unsent_bytes -= lent.memory_bytes - rest.unsent_bytes;
+        rest.queue.append(&mut self.queue);
+        (self.queue, self.sent) = (rest.queue, rest.sent);
+    }
+
+    pub fn is_lent(&self) -> bool {
+        self.lent.is_some()
     }
 
     /// Unsent bytes in memory, including responses that are waiting for earlier ones.
@@ -179,7 +227,7 @@ impl Outbound {
     pub fn is_full(&self) -> bool {
         self.slots.len() >= IN_FLIGHT_MAX
             || self.unsent_bytes >= UNSENT_BYTES_MAX
-            || self.queue.len() >= UNSENT_PARTS_MAX
+            || self.queue.len() + self.lent.map_or(0, |lent| lent.parts) >= UNSENT_PARTS_MAX
     }
 
     /// Records that the range from [`WriteEnd::Cold`] is now in the page cache.
@@ -401,6 +449,29 @@ mod tests {
         let mut got = vec![0; expected.len()];
         theirs.read_exact(&mut got).unwrap();
         assert_eq!((got, out.unsent_bytes), (expected, 0));
+    }
+
+    #[test]
+    fn a_lent_queue_stays_ahead_of_later_responses() {
+        let (mut out, mut theirs) = outbound();
+        out.push(vec![1; UNSENT_BYTES_MAX]);
+        let mut lent = out.lend();
+        out.push(vec![2]);
+        let (sent, end) = lent.write();
+        assert!(matches!(end, WriteEnd::Blocked) && out.is_full());
+        out.restore(lent);
+        let left = UNSENT_BYTES_MAX as u64 + 9 - sent;
+        assert_eq!((out.queued_bytes(), out.unsent_bytes as u64), (left, left));
+        let (mut got, mut buffer) = (Vec::new(), vec![0; 1 << 20]);
+        while got.len() < UNSENT_BYTES_MAX + 9 {
+            let mut lent = out.lend();
+            lent.write();
+            out.restore(lent);
+            let n = theirs.read(&mut buffer).unwrap();
+            got.extend_from_slice(&buffer[..n]);
+        }
+        assert_eq!(got[UNSENT_BYTES_MAX + 3..], [1, 0, 0, 0, 1, 2]);
+        assert_eq!((out.has_unsent(), out.unsent_bytes), (false, 0));
     }
 
     #[test]

@@ -4,6 +4,7 @@ use crate::admin::connections::HttpResponse;
 use crate::admin::reload::ConfigRead;
 use crate::disk::RealDisk;
 use crate::net::peers::LoginResult;
+use crate::net::threads::NetworkResult;
 use kq::event::{PeerChannel, ZkEvent};
 use kq::log::DiskError;
 use kq::storage::JobResult;
@@ -13,6 +14,7 @@ use std::path::PathBuf;
 
 pub enum Completion {
     Storage(JobResult<RealDisk>),
+    Network(NetworkResult),
     /// The file range that a connection waits for is in the page cache, or cannot be read.
     Warmed {
         conn: ConnId,

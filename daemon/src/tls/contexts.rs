@@ -93,10 +93,6 @@ impl Contexts {
         self.contexts.iter().find(|context| context.usage.targets.contains(&target))?.current().client.clone()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.contexts.is_empty()
-    }
-
     pub(super) fn has_files(&self) -> bool {
         self.contexts.iter().any(|context| !context.current().files.paths().is_empty())
     }

@@ -14,13 +14,11 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, Connection, ServerConnection};
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fmt, io, thread};
 
-/// There is one thread for each core, up to this number.
-const THREADS_MAX: usize = 8;
 /// Maximum number of events per `epoll_wait` call.
 const EVENTS_MAX: usize = 256;
 /// Handshake steps per pass. One can take a millisecond, during which established connections wait.
@@ -55,7 +53,8 @@ pub struct Relays {
 #[derive(Default)]
 struct Shared {
     contexts: Contexts,
-    threads_max: usize,
+    /// There is one thread even if this is 0.
+    threads_max: AtomicUsize,
     /// The threads' mailboxes, least recently used first.
     threads: Mutex<VecDeque<Mailbox<Relay>>>,
     /// Every relay holds a reference.
@@ -70,11 +69,12 @@ impl fmt::Debug for Relays {
 
 impl Relays {
     pub fn new(contexts: Contexts) -> Relays {
-        let threads_max = match contexts.is_empty() {
-            true => 0,
-            false => thread::available_parallelism().map_or(1, |cores| cores.get().min(THREADS_MAX)),
-        };
-        Relays { shared: Arc::new(Shared { contexts, threads_max, ..Shared::default() }) }
+        Relays { shared: Arc::new(Shared { contexts, ..Shared::default() }) }
+    }
+
+    /// Sets the number of threads up to which new connections start another one. Running threads stay in use.
+    pub(crate) fn set_thread_limit(&self, threads_max: usize) {
+        self.shared.threads_max.store(threads_max, Ordering::Relaxed);
     }
 
     /// Takes over an accepted non-blocking socket, and returns the event loop's end. `on_handshake` gets the subject
@@ -134,7 +134,8 @@ impl Relays {
         set_socket_send_buffer_size(&relay_end, PAIR_BUFFER_BYTES)?;
         set_socket_send_buffer_size(&loop_end, PAIR_BUFFER_BYTES)?;
         let mut threads = self.shared.threads.lock().unwrap_or_else(PoisonError::into_inner);
-        let reused = if threads.len() < self.shared.threads_max { None } else { threads.pop_front() };
+        let threads_max = self.shared.threads_max.load(Ordering::Relaxed);
+        let reused = if threads.len() < threads_max { None } else { threads.pop_front() };
         let mailbox = match reused {
             Some(mailbox) => mailbox,
             None => Worker::spawn(threads.len())?,

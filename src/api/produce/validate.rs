@@ -1,5 +1,6 @@
 //! Validation of batches that need a codec. Small ones are validated inline. The others go to a worker thread while the
 //! request blocks later Produce requests on its connection. Nothing is appended until all of its batches are validated.
+//! A batch is not read again if the summary from a network thread shows that it meets its topic's rules.
 
 use super::verify::verify;
 use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, append_and_respond};
@@ -7,7 +8,8 @@ use crate::broker::{Broker, Delayed, OrderingClass, VerificationGuard, validatio
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, StorageQuery};
 use crate::record::inspect::{LogValidator, ValidationError, ValidationResult, ValidationRules};
-use crate::record::{BatchHeader, RecordError};
+use crate::record::summary::DECODER_COST_BYTES;
+use crate::record::{BatchHeader, RecordError, ValidationSummary};
 use crate::types::TopicId;
 use crate::wire::Records;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +21,10 @@ pub(super) struct Checks {
     pub verified: BTreeMap<(usize, usize), Result<VerificationGuard, ErrorCode>>,
     /// Topics whose id was unknown during authorization. They must stay unknown if they appear while the request waits.
     pub unknown_topics: BTreeSet<usize>,
+    /// Covers all batches of the request.
+    pub summary: Option<ValidationSummary>,
+    /// A lower bound of the decompression budget that the request's batches need.
+    pub decompressed_bytes: usize,
 }
 
 impl Checks {
@@ -41,9 +47,6 @@ impl Checks {
 
 /// Bytes that one request may decompress on the event loop. Below this, a thread handoff costs more than it saves.
 const INLINE_BYTES_MAX: usize = 128 << 10;
-/// The budget charged for setting up a decoder, in bytes. It bounds the number of batches decompressed on the event
-/// loop.
-const DECODER_COST_BYTES: usize = 4 << 10;
 
 /// Validates a batch on the event loop; `None` if that would exceed `budget` or needs recompression.
 fn validate_inline(batch: &[u8], rules: &ValidationRules, budget: &mut usize) -> Option<ValidationResult> {
@@ -83,7 +86,15 @@ pub(super) fn validate_and_append<'a>(
             let (Some(hosted), Ok(header)) = (hosted, BatchHeader::peek(batch)) else { continue };
             let rules = validation_rules(&hosted.settings, &header, broker.state.clocks());
             let may_be_accepted = hosted.leader().is_ok() && batch.len() <= rules.max_bytes;
-            if rules.need_codec(&header) && may_be_accepted && !checks.validated.contains_key(&(t, p)) {
+            if !may_be_accepted || checks.validated.contains_key(&(t, p)) {
+                continue;
+            }
+            if let Some(summary) = checks.summary.filter(|summary| summary.satisfies(&rules, &header)) {
+                checks.validated.insert((t, p), Ok(None));
+                if rules.need_codec(&header) {
+                    checks.decompressed_bytes = summary.decompressed_bytes;
+                }
+            } else if rules.need_codec(&header) {
                 if let Some(result) = validate_inline(batch, &rules, &mut budget) {
                     checks.validated.insert((t, p), result);
                     continue;
@@ -94,7 +105,11 @@ pub(super) fn validate_and_append<'a>(
             }
         }
     }
+    checks.decompressed_bytes += if places.is_empty() { INLINE_BYTES_MAX - budget } else { INLINE_BYTES_MAX };
     if places.is_empty() || broker.connections.is_overloaded() {
+        // A summary is of no use to a client whose batches are rewritten or rejected.
+        let is_unchanged = checks.validated.values().all(|result| matches!(result, Ok(None)));
+        broker.connections.set_decompressed_bytes(to.conn, if is_unchanged { checks.decompressed_bytes } else { 0 });
         let Some((request, checks)) = verify(broker, sender, request, checks, out) else { return };
         append_and_respond(broker, sender, request, checks, out);
         return broker.connections.release(to.conn, to.slot, out);

@@ -73,6 +73,30 @@ impl ReplicaManager {
         batch: Option<Cow<'a, [u8]>>,
         validation: Option<ValidationResult>,
     ) -> Result<AppendInfo, BatchRejection> {
+        self.check_and_append(cx, log, acks, batch, validation, batch::check_produced)
+    }
+
+    /// Like [`ReplicaManager::append_produced`], for a batch whose checksum and header were checked for its summary.
+    pub(crate) fn append_summarized<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        log: LogId,
+        acks: i16,
+        batch: Option<Cow<'a, [u8]>>,
+        validation: Option<ValidationResult>,
+    ) -> Result<AppendInfo, BatchRejection> {
+        self.check_and_append(cx, log, acks, batch, validation, BatchHeader::peek)
+    }
+
+    fn check_and_append<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        log: LogId,
+        acks: i16,
+        batch: Option<Cow<'a, [u8]>>,
+        validation: Option<ValidationResult>,
+        check: fn(&[u8]) -> Result<BatchHeader, RecordError>,
+    ) -> Result<AppendInfo, BatchRejection> {
         let now = cx.now;
         let next_producer_id = cx.image.next_producer_id();
         let (earliest, latest) = cx.state.clocks();
@@ -92,7 +116,7 @@ impl ReplicaManager {
         let Some(bytes) = batch else {
             return Err(BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
         };
-        let header = batch::check_produced(&bytes)?;
+        let header = check(&bytes)?;
         if header.is_transactional() && !header.has_producer() {
             return Err(BatchRejection::new(ErrorCode::InvalidRecord, "a transactional batch needs a producer id"));
         }

@@ -194,6 +194,7 @@ const EFFECTS: &[(&str, &str)] = &[
     ("min.insync.replicas", "5"),
     ("node.id", "5"),
     ("num.io.threads", "5"),
+    ("num.network.threads", "5"),
     ("num.partitions", "5"),
     ("num.recovery.threads.per.data.dir", "5"),
     ("offset.metadata.max.bytes", "5"),
@@ -338,11 +339,7 @@ fn a_file_like_kafkas_example_is_accepted() {
     assert_eq!(settings.socket_send_buffer_bytes, 102_400);
     assert_eq!(settings.cluster.controller_listeners[0].url(), "CONTROLLER://:9093");
     assert_eq!(settings.cluster.founders(3), [3], "it is its own only bootstrap server");
-    assert!(
-        notes.iter().any(|note| note.starts_with("line 10: num.network.threads is accepted and not used: ")),
-        "{notes:#?}"
-    );
-    assert_eq!(notes.len(), 1, "{notes:#?}");
+    assert!(notes.is_empty(), "{notes:#?}");
 }
 
 #[test]

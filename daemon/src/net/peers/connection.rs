@@ -331,7 +331,7 @@ impl PeerConnection {
     /// The socket, once the TCP connection is established.
     pub fn socket(&self) -> Option<&OwnedFd> {
         match &self.state {
-            State::Open(open) => Some(&open.out.socket),
+            State::Open(open) => Some(&*open.out.socket),
             _ => None,
         }
     }
