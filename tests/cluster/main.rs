@@ -6,6 +6,7 @@ mod identity;
 mod member;
 mod reload;
 
+mod cold_reads;
 mod config_files;
 mod config_resources;
 mod data_loss;
@@ -18,6 +19,7 @@ mod hostile;
 mod limits;
 mod network_threads;
 mod observability;
+mod open_files;
 mod roles;
 mod settings;
 mod start;

@@ -1,12 +1,16 @@
 //! Storage on a real file system: the log directories, their locks, and the threads that run storage jobs.
 
+mod file_cache;
 pub mod format;
+mod handle;
 mod initial_users;
 mod lock;
 mod log_dirs;
 mod node_id;
+mod page_cache;
 mod real;
 mod workers;
+mod writeback;
 
 pub use initial_users::read_initial_users;
 pub use lock::refuse_foreign;

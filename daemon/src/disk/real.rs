@@ -1,14 +1,16 @@
 //! `RealDisk`: one log directory on a real file system. Every error names the operation and the full path.
 
-use crate::runtime::thread_pool::ThreadPool;
+use super::file_cache::FileCache;
+use super::handle::{Directory, Handle};
 use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use kq::meta::METADATA_TOPIC;
 use kq::types::Millis;
-use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
-use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, openat};
+use rustix::fd::OwnedFd;
+use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags};
 use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
+use std::fs::File;
 use std::io::{IoSlice, IoSliceMut};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -25,24 +27,18 @@ pub(super) const METADATA_DIR_MODE: u32 = 0o700;
 /// An open log directory.
 #[derive(Clone)]
 pub struct RealDisk {
-    root: Arc<PathBuf>,
-    dir: Arc<OwnedFd>,
-    /// Closes removed files in the background, because freeing the blocks of a large file is slow.
-    reaper: ThreadPool,
-    /// Whether a successful `syncfs` is as good as an `fdatasync` of every file.
-    trusts_syncfs: bool,
+    dir: Arc<Directory>,
     opened: Instant,
 }
 
-/// An open file of a log directory.
+/// A file of a log directory. The [`FileCache`] may close its descriptor between operations.
 #[derive(Clone, Debug)]
 pub struct RealFile {
-    fd: Arc<OwnedFd>,
-    path: Arc<PathBuf>,
+    handle: Arc<Handle>,
 }
 
 /// Converts the `errno` of an operation on `path` to a [`DiskError`].
-fn disk_error(errno: Errno, operation: &str, path: &Path) -> DiskError {
+pub(super) fn disk_error(errno: Errno, operation: &str, path: &Path) -> DiskError {
     let kind = match errno {
         Errno::NOENT => DiskErrorKind::NotFound,
         Errno::EXIST | Errno::NOTEMPTY => DiskErrorKind::Exists,
@@ -61,26 +57,25 @@ impl RealDisk {
     /// # Errors
     /// Fails if the directory cannot be opened.
     pub fn open_root(root: &Path) -> DiskResult<RealDisk> {
+        RealDisk::open_with_cache(root, FileCache::shared())
+    }
+
+    pub(super) fn open_with_cache(root: &Path, cache: Arc<FileCache>) -> DiskResult<RealDisk> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let dir = rustix::fs::open(root, flags, Mode::empty()).map_err(|e| disk_error(e, "open", root))?;
         let magic = rustix::fs::fstatfs(&dir).map_or(0, |stat| stat.f_type as u32);
         let trusts_syncfs = is_syncfs_reliable(magic, &rustix::system::uname().release().to_string_lossy());
-        let (root, reaper) = (Arc::new(root.to_owned()), ThreadPool::new("kqd-reap", 1));
-        Ok(RealDisk { root, dir: Arc::new(dir), reaper, trusts_syncfs, opened: Instant::now() })
+        let dir = Arc::new(Directory::new(root.to_owned(), dir, cache, trusts_syncfs));
+        Ok(RealDisk { dir, opened: Instant::now() })
     }
 
     fn open_with(&self, path: &str, flags: OFlags, operation: &str) -> DiskResult<RealFile> {
-        let whole = self.root.join(path);
-        let mode = Mode::from_raw_mode(0o644);
-        let fd = retry_on_intr(|| openat(&*self.dir, path, OFlags::RDWR | OFlags::CLOEXEC | flags, mode))
-            .map_err(|e| disk_error(e, operation, &whole))?;
-        Ok(RealFile { fd: Arc::new(fd), path: Arc::new(whole) })
+        Handle::open(&self.dir, path, flags, operation).map(|handle| RealFile { handle })
     }
 
     fn open_dir(&self, path: &str) -> DiskResult<OwnedFd> {
         let path = if path.is_empty() { "." } else { path };
-        openat(&*self.dir, path, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
-            .map_err(|e| disk_error(e, "open", &self.root.join(path)))
+        self.dir.open(path, OFlags::RDONLY | OFlags::DIRECTORY, "open")
     }
 }
 
@@ -99,14 +94,14 @@ impl Disk for RealDisk {
 
     fn create_dir(&self, path: &str) -> DiskResult<()> {
         let mode = if path.strip_prefix(METADATA_TOPIC) == Some("-0") { METADATA_DIR_MODE } else { 0o755 };
-        match rustix::fs::mkdirat(&*self.dir, path, Mode::from_raw_mode(mode)) {
+        match rustix::fs::mkdirat(&self.dir.fd, path, Mode::from_raw_mode(mode)) {
             Ok(()) | Err(Errno::EXIST) => Ok(()),
-            Err(e) => Err(disk_error(e, "make", &self.root.join(path))),
+            Err(e) => Err(disk_error(e, "make", &self.dir.path.join(path))),
         }
     }
 
     fn list(&self, path: &str) -> DiskResult<Vec<String>> {
-        let whole = self.root.join(path);
+        let whole = self.dir.path.join(path);
         let dir = Dir::new(self.open_dir(path)?).map_err(|e| disk_error(e, "list", &whole))?;
         let mut names = Vec::new();
         for entry in dir {
@@ -132,47 +127,42 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
-        rustix::fs::renameat(&*self.dir, from, &*self.dir, to)
-            .map_err(|e| disk_error(e, &format!("rename to {to}:"), &self.root.join(from)))
+        self.dir.rename(from, to).map_err(|e| disk_error(e, &format!("rename to {to}:"), &self.dir.path.join(from)))
     }
 
     fn remove(&self, path: &str) -> DiskResult<()> {
         // The last close frees the blocks, so hold the file open and close it on the reaper thread.
-        let held = self.open_with(path, OFlags::empty(), "open").ok();
-        rustix::fs::unlinkat(&*self.dir, path, AtFlags::empty())
-            .map_err(|e| disk_error(e, "remove", &self.root.join(path)))?;
+        let held = self.dir.open(path, OFlags::RDWR, "open").ok();
+        let unlink = || rustix::fs::unlinkat(&self.dir.fd, path, AtFlags::empty());
+        self.dir.unlinking(path, unlink).map_err(|e| disk_error(e, "remove", &self.dir.path.join(path)))?;
         if let Some(held) = held {
-            self.reaper.run(move || drop(held));
+            self.dir.reaper.run(move || drop(held));
         }
         Ok(())
     }
 
     fn remove_dir(&self, path: &str) -> DiskResult<()> {
-        let whole = self.root.join(path);
-        std::fs::remove_dir_all(&whole)
-            .map_err(|e| disk_error(Errno::from_io_error(&e).unwrap_or(Errno::IO), "remove", &whole))
+        let whole = self.dir.path.join(path);
+        let remove = || std::fs::remove_dir_all(&whole).map_err(|e| Errno::from_io_error(&e).unwrap_or(Errno::IO));
+        self.dir.unlinking(path, || self.dir.cache.with_descriptor(remove)).map_err(|e| disk_error(e, "remove", &whole))
     }
 
     fn sync_dir(&self, path: &str) -> DiskResult<()> {
-        match self.open_dir(path) {
-            Ok(dir) => rustix::fs::fsync(&dir).map_err(|e| disk_error(e, "sync", &self.root.join(path))),
-            // Out of file descriptors: `syncfs` does not need a new one.
-            Err(error) if error.kind == DiskErrorKind::Full && self.try_sync_file_system() => Ok(()),
-            Err(error) => Err(error),
-        }
+        let Some(dir) = self.dir.open_for_sync(|| self.open_dir(path))? else { return Ok(()) };
+        rustix::fs::fsync(&dir).map_err(|e| disk_error(e, "sync", &self.dir.path.join(path)))
     }
 
     fn is_dir(&self, path: &str) -> bool {
-        let stat = rustix::fs::statat(&*self.dir, path, AtFlags::empty());
+        let stat = rustix::fs::statat(&self.dir.fd, path, AtFlags::empty());
         stat.is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Directory)
     }
 
     fn try_sync_file_system(&self) -> bool {
-        self.trusts_syncfs && rustix::fs::syncfs(&*self.dir).is_ok()
+        self.dir.sync_file_system()
     }
 
     fn space(&self) -> DiskResult<Option<DiskSpace>> {
-        let stat = rustix::fs::statvfs(&*self.root).map_err(|e| disk_error(e, "stat", &self.root))?;
+        let stat = rustix::fs::statvfs(&self.dir.path).map_err(|e| disk_error(e, "stat", &self.dir.path))?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
         Ok(Some(DiskSpace { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) }))
     }
@@ -185,91 +175,101 @@ impl Disk for RealDisk {
 impl RealFile {
     /// The absolute path at the time the file was opened.
     pub fn path(&self) -> &Path {
-        &self.path
+        &self.handle.path
     }
-}
 
-impl AsFd for RealFile {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.fd.as_fd()
+    /// The descriptor, reopened if necessary. It stays open while the result lives, so do not store it.
+    ///
+    /// # Errors
+    /// The file cannot be reopened.
+    pub fn descriptor(&self) -> DiskResult<Arc<File>> {
+        self.handle.descriptor()
+    }
+
+    fn write_all_at(&self, file: &File, parts: &[&[u8]], mut position: u64) -> DiskResult<()> {
+        for group in parts.chunks(IOV_MAX) {
+            let mut slices: Vec<IoSlice<'_>> =
+                group.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
+            let mut rest = &mut slices[..];
+            while !rest.is_empty() {
+                match retry_on_intr(|| rustix::io::pwritev(file, rest, position)) {
+                    Ok(0) => return Err(disk_error(Errno::NOSPC, "write", self.path())),
+                    Ok(n) => {
+                        position += n as u64;
+                        IoSlice::advance_slices(&mut rest, n);
+                    }
+                    Err(e) => return Err(disk_error(e, "write", self.path())),
+                }
+            }
+        }
+        Ok(())
     }
 }
 
 impl DiskFile for RealFile {
     fn len(&self) -> DiskResult<u64> {
-        let stat = rustix::fs::fstat(&*self.fd).map_err(|e| disk_error(e, "stat", &self.path))?;
+        let stat = rustix::fs::fstat(self.descriptor()?).map_err(|e| disk_error(e, "stat", self.path()))?;
         Ok(u64::try_from(stat.st_size).unwrap_or(0))
     }
 
     fn modified(&self) -> DiskResult<Option<Millis>> {
-        let stat = rustix::fs::fstat(&*self.fd).map_err(|e| disk_error(e, "stat", &self.path))?;
+        let stat = rustix::fs::fstat(self.descriptor()?).map_err(|e| disk_error(e, "stat", self.path()))?;
         Ok(Some(stat.st_mtime.saturating_mul(1000).saturating_add((stat.st_mtime_nsec / 1_000_000) as i64)))
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
+        let file = self.descriptor()?;
         let mut done = 0;
         while done < buffer.len() {
             let at = position + done as u64;
-            match retry_on_intr(|| rustix::io::pread(&*self.fd, &mut buffer[done..], at)) {
+            match retry_on_intr(|| rustix::io::pread(&*file, &mut buffer[done..], at)) {
                 Ok(0) => break,
                 Ok(n) => done += n,
-                Err(e) => return Err(disk_error(e, "read", &self.path)),
+                Err(e) => return Err(disk_error(e, "read", self.path())),
             }
         }
         Ok(done)
     }
 
     fn read_cached(&self, buffer: &mut [u8], position: u64) -> usize {
+        let Ok(file) = self.descriptor() else { return 0 };
         let parts = &mut [IoSliceMut::new(buffer)];
-        rustix::io::preadv2(&*self.fd, parts, position, ReadWriteFlags::NOWAIT).unwrap_or(0)
+        rustix::io::preadv2(&*file, parts, position, ReadWriteFlags::NOWAIT).unwrap_or(0)
     }
 
     fn write_at(&self, parts: &[&[u8]], position: u64) -> DiskResult<()> {
-        let mut position = position;
-        for group in parts.chunks(IOV_MAX) {
-            let mut slices: Vec<IoSlice<'_>> =
-                group.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
-            let mut rest = &mut slices[..];
-            while !rest.is_empty() {
-                match retry_on_intr(|| rustix::io::pwritev(&*self.fd, rest, position)) {
-                    Ok(0) => return Err(disk_error(Errno::NOSPC, "write", &self.path)),
-                    Ok(n) => {
-                        position += n as u64;
-                        IoSlice::advance_slices(&mut rest, n);
-                    }
-                    Err(e) => return Err(disk_error(e, "write", &self.path)),
-                }
-            }
-        }
-        Ok(())
+        self.handle.modify(|file| self.write_all_at(file, parts, position))
     }
 
     fn set_len(&self, bytes: u64) -> DiskResult<()> {
-        rustix::fs::ftruncate(&*self.fd, bytes).map_err(|e| disk_error(e, "cut", &self.path))
+        self.handle.modify(|file| rustix::fs::ftruncate(file, bytes).map_err(|e| disk_error(e, "cut", self.path())))
     }
 
     fn sync(&self) -> DiskResult<()> {
-        rustix::fs::fdatasync(&*self.fd).map_err(|e| disk_error(e, "sync", &self.path))
+        self.handle.sync()
     }
 
     fn drop_cache(&self) {
+        let Ok(file) = self.descriptor() else { return };
         // This is only advice. Pages that cannot be dropped are dirty and will still be written.
-        let _ = rustix::fs::fadvise(&*self.fd, 0, None, rustix::fs::Advice::DontNeed);
+        let _ = rustix::fs::fadvise(&*file, 0, None, rustix::fs::Advice::DontNeed);
     }
 
     fn reserve(&self, bytes: u64) {
+        let Ok(file) = self.descriptor() else { return };
         // If preallocation fails, a full disk affects this file like any other.
-        let _ = rustix::fs::fallocate(&*self.fd, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes);
+        let _ = rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes);
     }
 
     fn start_writeback(&self) {
         use std::os::fd::AsRawFd;
+        let Some(file) = self.handle.if_open() else { return };
         // rustix has no sync_file_range.
         #[allow(unsafe_code, reason = "one system call on a file descriptor that this handle keeps open")]
-        // SAFETY: the descriptor is open while `self.fd` lives; the call touches no memory of ours.
+        // SAFETY: the descriptor is open while `file` lives; the call touches no memory of ours.
         unsafe {
             // The following fdatasync reports any failure again.
-            let _ = libc::sync_file_range(self.fd.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE);
+            let _ = libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE);
         }
     }
 }
@@ -310,7 +310,6 @@ mod tests {
         assert_eq!(missing.kind, DiskErrorKind::NotFound);
         assert!(missing.what.contains(&format!("{}/t-0/a", dir.path().display())), "{missing}");
         assert!(disk.is_dir("t-0") && !disk.is_dir("t-0/b"));
-        assert!(!RealDisk { trusts_syncfs: false, ..disk.clone() }.try_sync_file_system());
         assert!(disk.space().unwrap().is_some_and(|space| space.usable_bytes <= space.total_bytes));
         disk.remove_dir("t-0").unwrap();
         assert_eq!(disk.list("").unwrap(), [""; 0]);

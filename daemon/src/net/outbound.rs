@@ -3,7 +3,7 @@
 
 use crate::disk::RealFile;
 use kq::log::DiskFile as _;
-use rustix::fd::{AsFd, OwnedFd};
+use rustix::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use std::collections::VecDeque;
@@ -384,7 +384,8 @@ impl From<Errno> for SendError {
 fn send_file(socket: &OwnedFd, part: &mut FilePart) -> Result<u64, SendError> {
     let mut position = part.position;
     let wanted = part.left.min(WRITE_BYTES_MAX).min(part.warm_to - part.position) as usize;
-    match rustix::fs::sendfile(socket, part.file.as_fd(), Some(&mut position), wanted) {
+    let file = part.file.descriptor().map_err(|error| SendError::Broken(error.what))?;
+    match rustix::fs::sendfile(socket, &*file, Some(&mut position), wanted) {
         // The file ended early, so the frame cannot reach its announced length.
         Ok(0) => {
             Err(SendError::Broken(format!("segment file {} is shorter than expected", part.file.path().display())))
