@@ -94,7 +94,8 @@ impl ReplicaManager {
 
     /// Whether any log is being opened, truncated or moved.
     pub fn is_opening_logs(&self) -> bool {
-        self.all_hosted().any(|(_, hosted)| matches!(hosted.state, State::Opening))
+        // Logs open in order, so the search ends at once from this side.
+        self.hosted.iter().rev().flatten().any(|hosted| matches!(hosted.state, State::Opening))
     }
 
     /// The log of a partition, if this node has a replica.

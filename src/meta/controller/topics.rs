@@ -65,11 +65,11 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::TopicAlreadyExists, format!("Topic '{}' already exists.", topic.name)));
         }
         if topic.name.contains(['.', '_'])
-            && let Some(other) = self.state.topics().find(|t| collide(&t.name, &topic.name))
+            && let Some(other) = self.colliding_topic(&topic.name)
         {
             return Err(Refusal::new(
                 ErrorCode::InvalidTopicException,
-                format!("Topic '{}' collides with existing topic: {}", topic.name, other.name),
+                format!("Topic '{}' collides with existing topic: {other}", topic.name),
             ));
         }
         let partitions = self.decide_assignment(&topic)?;
@@ -99,6 +99,18 @@ impl Controller {
             records.push(self.new_partition(id, index as Partition, placed));
         }
         Ok(created)
+    }
+
+    /// The first topic whose name differs from `name` only in `.` and `_`, which metric names do not distinguish.
+    fn colliding_topic(&self, name: &str) -> Option<String> {
+        let mut pieces = name.split(['.', '_']);
+        let mut spellings = vec![pieces.next()?.to_owned()];
+        for piece in pieces {
+            let longer = spellings.iter().flat_map(|start| ['.', '_'].map(|mark| format!("{start}{mark}{piece}")));
+            // Only prefixes of existing names are kept, so the list never outgrows the number of topics.
+            spellings = longer.filter(|prefix| self.state.has_topic_with_prefix(prefix)).collect();
+        }
+        spellings.into_iter().find(|spelling| self.state.topic(spelling).is_some())
     }
 
     fn decide_assignment(&mut self, topic: &NewTopic) -> Result<Vec<Placement>, Refusal> {
@@ -381,9 +393,4 @@ pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
         return refuse(format!("'{name}' is reserved for the metadata log"));
     }
     Ok(())
-}
-
-/// Whether two topic names would collide in metric names, as `a.b` and `a_b` do. Kafka does not allow both.
-fn collide(a: &str, b: &str) -> bool {
-    a.len() == b.len() && a.bytes().zip(b.bytes()).all(|(a, b)| a == b || matches!((a, b), (b'.', b'_') | (b'_', b'.')))
 }
