@@ -23,7 +23,7 @@ use kq::config::BrokerSettings;
 use kq::event::{Effect, Input, Level};
 use kq::log::DiskFile;
 use kq::node::Node;
-use kq::storage::{LogManager, Pass};
+use kq::storage::{JobResult, LogManager, Pass};
 use kq::types::{ConnId, FileRange, Millis};
 use kq::wire::Chunk;
 use std::sync::Arc;
@@ -56,6 +56,9 @@ pub struct EffectExecutor {
     pub zookeeper: Option<ZooKeeper>,
     pub storage: LogManager<RealDisk>,
     workers: StorageWorkers,
+    /// Results that wait for [`EffectExecutor::perform`], so that no compaction is installed between locating a file
+    /// range and opening its file.
+    cold_fetches: Vec<JobResult<RealDisk>>,
     /// Completions from worker threads.
     pub mailbox: Mailbox<Completion>,
     /// The current broker settings.
@@ -105,6 +108,7 @@ impl EffectExecutor {
             zookeeper,
             storage,
             workers,
+            cold_fetches: Vec::new(),
             mailbox,
             settings,
             timers: Timers::default(),
@@ -167,6 +171,9 @@ impl EffectExecutor {
                 }
             }
             self.storage.end_pass(self.now, &mut pass);
+            while let Some(result) = self.cold_fetches.pop() {
+                self.storage.complete(self.now, result);
+            }
             self.start_storage_jobs();
             for input in self.storage.output().inputs.drain(..) {
                 node.step(self.now, input, &mut effects);
@@ -215,6 +222,10 @@ impl EffectExecutor {
     /// Handles a worker thread's result, and adds what the core has to know of it to `inputs`.
     pub fn handle_completion(&mut self, completion: Completion, inputs: &mut Vec<Input<'_>>) {
         match completion {
+            Completion::Storage(result) if result.is_cold_fetch() => {
+                self.metrics.cold_reads += 1;
+                self.cold_fetches.push(result);
+            }
             Completion::Storage(result) => {
                 if let Some((dir, us)) = result.flush_duration() {
                     self.metrics.synced(dir, us);
@@ -261,6 +272,8 @@ impl EffectExecutor {
     pub fn warm(&mut self, conn: ConnId, file: RealFile, position: u64, length: u64) {
         let mailbox = self.mailbox.clone();
         self.workers.readers().run(move || {
+            file.prefetch(position, length);
+            // Reading the range reports an I/O error, which sendfile could not tell from a failed socket.
             let mut buffer = vec![0; 256 * 1024];
             let (mut at, end) = (position, position + length);
             let mut failure = None;

@@ -115,6 +115,12 @@ pub trait DiskFile: Clone + Send + 'static {
     fn read_cached(&self, buffer: &mut [u8], position: u64) -> usize {
         self.read_at(buffer, position).unwrap_or(0)
     }
+    /// Whether `len` bytes from `position` can be read without waiting for the disk. Starts no I/O.
+    fn is_cached(&self, _position: u64, _len: u64) -> bool {
+        true
+    }
+    /// Loads `len` bytes from `position` into the page cache, and waits for them. Errors are left to the next read.
+    fn prefetch(&self, _position: u64, _len: u64) {}
     /// Writes all parts consecutively at `position`, or fails.
     fn write_at(&self, parts: &[&[u8]], position: u64) -> DiskResult<()>;
     /// Truncates or extends the file.

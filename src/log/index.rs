@@ -15,7 +15,7 @@ pub(super) const OFFSET_ENTRY_BYTES: usize = 8;
 pub(super) const TIME_ENTRY_BYTES: usize = 12;
 
 /// An index of `W`-byte entries, sorted by every field.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Index<const W: usize> {
     /// Number of entries in the file.
     stored: u32,
@@ -38,6 +38,16 @@ impl<const W: usize> Index<W> {
         self.stored + self.tail.len() as u32
     }
 
+    /// Length of the entries in the file.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        u64::from(self.stored) * W as u64
+    }
+
+    /// Whether [`Index::last_where`] needs only the buffered entries.
+    pub(super) fn is_buffered(&self, holds: impl Fn(&[u8; W]) -> bool) -> bool {
+        self.stored == 0 || self.tail.first().is_some_and(holds)
+    }
+
     /// Buffers an entry. Returns true if [`Index::flush`] is due.
     pub(super) fn push(&mut self, entry: [u8; W]) -> bool {
         self.tail.push(entry);
@@ -47,7 +57,7 @@ impl<const W: usize> Index<W> {
     /// Writes the buffered entries to the file.
     pub(super) fn flush<F: DiskFile>(&mut self, file: &F) -> DiskResult<()> {
         if !self.tail.is_empty() {
-            file.write_at(&[self.tail.as_flattened()], u64::from(self.stored) * W as u64)?;
+            file.write_at(&[self.tail.as_flattened()], self.stored_bytes())?;
             self.stored += self.tail.len() as u32;
             self.tail.clear();
         }
@@ -77,7 +87,7 @@ impl<const W: usize> Index<W> {
         open: impl FnOnce() -> DiskResult<F>,
         holds: impl Fn(&[u8; W]) -> bool,
     ) -> DiskResult<Option<[u8; W]>> {
-        if self.stored == 0 || self.tail.first().is_some_and(&holds) {
+        if self.is_buffered(&holds) {
             let n = self.tail.partition_point(&holds);
             return Ok(n.checked_sub(1).map(|i| self.tail[i]));
         }

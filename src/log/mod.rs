@@ -87,15 +87,19 @@
 //!   checkpointed before old segments are deleted.
 
 mod aside;
+mod cached_ranges;
 pub mod checkpoint;
 pub mod compact;
 mod config;
+mod deferred;
 mod disk;
 mod epochs;
 mod index;
 pub mod memory;
 mod names;
 mod partition;
+mod prefetch;
+mod producer_snapshot;
 mod read;
 mod read_positions;
 mod recover;
@@ -113,6 +117,7 @@ mod txn_index;
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
+pub(crate) use deferred::DeferredIo;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub use names::{
@@ -121,6 +126,7 @@ pub use names::{
 };
 pub use partition::{AppendBatch, DirtyFiles, Log};
 pub use recover::{Opening, Recovered, exists};
+pub(crate) use roll::PendingRoll;
 pub use transfer::Transfer;
 pub use truncate::Truncation;
 

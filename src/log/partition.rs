@@ -3,20 +3,18 @@
 
 use super::aside::move_away;
 use super::config::LogConfig;
+use super::deferred::DeferredWrite;
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::epochs::{SavedEpochs, StagedEpochs};
-use super::names::{
-    INDEX, LOG, METADATA_FILE, SNAPSHOT, TIME_INDEX, metadata_text, parse_file_name, read_optional, remove_optional,
-    segment_path,
-};
+use super::names::{INDEX, LOG, METADATA_FILE, TIME_INDEX, metadata_text, segment_path};
 use super::read_positions::ReadPositionCache;
-use super::recover::SNAPSHOT_BYTES_MAX;
+use super::roll::PendingRoll;
 use super::scanner::{BatchSummary, HEADER_BYTES};
 use super::segment::{Pending, Segment, open_or_create};
 use crate::event::{Appended, LogName};
 use crate::record::transactions::Transactions;
 use crate::types::{Epoch, FileRange, Millis, Offset};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// Maximum number of closed segments per log whose files are kept open for reading.
 const OPEN_SEGMENTS_MAX: usize = 4;
@@ -56,6 +54,8 @@ pub struct Log<D: Disk> {
     pub(super) sizes_bytes: u64,
     /// Positions at which recent reads ended.
     pub(super) read_positions: ReadPositionCache,
+    /// This is a copy for lookups on another thread, and must not write.
+    pub(super) is_snapshot: bool,
     /// All lower offsets are compacted.
     pub(super) cleaned_to: Offset,
     pub(super) epochs: SavedEpochs,
@@ -63,6 +63,10 @@ pub struct Log<D: Disk> {
     pub(super) transactions: Option<Box<Transactions>>,
     /// The base offset of the transaction index that is in `dirty`.
     pub(super) dirty_txn_index: Option<Offset>,
+    /// The roll whose files a worker is creating. Nothing is appended meanwhile.
+    pub(super) pending_roll: Option<PendingRoll<D>>,
+    /// Changes to the directory that were handed to the flusher, oldest first.
+    pub(super) deferred: Vec<Weak<DeferredWrite<D>>>,
 }
 
 /// A segment that was removed from the log and whose files await deletion.
@@ -172,10 +176,13 @@ impl<D: Disk> Log<D> {
             pending_deletes: Vec::new(),
             sizes_bytes,
             read_positions: ReadPositionCache::default(),
+            is_snapshot: false,
             cleaned_to: 0,
             epochs: SavedEpochs::default(),
             transactions: None,
             dirty_txn_index: None,
+            pending_roll: None,
+            deferred: Vec::new(),
         }
     }
 
@@ -234,23 +241,32 @@ impl<D: Disk> Log<D> {
     /// If the first batch does not start at the log end offset or a batch is malformed. The caller must validate
     /// batches.
     pub fn append(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<Appended> {
-        let roll_ms = self.roll_ms();
-        let mut rolled = false;
-        let mut rest = batches;
-        while let Some(first) = rest.first() {
-            let head = head_of(first);
-            assert_eq!(head.base_offset, self.end, "an append must start at the log end offset");
-            if self.active_segment().must_roll(&head, Pending::default(), now, roll_ms, &self.config) {
-                self.roll(now)?;
-                rolled = true;
-            }
-            let run = self.run_length(rest, now, roll_ms);
-            let (now_written, later) = rest.split_at(run);
-            self.active_mut().last_write = Some(now);
-            self.write_run(now_written)?;
-            rest = later;
+        let mut written = self.append_until_roll(now, batches)?;
+        let rolled = written < batches.len();
+        while written < batches.len() {
+            self.roll(now)?;
+            written += self.append_until_roll(now, &batches[written..])?;
         }
         Ok(Appended { end: self.end, rolled })
+    }
+
+    /// Like [`Log::append`], but stops at the first batch that needs a new segment. Returns the number appended.
+    pub(crate) fn append_until_roll(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<usize> {
+        let roll_ms = self.roll_ms();
+        let mut written = 0;
+        while let Some(first) = batches.get(written) {
+            let (head, segment) = (head_of(first), self.active_segment());
+            assert_eq!(head.base_offset, self.end, "an append must start at the log end offset");
+            let must_roll = segment.must_roll(&head, Pending::default(), now, roll_ms, &self.config);
+            if self.pending_roll.is_some() || (must_roll && segment.base != self.end) {
+                break;
+            }
+            let run = self.run_length(&batches[written..], now, roll_ms);
+            self.active_mut().last_write = Some(now);
+            self.write_run(&batches[written..written + run])?;
+            written += run;
+        }
+        Ok(written)
     }
 
     /// Number of leading batches that fit into the active segment. At least one.
@@ -338,7 +354,7 @@ impl<D: Disk> Log<D> {
 
     /// Whether [`Log::take_dirty`] would return anything.
     pub fn is_dirty(&self) -> bool {
-        self.active_dirty || self.dir_dirty || self.parent_dirty || self.epochs.due || !self.dirty.is_empty()
+        self.active_dirty || self.dir_dirty || self.parent_dirty || self.epochs.is_due() || !self.dirty.is_empty()
     }
 
     /// Advances the recovery point to `end` after a sync.
@@ -383,42 +399,13 @@ impl<D: Disk> Log<D> {
         self.open_files.push((base, file));
     }
 
-    /// Writes the producer snapshot for `offset`, durable after the next sync. Deletes snapshots that recovery no
-    /// longer needs.
-    ///
-    /// # Errors
-    /// Any disk error.
-    pub fn save_producers(&mut self, offset: Offset, bytes: &[u8]) -> DiskResult<()> {
-        self.save_txn_checkpoint()?;
-        let path = segment_path(&self.dir, offset, SNAPSHOT);
-        let there = read_optional(&self.disk, &path, SNAPSHOT_BYTES_MAX).ok().flatten();
-        if there.is_some_and(|there| there == bytes) {
-            // Do not rewrite it: it may be the only durable producer state for records that were deleted.
-            return Ok(());
-        }
-        let file = self.disk.create(&path)?;
-        file.write_at(&[bytes], 0)?;
-        self.dirty.push(file);
-        self.dir_dirty = true;
-        let names = self.disk.list(&self.dir)?;
-        let mut old: Vec<Offset> = names
-            .iter()
-            .filter_map(|name| parse_file_name(name))
-            .filter(|(at, ext)| *ext == SNAPSHOT && *at <= self.recovery_point && *at != offset)
-            .map(|(at, _)| at)
-            .collect();
-        old.sort_unstable();
-        // Keep one extra snapshot in case the newest is corrupt.
-        old.truncate(old.len().saturating_sub(2));
-        old.iter().try_for_each(|at| remove_optional(&self.disk, &segment_path(&self.dir, *at, SNAPSHOT)))
-    }
-
     /// Syncs everything, including files already returned by [`Log::take_dirty`], whose sync may not have run. The
     /// leader epochs are left for the next sync.
     ///
     /// # Errors
     /// Any disk error. Nothing above the recovery point may then be considered durable.
     pub fn sync_all(&mut self) -> DiskResult<()> {
+        self.run_deferred()?;
         let due = std::mem::take(&mut self.epochs.due);
         let dirty = self.take_dirty();
         self.epochs.due = due;
@@ -471,6 +458,7 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// See [`Log::close`].
     pub fn finish(&mut self) -> DiskResult<DirtyFiles<D>> {
+        self.run_deferred()?;
         let last = self.segments.len() - 1;
         self.segments[last].seal();
         let indexes = self.segments[last].flush_indexes(&self.disk, &self.dir)?;

@@ -16,7 +16,7 @@ const LOADED_BYTES_MAX: u32 = 64 << 10;
 /// Maximum number of empty batches that one read skips, which bounds how long it blocks other requests.
 const SKIPPED_MAX: usize = 1_000;
 /// Up to this length, the end of a read is found by scanning batch headers instead of using the index.
-const WALKED_BYTES_MAX: u64 = 128 << 10;
+pub(super) const WALKED_BYTES_MAX: u64 = 128 << 10;
 
 impl<D: Disk> Log<D> {
     /// Locates a run of whole batches in one segment. The first batch contains `offset`, or follows it if compaction
@@ -343,6 +343,17 @@ impl<D: Disk> Log<D> {
         if segment.size != size {
             let at = segment.size;
             return Err(self.corruption_error(&format!("segment {base} is corrupt at byte {at}: invalid batch header")));
+        }
+        self.store_rebuilt_indexes(i, segment)
+    }
+
+    /// Replaces segment `i` with one whose index entries are all in memory, and writes them.
+    pub(super) fn store_rebuilt_indexes(&mut self, i: usize, mut segment: Segment) -> DiskResult<()> {
+        if self.is_snapshot {
+            // The files may belong to another segment by now.
+            segment.seal();
+            self.segments[i] = segment;
+            return Ok(());
         }
         match segment.rewrite_indexes(&self.disk, &self.dir) {
             // On a full disk, the in-memory entries are enough for reads and retention.

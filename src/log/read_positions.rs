@@ -1,5 +1,6 @@
 //! Caches the positions at which recent reads ended, so that sequential readers skip the index lookup.
 
+use super::cached_ranges::CachedRanges;
 use crate::types::Offset;
 
 /// Maximum number of cached positions per log. Additional readers fall back to the index.
@@ -14,10 +15,13 @@ struct ReadPosition {
 }
 
 /// A ring of recent read positions. Appends keep them valid. Any other change to a segment must clear them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ReadPositionCache {
     ring: Vec<ReadPosition>,
     next: usize,
+    /// The number of times that the cache was cleared.
+    version: u32,
+    pub(super) cached: CachedRanges,
 }
 
 impl ReadPositionCache {
@@ -27,6 +31,16 @@ impl ReadPositionCache {
         let at = self.ring.iter().position(|place| place.offset == offset && place.base == base)?;
         self.next = at;
         Some(self.ring[at].position)
+    }
+
+    /// Like `take`, but for a caller that does not read.
+    pub(super) fn peek(&self, base: Offset, offset: Offset) -> Option<u32> {
+        self.ring.iter().find(|entry| entry.offset == offset && entry.base == base).map(|entry| entry.position)
+    }
+
+    /// Changes whenever segments are modified other than by an append.
+    pub(super) fn version(&self) -> u32 {
+        self.version
     }
 
     /// Records where a read ended.
@@ -45,8 +59,7 @@ impl ReadPositionCache {
 
     /// Clears the cache after segments were modified.
     pub(super) fn clear(&mut self) {
-        self.ring.clear();
-        self.next = 0;
+        *self = ReadPositionCache { version: self.version.wrapping_add(1), ..ReadPositionCache::default() };
     }
 }
 

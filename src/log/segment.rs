@@ -15,7 +15,7 @@ const INDEX_SLACK_BYTES: u64 = 1 << 20;
 /// Maximum number of batch headers checked against a closed segment's indexes when they are loaded.
 const BATCHES_CHECKED_MAX: usize = 4096;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Segment {
     /// The base offset, as in the file name.
     pub base: Offset,

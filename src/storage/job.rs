@@ -3,6 +3,7 @@
 use super::cleaner::CompactJob;
 use super::delete::{DiscardJob, Removal};
 use super::flush::{FlushJob, FlushResult};
+use super::lookup::Lookup;
 use super::moves::{CopyJob, FutureLog, PromoteJob};
 use super::open::OpenRequest;
 use super::query::{self, ReadJob};
@@ -10,7 +11,7 @@ use super::recover::{OpenJob, OpenResult};
 use super::strays::StrayScan;
 use super::truncate::TruncatedLog;
 use crate::event::QueryResult;
-use crate::log::{Compacted, Disk, DiskResult, Transfer};
+use crate::log::{Compacted, Disk, DiskResult, PendingRoll, Transfer};
 use crate::record::inspect::LogValidator;
 use crate::types::LogId;
 
@@ -19,14 +20,18 @@ use crate::types::LogId;
 pub enum Worker {
     /// Group commit. Jobs run one at a time and in order, and queued ones are combined with [`Job::merge`].
     Flusher(usize),
+    /// Creates the files of new segments. Appends wait for it, so it shares no thread with syncs or recovery.
+    Roller(usize),
     /// Opens, recovers and deletes logs, on `num.recovery.threads.per.data.dir` threads.
     Recovery(usize),
     /// Copies logs into the directory, one at a time so that the first ones finish early.
     Mover(usize),
     /// Compacts logs, one at a time.
     Cleaner,
-    /// Reads records for the node, in any order.
+    /// Reads records and indexes that may not be cached, in any order.
     Reader,
+    /// Looks up offsets by time, one at a time, because each lookup may decompress a large batch.
+    TimeLookup(usize),
     /// Validates compressed batches, in any order.
     Validator,
 }
@@ -46,6 +51,7 @@ pub struct Job<D: Disk> {
 
 pub(super) enum Work<D: Disk> {
     Flush(FlushJob<D>),
+    Roll { log: LogId, id: u64, files: PendingRoll<D> },
     Open(Box<OpenJob<D>>),
     Reload(Box<TruncatedLog<D>>),
     Copy(Box<CopyJob<D>>),
@@ -56,6 +62,7 @@ pub(super) enum Work<D: Disk> {
     Remove(Removal<D>),
     ScanStrays(StrayScan<D>),
     Read(ReadJob<D>),
+    Lookup(Box<Lookup<D>>),
     Validate { token: u64, inspection: LogValidator },
 }
 
@@ -70,6 +77,10 @@ pub(super) enum Outcome<D: Disk> {
         request: OpenRequest,
     },
     Flushed(FlushResult<D>),
+    Rolled {
+        log: LogId,
+        id: u64,
+    },
     Copied(Box<FutureLog<D>>),
     Compacted {
         log: LogId,
@@ -85,6 +96,7 @@ pub(super) enum Outcome<D: Disk> {
         token: u64,
         answer: QueryResult,
     },
+    LookedUp(Box<Lookup<D>>),
     Warnings(Vec<String>),
 }
 
@@ -110,6 +122,11 @@ impl<D: Disk> Job<D> {
     pub fn run(self) -> JobResult<D> {
         JobResult(match self.work {
             Work::Flush(job) => Outcome::Flushed(job.run()),
+            Work::Roll { log, id, files } => {
+                // The log keeps the result.
+                let _ = files.run();
+                Outcome::Rolled { log, id }
+            }
             Work::Open(job) => job.run(),
             Work::Reload(log) => Outcome::Opened(Box::new(log.reload())),
             Work::Copy(job) => Outcome::Copied(Box::new(job.run())),
@@ -124,12 +141,19 @@ impl<D: Disk> Job<D> {
             Work::Remove(removal) => Outcome::Warnings(removal.run()),
             Work::ScanStrays(scan) => Outcome::Warnings(scan.run()),
             Work::Read(job) => job.run(),
+            Work::Lookup(lookup) => lookup.run(),
             Work::Validate { token, inspection } => Outcome::Answer { token, answer: query::validate(inspection) },
         })
     }
 }
 
 impl<D: Disk> JobResult<D> {
+    /// Whether the job has loaded the records of a fetch. Completing it locates file ranges, so no other job may
+    /// complete until the node's response has taken them.
+    pub fn is_cold_fetch(&self) -> bool {
+        matches!(&self.0, Outcome::LookedUp(lookup) if matches!(**lookup, Lookup::Locate { .. }))
+    }
+
     /// For a round of group commit: the directory index and the duration in microseconds.
     pub fn flush_duration(&self) -> Option<(usize, u64)> {
         match &self.0 {

@@ -1,6 +1,6 @@
 //! [`LogManager`]: all partition logs of a node, across its log directories.
 //!
-//! The manager carries out the node's storage effects. Appends and index lookups, which only touch the page cache, are
+//! The manager carries out the node's storage effects. Appends and lookups that only touch the page cache are
 //! done at once. Work that may block is returned as a [`Job`]: the daemon runs jobs on threads, and the simulator runs
 //! them after seeded delays and may crash between any two.
 //!
@@ -17,13 +17,18 @@ mod delete;
 mod dir;
 mod flush;
 mod job;
+mod lookup;
 mod monitoring;
 mod moves;
 mod open;
 mod query;
 mod recover;
+mod roll;
 mod shutdown;
 mod strays;
+mod sweep;
+#[cfg(test)]
+mod tests;
 mod truncate;
 
 pub use append::Pass;
@@ -87,6 +92,7 @@ pub struct LogManager<D: Disk> {
     future_logs: BTreeMap<LogId, moves::FutureLog<D>>,
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
+    rolls: roll::Rolls,
     timers: Timers,
     compaction_enabled: bool,
     /// No other node has replicas.
@@ -159,6 +165,7 @@ impl<D: Disk> LogManager<D> {
             move_targets: BTreeMap::new(),
             future_logs: BTreeMap::new(),
             loaded: Vec::new(),
+            rolls: roll::Rolls::default(),
             timers: Timers {
                 checkpoint_delay_ms: CHECKPOINT_DELAY_MS,
                 checkpoint_at: None,
@@ -209,7 +216,9 @@ impl<D: Disk> LogManager<D> {
                 pass.appends.push(append::PendingAppend { log, generation, base_offset, epoch, batch });
             }
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
-            Effect::Ask { token, question } => self.query(token, question),
+            Effect::Ask { token, question } => self.query(now, token, question),
+            Effect::Retain { log, generation, upto, tombstones }
+                if self.postpone_cleanup(log, generation, upto, tombstones) => {}
             Effect::Settings { ref settings } => {
                 self.configure(settings);
                 return Some(effect);
@@ -226,7 +235,7 @@ impl<D: Disk> LogManager<D> {
             _ => {
                 // Every other operation must see the appends that came before it.
                 self.write_appends(now, pass);
-                return self.change_log(now, effect);
+                return self.change_or_hold(now, effect);
             }
         }
         None
@@ -251,10 +260,11 @@ impl<D: Disk> LogManager<D> {
             Effect::Trim { log, generation, start } => self.advance_log_start(log, generation, start),
             Effect::Retain { log, generation, upto, tombstones } => self.clean(now, log, generation, upto, tombstones),
             Effect::SaveProducers { log, generation, offset, bytes } => {
-                if let Ok((dir, open)) = self.open_log(log, generation)
-                    && let Err(error) = open.save_producers(offset, &bytes)
-                {
-                    self.disk_failed(dir, &error);
+                if let Ok((dir, open)) = self.open_log(log, generation) {
+                    match open.defer_save_producers(offset, bytes) {
+                        Ok(snapshot) => self.dirs[dir].tasks.push(flush::Task::Deferred(snapshot)),
+                        Err(error) => self.disk_failed(dir, &error),
+                    }
                 }
             }
             Effect::SaveEpochs { log, generation, epochs } => {
@@ -276,10 +286,12 @@ impl<D: Disk> LogManager<D> {
             Outcome::Opened(result) => self.opened(*result),
             Outcome::Foreign { dir, request } => self.found_foreign(now, dir, request),
             Outcome::Flushed(result) => self.flushed(now, result),
+            Outcome::Rolled { log, id } => self.roll_files_created(now, log, id),
             Outcome::Copied(future) => self.copied(*future),
             Outcome::Compacted { log, generation, result } => self.compacted(log, generation, result),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
             Outcome::Answer { token, answer } => self.out.inputs.push(Input::Answer { token, answer }),
+            Outcome::LookedUp(lookup) => self.looked_up(now, *lookup),
             Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
         }
         self.start_flushes();

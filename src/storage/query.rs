@@ -1,16 +1,32 @@
-//! Lookups. Those in indexes and batch headers, which are mostly cached, are answered at once; the rest are jobs.
+//! The node's queries. Reads whose indexes and batches are in the page cache are located at once; the rest are jobs.
 
 use super::job::{Outcome, Work, Worker};
+use super::lookup::{Lookup, TimeQuery};
 use super::{LogManager, storage_fault};
 use crate::event::{DirUse, Input, QueryResult, Read, StorageError, StorageQuery, locate_each};
 use crate::log::{Disk, DiskFile, DiskResult, Log};
 use crate::record::RecordError;
 use crate::record::inspect::LogValidator;
-use crate::types::{FileRange, LogId};
+use crate::types::{FileRange, LogId, Millis};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The number of ranges per pass whose bytes are kept from the lookup for the response.
 const LOADED_MAX: usize = 16;
+/// The bytes that are prefetched beyond the reads of one fetch, shared equally within the following limits.
+const FETCH_AHEAD_BYTES: u64 = 32 << 20;
+const AHEAD_BYTES_MIN: u64 = 256 << 10;
+/// Half of this must exceed the kernel's readahead window.
+const AHEAD_BYTES_MAX: u64 = 8 << 20;
+
+/// A [`StorageQuery::Locate`].
+pub(super) struct LocateQuery {
+    token: u64,
+    reads: Vec<Read>,
+    max_bytes: u32,
+    /// Logs that are not cached and are left for a later fetch, because the reads before them fill the response.
+    skipped: BTreeSet<LogId>,
+}
 
 pub(super) struct ReadJob<D: Disk> {
     token: u64,
@@ -37,31 +53,80 @@ pub(super) fn validate(inspection: LogValidator) -> QueryResult {
 }
 
 impl<D: Disk> LogManager<D> {
-    pub(super) fn query(&mut self, token: u64, question: StorageQuery) {
-        let answer = match question {
+    pub(super) fn query(&mut self, now: Millis, token: u64, question: StorageQuery) {
+        match question {
             StorageQuery::Locate { reads, max_bytes } => {
-                QueryResult::Located(locate_each(&reads, max_bytes, |read| self.locate(read)))
+                self.locate_or_prefetch(now, LocateQuery { token, reads, max_bytes, skipped: BTreeSet::new() });
             }
             StorageQuery::FindTime { log, timestamp, upto } => {
-                QueryResult::Found(self.with_log(log, |open| open.find_time(timestamp, upto)))
+                self.look_up_time(log, TimeQuery { token, timestamp: Some(timestamp), upto });
             }
             StorageQuery::MaxTimestamp { log, upto } => {
-                QueryResult::Found(self.with_log(log, |open| open.max_timestamp(upto)))
+                self.look_up_time(log, TimeQuery { token, timestamp: None, upto });
             }
-            StorageQuery::Content(read) => match self.read_job(token, &read) {
-                Ok(Some(job)) => return self.spawn(Worker::Reader, Work::Read(job)),
-                Ok(None) => QueryResult::Content(Ok(Vec::new())),
-                Err(fault) => QueryResult::Content(Err(fault)),
-            },
-            StorageQuery::Inspect(inspection) => {
-                return self.spawn(Worker::Validator, Work::Validate { token, inspection });
+            StorageQuery::Content(read) => {
+                let ahead_bytes = AHEAD_BYTES_MAX;
+                let is_cold = self.log_mut(read.log).is_some_and(|open| open.probe(now, &read, ahead_bytes).is_none());
+                if is_cold && let Ok(snapshot) = self.read_snapshot(read.log, read.offset) {
+                    self.start_lookup(Lookup::Content { token, read, snapshot, ahead_bytes });
+                } else {
+                    self.read_content(token, &read);
+                }
             }
+            StorageQuery::Inspect(inspection) => self.spawn(Worker::Validator, Work::Validate { token, inspection }),
             StorageQuery::Dirs => {
                 let unusable = self.unusable_dirs.iter().map(|path| offline_usage(path));
-                QueryResult::Dirs((0..self.dirs.len()).map(|dir| self.usage(dir)).chain(unusable).collect())
+                let dirs = (0..self.dirs.len()).map(|dir| self.usage(dir)).chain(unusable).collect();
+                let disks = self.dirs.iter().map(|dir| dir.disk.clone()).collect();
+                self.start_lookup(Lookup::Space { token, dirs, disks });
             }
-        };
+        }
+    }
+
+    pub(super) fn answer(&mut self, token: u64, answer: QueryResult) {
         self.out.inputs.push(Input::Answer { token, answer });
+    }
+
+    /// Answers a fetch's query at once if its reads are cached, and otherwise after a job has loaded them.
+    fn locate_or_prefetch(&mut self, now: Millis, mut query: LocateQuery) {
+        let share = FETCH_AHEAD_BYTES / query.reads.len().max(1) as u64;
+        let ahead_bytes = share.clamp(AHEAD_BYTES_MIN, AHEAD_BYTES_MAX);
+        let (mut cold, mut bytes) = (Vec::new(), 0);
+        for read in &query.reads {
+            let Some(open) = self.log_mut(read.log) else { continue };
+            match open.probe(now, read, ahead_bytes) {
+                Some(cached) => bytes += cached,
+                None if bytes >= u64::from(query.max_bytes) && !read.at_least_one => {
+                    query.skipped.insert(read.log);
+                }
+                None => {
+                    bytes += open.size_bytes().min(u64::from(read.max_bytes));
+                    cold.extend(self.read_snapshot(read.log, read.offset).ok().map(|snapshot| (*read, snapshot)));
+                }
+            }
+        }
+        if cold.is_empty() {
+            self.locate_all(&query);
+        } else {
+            self.start_lookup(Lookup::Locate { query, cold, ahead_bytes });
+        }
+    }
+
+    /// Answers a fetch's query. This blocks if pages are missing after all, so that a fetch always makes progress.
+    pub(super) fn locate_all(&mut self, query: &LocateQuery) {
+        let located = locate_each(&query.reads, query.max_bytes, |read| {
+            if !read.at_least_one && query.skipped.contains(&read.log) { Ok(None) } else { self.locate(read) }
+        });
+        self.answer(query.token, QueryResult::Located(located));
+    }
+
+    /// Locates a read whose headers are cached, and starts the job that copies its batches.
+    pub(super) fn read_content(&mut self, token: u64, read: &Read) {
+        match self.read_job(token, read) {
+            Ok(Some(job)) => self.spawn(Worker::Reader, Work::Read(job)),
+            Ok(None) => self.answer(token, QueryResult::Content(Ok(Vec::new()))),
+            Err(fault) => self.answer(token, QueryResult::Content(Err(fault))),
+        }
     }
 
     /// The file of a range that was located in this pass.
@@ -110,17 +175,16 @@ impl<D: Disk> LogManager<D> {
         })
     }
 
+    /// A directory's usage, without the size of its file system.
     fn usage(&self, dir: usize) -> DirUse {
         let state = &self.dirs[dir];
-        let space = state.disk.space();
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        let known = space.as_ref().ok().and_then(Option::as_ref);
         let logs = self.logs().filter(|(_, other, _)| *other == dir);
         DirUse {
             path: state.path.display().to_string(),
-            online: state.online && space.is_ok(),
-            total_bytes: known.map_or(-1, |space| signed(space.total_bytes)),
-            usable_bytes: known.map_or(-1, |space| signed(space.usable_bytes)),
+            online: state.online,
+            total_bytes: -1,
+            usable_bytes: -1,
             logs: logs.map(|(id, _, log)| (id, signed(log.size_bytes()))).collect(),
             coming: self.move_targets.iter().filter(|(_, to)| **to == dir).map(|(log, _)| *log).collect(),
         }

@@ -2,14 +2,15 @@
 
 use super::file_cache::FileCache;
 use super::handle::{Directory, Handle};
+use super::page_cache;
 use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use kq::meta::METADATA_TOPIC;
 use kq::types::Millis;
-use rustix::fd::OwnedFd;
+use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags};
-use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
+use rustix::io::{Errno, retry_on_intr};
 use std::fs::File;
-use std::io::{IoSlice, IoSliceMut};
+use std::io::IoSlice;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
@@ -232,9 +233,16 @@ impl DiskFile for RealFile {
     }
 
     fn read_cached(&self, buffer: &mut [u8], position: u64) -> usize {
-        let Ok(file) = self.descriptor() else { return 0 };
-        let parts = &mut [IoSliceMut::new(buffer)];
-        rustix::io::preadv2(&*file, parts, position, ReadWriteFlags::NOWAIT).unwrap_or(0)
+        self.descriptor().map_or(0, |file| page_cache::read_cached(file.as_fd(), buffer, position))
+    }
+
+    fn is_cached(&self, position: u64, len: u64) -> bool {
+        self.descriptor().is_ok_and(|file| page_cache::is_cached(file.as_fd(), position, len))
+    }
+
+    fn prefetch(&self, position: u64, len: u64) {
+        let Ok(file) = self.descriptor() else { return };
+        page_cache::prefetch(file.as_fd(), position, len);
     }
 
     fn write_at(&self, parts: &[&[u8]], position: u64) -> DiskResult<()> {

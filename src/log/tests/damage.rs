@@ -170,6 +170,27 @@ fn rule_19_index_files_are_made_anew_when_missing_short_or_wrong() {
 }
 
 #[test]
+fn an_index_that_a_snapshot_rebuilds_is_written_only_if_the_segment_is_unchanged() {
+    for is_rewritten in [false, true] {
+        let mut model = four_segments();
+        let (end, newest) = (model.log.end(), model.now);
+        model.restart();
+        let [index, _] = index_files(&model, 0);
+        assert!(model.disk.take_away(&index));
+        model.log.segments[0].indexed = false;
+        let (mut snapshot, changes) = (model.log.read_snapshot(0), model.disk.changes());
+        assert_eq!(snapshot.max_timestamp(end).unwrap(), Some((end - 1, newest)));
+        assert_eq!(model.disk.changes(), changes, "a snapshot does not write");
+        if is_rewritten {
+            model.log.read_positions.clear();
+        }
+        model.log.adopt_indexes(&snapshot).unwrap();
+        assert_eq!(model.disk.image().contains_key(&index), !is_rewritten);
+        model.check(&mut Rng(1));
+    }
+}
+
+#[test]
 fn a_clean_start_that_finds_a_torn_file_scans_after_all() {
     let mut model = four_segments();
     let end = model.log.end();

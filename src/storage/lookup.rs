@@ -1,0 +1,184 @@
+//! Lookups that may wait for the disk. A job works on snapshots of the logs, which stay open for appends meanwhile. Its
+//! completion checks that the results still apply.
+
+use super::job::{Outcome, Work, Worker};
+use super::query::LocateQuery;
+use super::{LogManager, storage_fault};
+use crate::event::{DirUse, Effect, QueryResult, Read, StorageError, Tombstones};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log};
+use crate::types::{LogId, Millis, Offset};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// A read-only copy of an open log.
+pub(super) struct Snapshot<D: Disk> {
+    id: LogId,
+    generation: u32,
+    dir: usize,
+    log: Log<D>,
+}
+
+/// A search for the first record at or after `timestamp`, or for the largest timestamp if that is `None`.
+#[derive(Clone, Copy)]
+pub(super) struct TimeQuery {
+    pub token: u64,
+    pub timestamp: Option<Millis>,
+    pub upto: Offset,
+}
+
+pub(super) enum Lookup<D: Disk> {
+    /// Loads the cold reads of a fetch into the page cache.
+    Locate { query: LocateQuery, cold: Vec<(Read, Snapshot<D>)>, ahead_bytes: u64 },
+    /// Loads a cold read of the node's own into the page cache.
+    Content { token: u64, read: Read, snapshot: Snapshot<D>, ahead_bytes: u64 },
+    /// Searches a log by time, and sets `found`.
+    Time { query: TimeQuery, snapshot: Snapshot<D>, found: DiskResult<Option<(Offset, Millis)>> },
+    /// Loads the indexes that an [`Effect::Retain`] needs.
+    Cleanup { snapshot: Snapshot<D>, clock: Millis, upto: Offset, tombstones: Tombstones },
+    /// Fills in the size of the file system of each of the first directories.
+    Space { token: u64, dirs: Vec<DirUse>, disks: Vec<D> },
+}
+
+impl<D: Disk> Lookup<D> {
+    /// Errors of a prefetch or an index load are dropped: the operation that follows meets and reports them.
+    pub fn run(mut self: Box<Self>) -> Outcome<D> {
+        match &mut *self {
+            Lookup::Locate { cold, ahead_bytes, .. } => {
+                for (read, snapshot) in cold {
+                    let _ = snapshot.log.prefetch(read, *ahead_bytes);
+                }
+            }
+            Lookup::Content { read, snapshot, ahead_bytes, .. } => {
+                let _ = snapshot.log.prefetch(read, *ahead_bytes);
+            }
+            Lookup::Time { query, snapshot, found } => *found = search(&mut snapshot.log, *query),
+            Lookup::Cleanup { snapshot, clock, .. } => {
+                let _ = snapshot.log.index_for_cleanup(*clock);
+            }
+            Lookup::Space { dirs, disks, .. } => {
+                for (usage, disk) in dirs.iter_mut().zip(disks) {
+                    match disk.space() {
+                        Ok(Some(space)) => {
+                            usage.total_bytes = i64::try_from(space.total_bytes).unwrap_or(i64::MAX);
+                            usage.usable_bytes = i64::try_from(space.usable_bytes).unwrap_or(i64::MAX);
+                        }
+                        Ok(None) => {}
+                        Err(_) => usage.online = false,
+                    }
+                }
+            }
+        }
+        Outcome::LookedUp(self)
+    }
+}
+
+/// The request is answered even if a codec panics, because its connection and shutdown wait for it.
+fn search<D: Disk>(log: &mut Log<D>, query: TimeQuery) -> DiskResult<Option<(Offset, Millis)>> {
+    let found = catch_unwind(AssertUnwindSafe(|| match query.timestamp {
+        Some(timestamp) => log.find_time(timestamp, query.upto),
+        None => log.max_timestamp(query.upto),
+    }));
+    found.unwrap_or_else(|_| {
+        let what = format!("log {}: decompression failed in a lookup by time", log.name().dir_name());
+        Err(DiskError { kind: DiskErrorKind::Damaged, what })
+    })
+}
+
+impl<D: Disk> LogManager<D> {
+    /// A snapshot of an open log, from the segment of offset `from` on.
+    pub(super) fn read_snapshot(&mut self, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
+        let generation = self.entry(id).map_or(0, |entry| entry.generation);
+        let (dir, open) = self.open_log(id, generation)?;
+        Ok(Snapshot { id, generation, dir, log: open.read_snapshot(from) })
+    }
+
+    pub(super) fn start_lookup(&mut self, lookup: Lookup<D>) {
+        let worker = match &lookup {
+            Lookup::Time { snapshot, .. } => Worker::TimeLookup(snapshot.dir),
+            _ => Worker::Reader,
+        };
+        self.spawn(worker, Work::Lookup(Box::new(lookup)));
+    }
+
+    pub(super) fn look_up_time(&mut self, log: LogId, query: TimeQuery) {
+        match self.read_snapshot(log, 0) {
+            Ok(snapshot) => self.start_lookup(Lookup::Time { query, snapshot, found: Ok(None) }),
+            Err(fault) => self.answer(query.token, QueryResult::Found(Err(fault))),
+        }
+    }
+
+    /// Postpones an [`Effect::Retain`] until a job has loaded the indexes that it needs. Returns false if they are
+    /// loaded already.
+    pub(super) fn postpone_cleanup(
+        &mut self,
+        id: LogId,
+        generation: u32,
+        upto: Offset,
+        tombstones: Tombstones,
+    ) -> bool {
+        let clock = self.record_clock;
+        let Ok((dir, open)) = self.open_log(id, generation) else { return false };
+        if open.unindexed_for_cleanup(clock).is_none() {
+            return false;
+        }
+        let snapshot = Snapshot { id, generation, dir, log: open.read_snapshot(0) };
+        self.start_lookup(Lookup::Cleanup { snapshot, clock, upto, tombstones });
+        true
+    }
+
+    pub(super) fn looked_up(&mut self, now: Millis, lookup: Lookup<D>) {
+        match lookup {
+            Lookup::Locate { query, cold, .. } => {
+                for (_, snapshot) in &cold {
+                    // If the log is gone, locating the read reports that.
+                    let _ = self.adopt_indexes(snapshot);
+                }
+                self.locate_all(&query);
+            }
+            Lookup::Content { token, read, snapshot, .. } => match self.adopt_indexes(&snapshot) {
+                Ok(()) => self.read_content(token, &read),
+                Err(fault) => self.answer(token, QueryResult::Content(Err(fault))),
+            },
+            Lookup::Time { query, snapshot, found } => self.found_time(query, &snapshot, found),
+            Lookup::Cleanup { snapshot, upto, tombstones, .. } => {
+                if self.adopt_indexes(&snapshot).is_ok() {
+                    let (log, generation) = (snapshot.id, snapshot.generation);
+                    self.change_or_hold(now, Effect::Retain { log, generation, upto, tombstones });
+                }
+            }
+            Lookup::Space { token, dirs, .. } => self.answer(token, QueryResult::Dirs(dirs)),
+        }
+    }
+
+    fn found_time(&mut self, query: TimeQuery, snapshot: &Snapshot<D>, found: DiskResult<Option<(Offset, Millis)>>) {
+        if let Err(fault) = self.adopt_indexes(snapshot) {
+            return self.answer(query.token, QueryResult::Found(Err(fault)));
+        }
+        // Compaction may have replaced files while the job read them, and retention may have deleted some.
+        let is_stale = self.log_mut(snapshot.id).is_some_and(|open| {
+            open.was_rewritten_since(&snapshot.log) || (found.is_err() && open.start() != snapshot.log.start())
+        });
+        if is_stale {
+            return self.look_up_time(snapshot.id, query);
+        }
+        let found = found.map_err(|error| {
+            // A deletion or a move may rename files under the job, which says nothing about the disk.
+            if error.kind != DiskErrorKind::NotFound {
+                self.disk_failed(snapshot.dir, &error);
+            }
+            storage_fault(&error)
+        });
+        self.answer(query.token, QueryResult::Found(found));
+    }
+
+    /// Keeps the indexes that a job has loaded. Fails if the log was deleted, reopened or moved meanwhile.
+    fn adopt_indexes(&mut self, snapshot: &Snapshot<D>) -> Result<(), StorageError> {
+        let (dir, open) = self.open_log(snapshot.id, snapshot.generation)?;
+        if dir != snapshot.dir || open.name() != snapshot.log.name() {
+            return Err(StorageError::new(format!("{} was reopened", snapshot.log.name().dir_name())));
+        }
+        open.adopt_indexes(&snapshot.log).map_err(|error| {
+            self.disk_failed(dir, &error);
+            storage_fault(&error)
+        })
+    }
+}
