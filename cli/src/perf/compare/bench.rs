@@ -16,11 +16,11 @@ pub struct RunArgs {
     /// Duration of each run in seconds. Above about 4, disk throughput affects the results
     #[arg(long, value_name = "S", default_value_t = 3.0, value_parser = positive)]
     pub seconds: f64,
-    /// Seconds of unmeasured warm-up load before each run. For Kafka it is repeated until JIT compilation settles (at
+    /// Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles (at
     /// most 5 minutes); for kqd it is capped at 1 second
     #[arg(long, value_name = "S", default_value_t = 8.0, value_parser = not_negative)]
     pub warm_seconds: f64,
-    /// Bytes to write and delete before each run, to pre-fault the memory used by the page cache
+    /// Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 30)]
     pub warm_bytes: u64,
     /// Directory for broker data, on the disk to measure [default: the system's temporary directory]

@@ -5,7 +5,7 @@ use super::child::{KillOnDrop, last_lines, run, wait};
 use super::disk::{copy, recreate_dir};
 use super::load::LoadTarget;
 use super::plan::Durability;
-use super::process::{compiler_ticks, kib, ticks};
+use super::process::{compiler_ticks, field, ticks};
 use super::readiness;
 use super::readiness::ReadinessCheck;
 use crate::output::failure::Failure;
@@ -110,6 +110,16 @@ impl BrokerSetup {
             .map_err(cannot_write(&path))?
             .replace(&plaintext, &format!("{plaintext},{name}://127.0.0.1:{port}"))
             .replace("protocol.map=", &format!("protocol.map={name}:{name},"));
+        std::fs::write(&path, text + settings).map_err(cannot_write(&path))
+    }
+
+    /// Appends the lines in `settings` to the configuration.
+    ///
+    /// # Errors
+    /// Fails if the configuration cannot be rewritten.
+    pub fn add_settings(&self, settings: &str) -> Result<(), Failure> {
+        let path = self.config();
+        let text = std::fs::read_to_string(&path).map_err(cannot_write(&path))?;
         std::fs::write(&path, text + settings).map_err(cannot_write(&path))
     }
 
@@ -251,7 +261,23 @@ impl Broker {
     /// Current and peak resident memory, in MiB.
     pub fn memory_mib(&self) -> (f64, f64) {
         let status = self.proc("status");
-        (kib(&status, "VmRSS:").unwrap_or(0.0) / 1024.0, kib(&status, "VmHWM:").unwrap_or(0.0) / 1024.0)
+        (field(&status, "VmRSS:").unwrap_or(0.0) / 1024.0, field(&status, "VmHWM:").unwrap_or(0.0) / 1024.0)
+    }
+
+    /// Lowers the peak resident memory to the current value. See `clear_refs` in proc(5).
+    pub fn reset_peak_memory(&self) {
+        let _ = std::fs::write(format!("/proc/{}/clear_refs", self.child.0.id()), "5");
+    }
+
+    /// CPU time of the process's first thread so far, in seconds.
+    pub fn main_thread_seconds(&self) -> f64 {
+        let stat = self.proc(&format!("task/{}/stat", self.child.0.id()));
+        ticks(&stat).unwrap_or(0.0) / rustix::param::clock_ticks_per_second() as f64
+    }
+
+    /// Bytes read from the disk so far, if the kernel counts them.
+    pub fn disk_read_bytes(&self) -> Option<f64> {
+        field(&self.proc("io"), "read_bytes:")
     }
 
     /// Shuts the broker down cleanly.

@@ -2,6 +2,7 @@
 
 use super::child::check_interrupt;
 use crate::output::failure::Failure;
+use rustix::fs::{Advice, fadvise};
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
@@ -62,6 +63,19 @@ pub fn warm_page_cache(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), 
     // Freeing the blocks also causes disk I/O.
     sync_filesystem(dir);
     written
+}
+
+/// Drops the clean pages of the segments in a partition's directory from the page cache.
+///
+/// # Errors
+/// Fails if a segment cannot be opened.
+pub fn evict_from_page_cache(partition: &Path) -> Result<(), Failure> {
+    let paths = std::fs::read_dir(partition).map_err(failed("read", partition))?.flatten().map(|entry| entry.path());
+    for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "log")) {
+        let file = File::open(&path).map_err(failed("read", &path))?;
+        fadvise(&file, 0, None, Advice::DontNeed).map_err(std::io::Error::from).map_err(failed("evict", &path))?;
+    }
+    Ok(())
 }
 
 /// Flushes the file system so that writeback does not disturb the next measurement.

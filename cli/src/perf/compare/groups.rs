@@ -3,15 +3,19 @@
 
 use super::broker::{Broker, BrokerSetup, Kind, PROBE};
 use super::child::check_interrupt;
-use super::load::LoadTarget;
+use super::disk::sync_filesystem;
+use super::load::measure_cpu;
 use super::measure::Measure::*;
 use super::readiness::{client, has_groups, make_topic};
+use super::shared::SharedBroker;
 use super::target::{Sample, median};
+use super::warm_up::{measure_warm, warm_up};
 use super::work::ReusedSetups;
 use crate::client::{Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX};
 use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::histogram::Histogram;
+use crate::time::now_ms;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
 use kq::api::offset_commit::{
@@ -78,17 +82,16 @@ impl SyncedMembers {
 
 /// Measures the time, in milliseconds, until `members` members of one group all have an assignment in the same
 /// generation.
-pub fn join(bench: &Bench<'_>, site: &BrokerSetup, members: usize) -> Result<Option<Sample>, Failure> {
-    let broker = site.start(bench, PROBE, 0)?;
+pub fn join(bench: &Bench<'_>, broker: &Broker, members: usize) -> Result<Option<Sample>, Failure> {
     if !has_groups(broker.address)? {
         return Ok(None);
     }
     let mut times = Vec::new();
     for round in 0..JOIN_WARMUPS + JOINS {
         check_interrupt(&bench.stop)?;
-        let group = format!("join-{round}");
+        let group = format!("join-{}-{round}", now_ms());
         let links: Vec<Mutex<Option<Link>>> =
-            (0..members).map(|_| Ok(Mutex::new(Some(link(&broker)?)))).collect::<Result<_, Failure>>()?;
+            (0..members).map(|_| Ok(Mutex::new(Some(link(broker)?)))).collect::<Result<_, Failure>>()?;
         let synced = SyncedMembers::default();
         let began = Instant::now();
         let stable = run_threads(members, |index| {
@@ -198,23 +201,31 @@ fn send_commit(link: &mut Link, request: &OffsetCommitRequest<'_>) -> Result<(),
 }
 
 /// Sends single-offset commits at a total of `rate` per second, with one connection per group.
-pub fn commits(bench: &Bench<'_>, site: &BrokerSetup, groups: usize, rate: u32) -> Result<Option<Sample>, Failure> {
-    let broker = site.start(bench, PROBE, 0)?;
+pub fn commits(bench: &Bench<'_>, shared: &SharedBroker, groups: usize, rate: u32) -> Result<Option<Sample>, Failure> {
+    let broker = &shared.process;
     if !has_groups(broker.address)? {
         return Ok(None);
     }
     make_topic(&mut client(broker.address)?, TOPIC, 1)?;
-    commit_at_rate(&broker, groups, rate, bench.warm_seconds(broker.kind))?;
-    let (cpu, began) = (broker.cpu_seconds(), Instant::now());
-    let latencies = commit_at_rate(&broker, groups, rate, bench.seconds)?;
-    let (seconds, cpu) = (began.elapsed().as_secs_f64(), broker.cpu_seconds() - cpu);
-    let count = latencies.count() as f64;
-    Ok(Some(Sample::from([
-        (RequestsPerSec, count / seconds),
-        (CpuPerRequest, cpu * 1e6 / count),
-        (P50, latencies.quantile_ms(0.5)),
-        (P99, latencies.quantile_ms(0.99)),
-    ])))
+    let run = |seconds: f64| -> Result<Sample, Failure> {
+        check_interrupt(&bench.stop)?;
+        sync_filesystem(&bench.work);
+        let began = Instant::now();
+        let (latencies, cpu) = measure_cpu(broker, || commit_at_rate(broker, groups, rate, seconds))?;
+        let count = latencies.count() as f64;
+        let mut sample = Sample::from([
+            (RequestsPerSec, count / began.elapsed().as_secs_f64()),
+            (CpuPerRequest, cpu.seconds * 1e6 / count),
+            (P50, latencies.quantile_ms(0.5)),
+            (P99, latencies.quantile_ms(0.99)),
+        ]);
+        sample.extend(cpu.compiling_percent.map(|percent| (Compiling, percent)));
+        Ok(sample)
+    };
+    if shared.previous.is_none() {
+        warm_up(bench, shared, run)?;
+    }
+    measure_warm(bench, || run(bench.seconds)).map(Some)
 }
 
 /// Generates the commit load. Latency is measured from each commit's scheduled time.

@@ -1,12 +1,15 @@
 //! Runs `kq bench` workloads in a child process and turns their results into samples.
 
-use super::broker::Kind;
+use super::broker::{Kind, cannot_write};
 use super::child::{last_lines, run};
+use super::events;
 use super::measure::Measure::*;
 use super::plan::Produce;
 use super::target::Sample;
+use super::warm_up::WARM_UP_TIME_MAX;
 use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
+use kq::record::Codec;
 use serde_json::Value;
 use std::ffi::OsString;
 use std::time::Duration;
@@ -15,6 +18,9 @@ use std::time::Duration;
 const GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// Bytes per gigabyte, for the CPU per GB metric.
 pub const GB: f64 = 1_073_741_824.0;
+pub const MB: f64 = 1_048_576.0;
+/// Number of distinct values in a compressed workload.
+const EVENT_VALUES: usize = 1_024;
 
 /// The target of a workload: a single broker or a cluster.
 pub trait LoadTarget {
@@ -29,6 +35,18 @@ pub trait LoadTarget {
     fn cpu_seconds(&self) -> f64;
     /// The part of that CPU time spent in JIT compiler threads.
     fn compiler_seconds(&self) -> f64;
+    /// The part of that CPU time spent on kqd's state thread, if it is measured.
+    fn state_thread_seconds(&self) -> Option<f64> {
+        None
+    }
+    /// The time limit for a warm-up that starts now.
+    fn warm_up_time_max(&self) -> Duration {
+        WARM_UP_TIME_MAX
+    }
+    /// Waits until the work that earlier workloads left behind cannot disturb the next one.
+    fn settle(&self, _bench: &Bench<'_>) -> Result<(), Failure> {
+        Ok(())
+    }
 }
 
 /// The CPU time that the brokers used during a workload.
@@ -36,6 +54,8 @@ pub struct CpuUsage {
     pub seconds: f64,
     /// The percentage of it that went to JIT compilation. Only Kafka has one.
     pub compiling_percent: Option<f64>,
+    /// The percentage of it that kqd's state thread used.
+    state_thread_percent: Option<f64>,
 }
 
 /// Runs `work` and measures the brokers' CPU time meanwhile.
@@ -47,12 +67,15 @@ pub fn measure_cpu<T>(
     work: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<(T, CpuUsage), Failure> {
     let (cpu_before, compilers_before) = (brokers.cpu_seconds(), brokers.compiler_seconds());
+    let state_thread_before = brokers.state_thread_seconds();
     let result = work()?;
+    let state_thread = brokers.state_thread_seconds().zip(state_thread_before).map(|(after, before)| after - before);
     let seconds = brokers.cpu_seconds() - cpu_before;
     // The difference can be negative, because compiler threads that have exited are no longer counted.
     let compilers = (brokers.compiler_seconds() - compilers_before).max(0.0);
     let compiling_percent = (brokers.kind() == Kind::Kafka && seconds > 0.0).then(|| 100.0 * compilers / seconds);
-    Ok((result, CpuUsage { seconds, compiling_percent }))
+    let state_thread_percent = state_thread.filter(|_| seconds > 0.0).map(|part| 100.0 * part / seconds);
+    Ok((result, CpuUsage { seconds, compiling_percent, state_thread_percent }))
 }
 
 /// When a workload stops.
@@ -74,13 +97,16 @@ fn produce_args(plan: &Produce, length: Length) -> Vec<String> {
     let mut words: Vec<String> = vec!["bench".into(), "produce".into(), "--acks".into(), "all".into()];
     let rate = plan.rate.map(|requests| u64::from(requests) * u64::from(plan.records_per_batch));
     for (flag, value) in [
-        ("--record-size", Some(u64::from(plan.record_bytes))),
+        ("--record-size", (plan.codec == Codec::None).then_some(u64::from(plan.record_bytes))),
         ("--records-per-batch", Some(plan.records_per_batch.into())),
         ("--connections", Some(plan.connections.into())),
         ("--in-flight", Some(plan.in_flight.into())),
         ("--throughput", rate),
     ] {
         words.extend(value.into_iter().flat_map(|value| [flag.to_string(), value.to_string()]));
+    }
+    if plan.codec != Codec::None {
+        words.extend(["--compression", plan.codec.name()].map(String::from));
     }
     words.extend(plan.idempotent.then(|| "--idempotent".to_string()));
     words.extend(length_args(length));
@@ -111,6 +137,7 @@ fn run_kq_bench(
     }
     let mut sample = sample(&document["data"], cpu.seconds);
     sample.extend(cpu.compiling_percent.map(|percent| (Compiling, percent)));
+    sample.extend(cpu.state_thread_percent.map(|percent| (StateThread, percent)));
     Ok(sample)
 }
 
@@ -146,7 +173,13 @@ pub fn produce(
     plan: &Produce,
     length: Length,
 ) -> Result<Sample, Failure> {
-    run_kq_bench(bench, broker, topic, &produce_args(plan, length), length)
+    let mut words = produce_args(plan, length);
+    if plan.codec != Codec::None {
+        let path = bench.work.join("events.json");
+        std::fs::write(&path, events::lines(plan.record_bytes as usize, EVENT_VALUES)).map_err(cannot_write(&path))?;
+        words.extend(["--payload-file".to_owned(), path.display().to_string()]);
+    }
+    run_kq_bench(bench, broker, topic, &words, length)
 }
 
 /// Repeatedly reads the topic from the beginning over one connection.
@@ -160,10 +193,30 @@ pub fn consume(
     fetch_bytes: u32,
     seconds: f64,
 ) -> Result<Sample, Failure> {
-    let mut words: Vec<String> = ["bench", "consume", "--repeat", "--fetch-size"].map(String::from).to_vec();
+    let mut words = consume_args(fetch_bytes, seconds);
+    words.push("--repeat".into());
+    run_kq_bench(bench, broker, topic, &words, Length::Time(seconds))
+}
+
+/// Like [`consume`], but also stops at the end of the topic.
+///
+/// # Errors
+/// Fails if any request fails.
+pub fn consume_once(
+    bench: &Bench<'_>,
+    broker: &dyn LoadTarget,
+    topic: &str,
+    fetch_bytes: u32,
+    seconds: f64,
+) -> Result<Sample, Failure> {
+    run_kq_bench(bench, broker, topic, &consume_args(fetch_bytes, seconds), Length::Time(seconds))
+}
+
+fn consume_args(fetch_bytes: u32, seconds: f64) -> Vec<String> {
+    let mut words: Vec<String> = ["bench", "consume", "--fetch-size"].map(String::from).to_vec();
     words.push(fetch_bytes.to_string());
     words.extend(length_args(Length::Time(seconds)));
-    run_kq_bench(bench, broker, topic, &words, Length::Time(seconds))
+    words
 }
 
 #[cfg(test)]
@@ -181,6 +234,7 @@ mod tests {
             partitions: 1,
             rate: Some(2_000),
             idempotent: true,
+            codec: Codec::None,
         };
         assert_eq!(
             produce_args(&plan, Length::Time(1.5)).join(" "),
@@ -189,6 +243,9 @@ mod tests {
         );
         let words = produce_args(&Produce { rate: None, idempotent: false, ..plan }, Length::Records(7));
         assert!(words.ends_with(&["--in-flight".into(), "3".into(), "--num-records".into(), "7".into()]));
+        // The values come from a payload file, which conflicts with a record size.
+        let line = produce_args(&Produce { codec: Codec::Zstd, ..plan }, Length::Records(7)).join(" ");
+        assert!(line.contains(" --compression zstd ") && !line.contains("--record-size"), "{line}");
     }
 
     #[test]

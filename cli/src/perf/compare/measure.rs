@@ -63,12 +63,28 @@ pub enum Measure {
     AclOverhead,
     /// Records that were sent but not written.
     FailedRecords,
+    /// Megabytes per second that the broker read from the disk.
+    DiskRead,
+    /// Percentage of kqd's CPU time spent on its state thread.
+    StateThread,
+    /// Time from enabling compaction until no superseded record is left.
+    Compacted,
+    /// Time to write one record to every partition.
+    WrittenToEach,
+    /// [`Measure::LeadersElected`] with many partitions, as a multiple of its value with few.
+    CreateGrowth,
+    /// The same for [`Measure::WrittenToEach`].
+    WriteGrowth,
+    /// The same for [`Measure::StartKilled`].
+    RestartGrowth,
+    /// The same for [`Measure::PeakMemory`].
+    MemoryGrowth,
 }
 
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 30] = [
+pub const MEASURES: [Measure; 38] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -99,6 +115,14 @@ pub const MEASURES: [Measure; 30] = [
     IdleCpu,
     AclOverhead,
     FailedRecords,
+    DiskRead,
+    StateThread,
+    Compacted,
+    WrittenToEach,
+    CreateGrowth,
+    WriteGrowth,
+    RestartGrowth,
+    MemoryGrowth,
 ];
 
 impl Measure {
@@ -135,6 +159,14 @@ impl Measure {
             IdleCpu => "cpu_idle_percent",
             AclOverhead => "acl_overhead_percent",
             FailedRecords => "failed_records",
+            DiskRead => "disk_read_mb_per_sec",
+            StateThread => "state_thread_percent",
+            Compacted => "compacted_ms",
+            WrittenToEach => "written_to_each_ms",
+            CreateGrowth => "create_growth_factor",
+            WriteGrowth => "write_growth_factor",
+            RestartGrowth => "restart_growth_factor",
+            MemoryGrowth => "memory_growth_factor",
         }
     }
 
@@ -171,6 +203,14 @@ impl Measure {
             IdleCpu => ("CPU when idle", "%"),
             AclOverhead => ("additional CPU per request", "%"),
             FailedRecords => ("failed records", ""),
+            DiskRead => ("read from disk", "MB/s"),
+            StateThread => ("CPU on the state thread", "%"),
+            Compacted => ("until compacted", "ms"),
+            WrittenToEach => ("write to each partition", "ms"),
+            CreateGrowth => ("growth of creation time", "×"),
+            WriteGrowth => ("growth of write time", "×"),
+            RestartGrowth => ("growth of restart time", "×"),
+            MemoryGrowth => ("growth of peak memory", "×"),
         }
     }
 

@@ -1,5 +1,7 @@
 //! Definitions of workloads, durability settings and hardware baselines.
 
+use kq::record::Codec;
+
 /// How durable a record is when it is acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Durability {
@@ -7,6 +9,19 @@ pub enum Durability {
     PageCache,
     /// On disk: `log.flush.interval.messages=1`.
     Synced,
+}
+
+/// The settings of a broker that several rows share.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Preset {
+    /// [`Durability::PageCache`].
+    PageCache,
+    /// [`Durability::Synced`], for the internal topics too.
+    Synced,
+    /// Page cache, and a SASL_SSL listener for the load.
+    Tls,
+    /// Page cache, and a log cleaner that looks for work often.
+    Cleaner,
 }
 
 /// A workload of pipelined requests for `kq bench produce`.
@@ -24,6 +39,8 @@ pub struct Produce {
     pub rate: Option<u32>,
     /// Whether each connection acts as an idempotent producer.
     pub idempotent: bool,
+    /// With compression, the values are JSON events instead of random text. Throughput counts uncompressed bytes.
+    pub codec: Codec,
 }
 
 /// A workload of transactional producers, each with its own transactional id and connection.
@@ -57,6 +74,12 @@ pub enum Workload {
     OpenLoop(Produce),
     /// One connection reads from the page cache with the given fetch size.
     Fetch(u32),
+    /// Produce requests at a fixed rate, while a consumer reads another topic from the disk.
+    ColdRead(Produce),
+    /// Compaction of the given number of keys, each written twice.
+    Compaction(u32),
+    /// The cost of several topics relative to that of one: topic count, partitions per topic.
+    Scaling(u32, u32),
     /// Pipelined Produce requests over SASL_SSL, to the page cache.
     SecureProduce(Produce),
     /// Like [`Workload::Fetch`], over SASL_SSL.
@@ -87,6 +110,35 @@ pub enum Workload {
     TopicList,
     /// A workload on a replicated three-broker cluster.
     Cluster(ClusterWorkload),
+}
+
+impl Workload {
+    /// The settings of the shared brokers that the workload runs on. Empty if it starts its own brokers.
+    pub fn presets(&self) -> &'static [Preset] {
+        match self {
+            Workload::Produce(_, Durability::PageCache)
+            | Workload::Fetch(_)
+            | Workload::ColdRead(_)
+            | Workload::ProducerTool(..)
+            | Workload::ConsumerTool(..)
+            | Workload::GroupJoin(_)
+            | Workload::GroupCommits(..)
+            | Workload::TopicList => &[Preset::PageCache],
+            Workload::OpenLoop(_) => &[Preset::PageCache, Preset::Synced],
+            Workload::Produce(_, Durability::Synced) | Workload::Transactions(_) | Workload::Share(_) => {
+                &[Preset::Synced]
+            }
+            Workload::SecureProduce(_) | Workload::SecureFetch(_) => &[Preset::Tls],
+            Workload::Compaction(_) => &[Preset::Cleaner],
+            Workload::Acls(..)
+            | Workload::Scaling(..)
+            | Workload::Memory
+            | Workload::Start(_)
+            | Workload::Killed(_)
+            | Workload::GroupLoad(_)
+            | Workload::Cluster(_) => &[],
+        }
+    }
 }
 
 /// The workload of a three-broker row.

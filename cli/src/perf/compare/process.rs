@@ -15,8 +15,8 @@ pub fn compiler_ticks(stat: &str) -> Option<f64> {
     ticks(stat).filter(|_| stat.contains(" CompilerThre) "))
 }
 
-/// The value of a `/proc/PID/status` field, in KiB.
-pub fn kib(status: &str, name: &str) -> Option<f64> {
+/// The number in a line of `/proc/PID/status` (in KiB) or `/proc/PID/io` (in bytes).
+pub fn field(status: &str, name: &str) -> Option<f64> {
     status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 
@@ -35,7 +35,7 @@ mod tests {
         );
         let status = "Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t    1024 kB\n";
         assert_eq!(
-            (kib(status, "VmRSS:"), kib(status, "VmHWM:"), kib(status, "VmX:")),
+            (field(status, "VmRSS:"), field(status, "VmHWM:"), field(status, "VmX:")),
             (Some(1024.0), Some(2048.0), None)
         );
     }

@@ -3,12 +3,12 @@
 use super::child::check_interrupt;
 use super::load::LoadTarget;
 use crate::args::ConnectArgs;
+use crate::client::offsets::{LATEST, select_partitions};
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, PRODUCE_VERSION_MAX, Settings, To};
 use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::time::now_ms;
-use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::error::ErrorCode;
@@ -23,6 +23,8 @@ const ATTEMPT_PAUSE: Duration = Duration::from_millis(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for each setup step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+/// The prefix of the topics that are deleted after one run.
+pub const TEMPORARY_PREFIX: &str = "load-";
 
 /// The conditions under which a broker counts as ready.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +64,38 @@ pub fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Fail
     kafka.ensure_topic(name, i32::try_from(partitions).unwrap_or(i32::MAX), None)
 }
 
+/// Waits until every partition of the topic serves requests, and returns their end offsets in order.
+///
+/// # Errors
+/// Fails if a partition does not become available.
+pub fn end_offsets(kafka: &mut Kafka, topic: &str) -> Result<Vec<i64>, Failure> {
+    kafka.reset_deadline();
+    kafka.await_topics(&[topic])?;
+    let partitions = select_partitions(kafka, topic, &[])?;
+    let mut ends = Vec::new();
+    for ((_, index), result) in kafka.list_offsets(&partitions, LATEST)? {
+        let (end, _) = result.map_err(|code| Failure::from_error_code(code, format!("{topic}-{index}"), None))?;
+        ends.push(end);
+    }
+    Ok(ends)
+}
+
+pub fn temporary_topic_name() -> String {
+    format!("{TEMPORARY_PREFIX}{}", now_ms())
+}
+
+/// Deletes a topic. The broker removes its files later.
+///
+/// # Errors
+/// Fails if the broker rejects the request.
+pub fn delete_topic(kafka: &mut Kafka, name: &str) -> Result<(), Failure> {
+    kafka.reset_deadline();
+    match kafka.delete_topics(&[name.to_owned()])? {
+        Some(error) => Err(Failure::from_error_code(error.code, format!("topic {name}"), Some(error.message.as_str()))),
+        None => Ok(()),
+    }
+}
+
 /// Creates a writable topic, calls `work` with its name, and then deletes it so that long-lived brokers do not fill the
 /// disk.
 ///
@@ -73,8 +107,11 @@ pub fn with_new_topic<T>(
     partitions: u32,
     work: impl FnOnce(&str) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let (mut kafka, name) = (client(brokers.bootstrap())?, format!("load-{}", now_ms()));
+    let (mut kafka, name) = (client(brokers.bootstrap())?, temporary_topic_name());
     make_topic(&mut kafka, &name, partitions)?;
+    if partitions > 1 {
+        end_offsets(&mut kafka, &name)?;
+    }
     // The leader may learn of the topic later than the broker that returned the metadata.
     let mut retry = kafka.retry();
     while let Err(failure) = write_one(&mut kafka, &name, 0) {
@@ -84,30 +121,27 @@ pub fn with_new_topic<T>(
         }
     }
     let done = work(&name)?;
-    kafka.reset_deadline();
-    let request = DeleteTopicsRequest {
-        topics: vec![DeleteTopicState { name: Some(name.as_str().into()), ..Default::default() }],
-        topic_names: vec![name.as_str().into()],
-        timeout_ms: kafka.timeout_ms(),
-    };
-    let answer = kafka.call::<DeleteTopics>(To::Controller, &request)?;
-    let code = answer.read()?.responses.first().map_or(ErrorCode::None, |it| ErrorCode::from_code(it.error_code));
-    match code {
-        // After a controller change the request is retried, so the topic may already be deleted.
-        ErrorCode::None | ErrorCode::UnknownTopicOrPartition => Ok(done),
-        code => Err(Failure::from_error_code(code, format!("topic {name}"), None)),
-    }
+    delete_topic(&mut kafka, &name)?;
+    brokers.settle(bench)?;
+    Ok(done)
 }
 
 /// Writes one record and waits for the acknowledgement.
 fn write_one(kafka: &mut Kafka, topic: &str, partition: i32) -> Result<(), Failure> {
     kafka.require_topics(&[topic])?;
-    let leader = kafka.cluster.leader(topic, partition).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
-    let deadline = kafka.deadline();
     let mut batch = Builder::new(Codec::None, None);
     batch.push(now_ms(), None, Some(b"serving?"), &[]);
-    let batch = batch.finish();
-    let data = PartitionProduceData { index: partition, records: Some(Records::Bytes(batch.as_slice().into())) };
+    write_batch(kafka, topic, partition, &batch.finish())
+}
+
+/// Writes a batch to a topic that is in the client's metadata, and waits for the acknowledgement.
+///
+/// # Errors
+/// Fails if the broker rejects the batch. It is not sent again.
+pub fn write_batch(kafka: &mut Kafka, topic: &str, partition: i32, batch: &[u8]) -> Result<(), Failure> {
+    let leader = kafka.cluster.leader(topic, partition).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
+    let deadline = kafka.deadline();
+    let data = PartitionProduceData { index: partition, records: Some(Records::Bytes(batch.into())) };
     let request = ProduceRequest {
         acks: -1,
         timeout_ms: kafka.timeout_ms(),

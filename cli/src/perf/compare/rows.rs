@@ -3,6 +3,7 @@
 use super::measure::Measure::{self, *};
 use super::plan::{Baseline, Durability, Produce, ShareConsumers, Transactions, Workload};
 use super::target::Goal::{self, AtLeast, AtMost, Within};
+use kq::record::Codec;
 
 /// One benchmark of the comparison.
 pub struct Row {
@@ -12,7 +13,7 @@ pub struct Row {
     pub about: &'static str,
     pub work: Workload,
     pub targets: &'static [(Measure, Goal)],
-    /// Maximum number of Kafka runs: low if a run takes minutes, zero if the row has only absolute targets.
+    /// Maximum number of Kafka runs: low if a run is slow or the targets are absolute, zero to leave Kafka out.
     pub kafka_rounds_max: u32,
     /// The hardware baseline and the metric in which it is expressed.
     pub baseline: Option<(Baseline, Measure)>,
@@ -27,6 +28,7 @@ pub const TINY: Produce = Produce {
     partitions: 1,
     rate: None,
     idempotent: false,
+    codec: Codec::None,
 };
 /// 16 KB batches on one connection. Also used to fill topics for other benchmarks.
 pub const ONE: Produce = Produce {
@@ -37,9 +39,12 @@ pub const ONE: Produce = Produce {
     partitions: 1,
     rate: None,
     idempotent: false,
+    codec: Codec::None,
 };
 /// 16 KB batches on many connections.
 pub const SIXTEEN: Produce = Produce { connections: 16, ..ONE };
+/// The same, compressed with zstd.
+const SIXTEEN_ZSTD: Produce = Produce { codec: Codec::Zstd, ..SIXTEEN };
 /// 1 MB batches.
 pub const LARGE: Produce = Produce { records_per_batch: 1000, connections: 4, ..ONE };
 /// Requests at a fixed rate.
@@ -51,6 +56,7 @@ pub const PACED: Produce = Produce {
     idempotent: false,
     record_bytes: 1024,
     partitions: 1,
+    codec: Codec::None,
 };
 /// Partition count of the rows that use many partitions.
 pub const MANY: u32 = 1_000;
@@ -66,7 +72,7 @@ pub const fn row(name: &'static str, about: &'static str, work: Workload, target
     Row { name, about, work, targets, kafka_rounds_max: ALWAYS, baseline: None }
 }
 
-/// All rows, in execution order.
+/// All rows, in output order.
 pub const ROWS: &[Row] = &[
     Row {
         baseline: Some((
@@ -77,7 +83,7 @@ pub const ROWS: &[Row] = &[
             "tiny",
             "1 record of 100 B a request, 64 connections × 2 in flight, page cache",
             Workload::Produce(TINY, Durability::PageCache),
-            &[(RequestsPerSec, AtLeast(3.0)), (CpuPerRequest, AtMost(0.25))],
+            &[(RequestsPerSec, AtLeast(5.0)), (CpuPerRequest, AtMost(0.15))],
         )
     },
     Row {
@@ -104,9 +110,21 @@ pub const ROWS: &[Row] = &[
             "16k-16",
             "16 KB batches, 16 connections × 5 in flight, page cache",
             Workload::Produce(SIXTEEN, Durability::PageCache),
-            &[(MbPerSec, AtLeast(2.0)), (CpuPerGb, AtMost(0.35))],
+            &[(MbPerSec, AtLeast(3.0)), (CpuPerGb, AtMost(0.2))],
         )
     },
+    row(
+        "16k-16-lz4",
+        "16 KB batches of JSON with lz4, 16 connections × 5 in flight, page cache",
+        Workload::Produce(Produce { codec: Codec::Lz4, ..SIXTEEN }, Durability::PageCache),
+        &[(MbPerSec, AtLeast(2.5)), (CpuPerGb, AtMost(0.35))],
+    ),
+    row(
+        "16k-16-zstd",
+        "16 KB batches of JSON with zstd, 16 connections × 5 in flight, page cache",
+        Workload::Produce(SIXTEEN_ZSTD, Durability::PageCache),
+        &[(MbPerSec, AtLeast(2.5)), (CpuPerGb, AtMost(0.35))],
+    ),
     Row {
         baseline: Some((Baseline::Sync { bytes: BATCH_BYTES, at_once: 80, files: 1 }, MbPerSec)),
         ..row(
@@ -122,7 +140,7 @@ pub const ROWS: &[Row] = &[
             "1m-4",
             "1 MB batches, 4 connections × 5 in flight, page cache",
             Workload::Produce(LARGE, Durability::PageCache),
-            &[(MbPerSec, AtLeast(1.3)), (CpuPerGb, AtMost(0.5))],
+            &[(MbPerSec, AtLeast(1.6)), (CpuPerGb, AtMost(0.45))],
         )
     },
     Row {
@@ -143,6 +161,13 @@ pub const ROWS: &[Row] = &[
             &[(MbPerSec, AtLeast(1.3)), (CpuPerGb, AtMost(0.75))],
         )
     },
+    // This evicts the topic of the fetch rows from the page cache, so it follows them.
+    row(
+        "cold-read",
+        "2,000 requests/s of 1 KB while a consumer reads from the disk, page cache",
+        Workload::ColdRead(PACED),
+        &[(P99, AtMost(0.3))],
+    ),
     Row {
         baseline: Some((Baseline::Sync { bytes: 1100, at_once: 1, files: 1 }, SyncedP50)),
         ..row(
@@ -158,6 +183,15 @@ pub const ROWS: &[Row] = &[
         Workload::SecureProduce(SIXTEEN),
         &[(MbPerSec, AtLeast(2.0))],
     ),
+    Row {
+        kafka_rounds_max: 0,
+        ..row(
+            "tls-zstd",
+            "16 KB batches of JSON with zstd over SASL_SSL, 16 connections × 5 in flight, page cache",
+            Workload::SecureProduce(SIXTEEN_ZSTD),
+            &[(StateThread, Within(25.0))],
+        )
+    },
     row(
         "tls-fetch",
         "fetch of 16 KB batches over SASL_SSL from cache, 1 MB at a time, 1 connection",
@@ -198,24 +232,53 @@ pub const ROWS: &[Row] = &[
             &[(P50, Within(10.0))],
         )
     },
+    Row {
+        kafka_rounds_max: 0,
+        ..row(
+            "partitions-50000",
+            "50,000 partitions against 5,000: create, write to each, restart after kill -9, synced",
+            Workload::Scaling(10, VERY_MANY),
+            &[
+                (CreateGrowth, Within(12.0)),
+                (WriteGrowth, Within(12.0)),
+                (RestartGrowth, Within(12.0)),
+                (MemoryGrowth, Within(12.0)),
+            ],
+        )
+    },
     row(
-        "memory",
-        "resident memory, idle and under the loads above",
-        Workload::Memory,
-        &[(IdleMemory, Within(16.0)), (PeakMemory, Within(128.0))],
+        "compaction",
+        "compaction of ten million 8 B keys, each written twice, in one partition",
+        Workload::Compaction(10_000_000),
+        &[(Compacted, AtMost(1.0))],
     ),
-    row(
-        "start",
-        "start to serving, empty and with 1,000 partitions of data after a clean stop",
-        Workload::Start(MANY),
-        &[(StartEmpty, Within(50.0)), (StartFull, Within(300.0))],
-    ),
-    row(
-        "kill",
-        "kill -9 with 1,000 partitions of data, restart to serving",
-        Workload::Killed(MANY),
-        &[(StartKilled, Within(1000.0))],
-    ),
+    Row {
+        kafka_rounds_max: 1,
+        ..row(
+            "memory",
+            "resident memory, idle and under the loads above",
+            Workload::Memory,
+            &[(IdleMemory, Within(16.0)), (PeakMemory, Within(128.0))],
+        )
+    },
+    Row {
+        kafka_rounds_max: 1,
+        ..row(
+            "start",
+            "start to serving, empty and with 1,000 partitions of data after a clean stop",
+            Workload::Start(MANY),
+            &[(StartEmpty, Within(50.0)), (StartFull, Within(300.0))],
+        )
+    },
+    Row {
+        kafka_rounds_max: 1,
+        ..row(
+            "kill",
+            "kill -9 with 1,000 partitions of data, restart to serving",
+            Workload::Killed(MANY),
+            &[(StartKilled, Within(1000.0))],
+        )
+    },
     row("topic-list", "`kq topic list`, whole process", Workload::TopicList, &[(WholeProcess, Within(15.0))]),
     row(
         "group-join",
@@ -258,12 +321,24 @@ pub const ROWS: &[Row] = &[
     ),
 ];
 
+/// The order in which to run `rows`, as indexes. Rows that share a broker are adjacent, so that it starts only once and
+/// does not run beside unrelated rows. Otherwise the order is kept.
+pub fn execution_order(rows: &[&Row]) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..rows.len()).collect();
+    order.sort_by_key(|index| {
+        let presets = rows[*index].work.presets();
+        (presets.is_empty(), presets)
+    });
+    order
+}
+
 /// The workloads that the `memory` row runs in sequence.
 pub const MEMORY_LOADS: [Produce; 4] = [TINY, SIXTEEN, LARGE, Produce { partitions: MANY, ..TINY }];
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::perf::compare::plan::Preset;
 
     #[test]
     fn rows_have_names_of_their_own_and_all_but_one_have_goals() {
@@ -271,7 +346,19 @@ mod tests {
         names.sort_unstable();
         names.dedup();
         assert_eq!(names.len(), ROWS.len());
-        assert_eq!(ROWS.iter().filter(|row| !row.targets.is_empty()).count(), 24);
+        assert_eq!(ROWS.iter().filter(|row| !row.targets.is_empty()).count(), ROWS.len() - 1);
+    }
+
+    #[test]
+    fn each_shared_broker_starts_once() {
+        let rows: Vec<&Row> = ROWS.iter().collect();
+        let (mut running, mut started) = (Vec::new(), Vec::new());
+        for index in execution_order(&rows) {
+            let presets = rows[index].work.presets();
+            started.extend(presets.iter().copied().filter(|preset| !running.contains(preset)));
+            running = presets.to_vec();
+        }
+        assert_eq!(started, [Preset::PageCache, Preset::Synced, Preset::Tls, Preset::Cleaner]);
     }
 
     /// A relative target needs a result from Kafka.

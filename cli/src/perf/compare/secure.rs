@@ -6,14 +6,12 @@ use super::bench::Bench;
 use super::broker::{Broker, BrokerSetup, Kind, PROBE, cannot_write};
 use super::broker_config::allocate_ports;
 use super::disk::{sync_filesystem, warm_page_cache};
-use super::load::{Length, LoadTarget, consume, produce};
+use super::load::{Length, LoadTarget, produce};
 use super::measure::Measure::{AclOverhead, CpuPerRequest, PeakMemory};
 use super::plan::{Durability, Produce};
 use super::readiness::{client, make_topic};
-use super::rows::ONE;
 use super::target::Sample;
-use super::warm_up::{warm_up, warm_up_producing};
-use super::work::CACHED_RECORDS;
+use super::warm_up::warm_up_producing;
 use crate::client::profile::write_private;
 use crate::client::{Kafka, To};
 use crate::output::failure::Failure;
@@ -69,27 +67,14 @@ impl LoadTarget for SecureBroker {
     }
 }
 
-/// Measures produce requests over SASL_SSL.
+/// Starts a broker with a SASL_SSL listener. `more` holds further lines for `server.properties`. Also returns the
+/// `client.properties` for that listener.
 ///
 /// # Errors
-/// Fails if the broker or the workload fails.
-pub fn measure_produce(bench: &Bench<'_>, kind: Kind, plan: &Produce) -> Result<Sample, Failure> {
-    warm_and_produce(bench, &start(bench, kind, SecurityProtocol::SaslSsl, "")?, plan)
-}
-
-/// Measures fetches of 16 KB batches from the page cache over SASL_SSL.
-///
-/// # Errors
-/// Fails if the broker or the workload fails.
-pub fn measure_fetch(bench: &Bench<'_>, kind: Kind, fetch_bytes: u32) -> Result<Sample, Failure> {
-    let target = start(bench, kind, SecurityProtocol::SaslSsl, "")?;
-    make_topic(&mut client(target.bootstrap())?, TOPIC, 1)?;
-    produce(bench, &target.broker, TOPIC, &ONE, Length::Records(CACHED_RECORDS))?;
-    sync_filesystem(&bench.work);
-    warm_up(bench, &target, |seconds| consume(bench, &target, TOPIC, fetch_bytes, seconds))?;
-    let mut sample = consume(bench, &target, TOPIC, fetch_bytes, bench.seconds)?;
-    sample.insert(PeakMemory, target.broker.memory_mib().1);
-    Ok(sample)
+/// Fails if the broker does not start.
+pub fn start_tls(bench: &Bench<'_>, kind: Kind, more: &str) -> Result<(Broker, BrokerSetup, PathBuf), Failure> {
+    let SecureBroker { broker, client_config, _setup: setup } = start(bench, kind, SecurityProtocol::SaslSsl, more)?;
+    Ok((broker, setup, client_config))
 }
 
 /// Measures produce requests with `count` ACLs, and compares their CPU time with that of a broker without an
@@ -125,7 +110,7 @@ fn start(bench: &Bench<'_>, kind: Kind, protocol: SecurityProtocol, more: &str) 
     let setup = BrokerSetup::in_cluster(bench, kind, Durability::PageCache, "secure", (&ports[..1], 0))?;
     let (name, port) = (protocol.name(), ports[1].port);
     let write = |file: &str, text: &str| -> Result<PathBuf, Failure> {
-        let path = bench.work.join(file);
+        let path = bench.work.join(format!("{kind}-{file}"));
         write_private(&path, text.as_bytes()).map_err(cannot_write(&path))?;
         Ok(path)
     };

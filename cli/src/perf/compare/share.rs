@@ -4,27 +4,29 @@
 //! groups is not measured.
 
 use super::bench::Bench;
-use super::broker::{Broker, BrokerSetup, Kind, PROBE};
+use super::broker::{Broker, Kind};
 use super::child::check_interrupt;
-use super::disk::{sync_filesystem, warm_page_cache};
-use super::load::{Length, measure_cpu, produce};
+use super::disk::sync_filesystem;
+use super::load::measure_cpu;
 use super::measure::Measure::*;
-use super::plan::{Durability, Produce, ShareConsumers};
-use super::readiness::{client, make_topic};
+use super::plan::{Produce, ShareConsumers};
+use super::readiness::client;
 use super::rows::ONE;
+use super::shared::SharedBroker;
 use super::target::Sample;
-use super::warm_up::warm_up;
+use super::warm_up::{measure_warm, warm_up};
 use crate::client::configs::{Documented, Entity};
 use crate::client::groups::{Committed, Offsets};
 use crate::client::{Kafka, To};
 use crate::output::failure::Failure;
 use crate::perf::engine::Engine;
 use crate::perf::share::{FilledPartition, ShareLoad, Totals};
+use crate::time::now_ms;
 use kq::api::share_fetch::ShareFetch;
 use kq::share::SHARE_STATE_TOPIC;
 use std::time::Duration;
 
-const TOPIC: &str = "compare";
+const TOPIC: &str = "share";
 /// Batches to write beforehand for each second of a run, and the bounds of their total.
 const BATCHES_PER_SECOND: f64 = 4_000.0;
 const BATCHES_MIN: usize = 100;
@@ -43,22 +45,19 @@ struct Consumers {
 ///
 /// # Errors
 /// Fails if the broker or a request fails, or if an offset is delivered twice or skipped.
-pub fn sample(bench: &Bench<'_>, kind: Kind, plan: &ShareConsumers) -> Result<Option<Sample>, Failure> {
-    let setup = BrokerSetup::new(bench, kind, Durability::Synced, "run")?;
-    let broker = setup.start(bench, PROBE, 0)?;
+pub fn sample(bench: &Bench<'_>, shared: &SharedBroker, plan: &ShareConsumers) -> Result<Option<Sample>, Failure> {
+    let broker = &shared.process;
     let mut kafka = client(broker.address)?;
     if kafka.link(To::Any)?.connection().version_of::<ShareFetch>().is_err() {
         return Ok(None);
     }
-    make_topic(&mut kafka, TOPIC, 1)?;
-    // This could evict the partition from the page cache, so it comes first.
-    warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
     let batches = ((bench.seconds * BATCHES_PER_SECOND) as usize).clamp(BATCHES_MIN, BATCHES_MAX);
     let records = batches * usize::from(plan.records_per_batch);
     let fill = Produce { record_bytes: plan.record_bytes, records_per_batch: plan.records_per_batch.into(), ..ONE };
-    produce(bench, &broker, TOPIC, &fill, Length::Records(records as u64))?;
+    shared.fill_once(bench, TOPIC, &fill, records as u64)?;
 
     kafka.reset_deadline();
+    kafka.require_topics(&[TOPIC])?;
     let leader = kafka.cluster.leader(TOPIC, 0).map_err(|code| Failure::from_error_code(code, TOPIC, None))?.id;
     let mut streams = Vec::new();
     for _ in 0..plan.consumers {
@@ -74,12 +73,12 @@ pub fn sample(bench: &Bench<'_>, kind: Kind, plan: &ShareConsumers) -> Result<Op
     };
     // The first group makes the broker create its internal topics, which must not be measured.
     consumers.create_group()?;
-    check_state_is_synced(&mut consumers.kafka, kind)?;
-    warm_up(bench, &broker, |seconds| consumers.measure(bench, &broker, seconds))?;
+    check_state_is_synced(&mut consumers.kafka, broker.kind)?;
+    if shared.previous.is_none() {
+        warm_up(bench, shared, |seconds| consumers.measure(bench, broker, seconds))?;
+    }
     sync_filesystem(&bench.work);
-    let mut sample = consumers.measure(bench, &broker, bench.seconds)?;
-    sample.insert(PeakMemory, broker.memory_mib().1);
-    Ok(Some(sample))
+    measure_warm(bench, || consumers.measure(bench, broker, bench.seconds)).map(Some)
 }
 
 /// The state topic inherits the broker's flush setting. With `flush.messages=1`, Kafka syncs within the append, before
@@ -97,7 +96,7 @@ impl Consumers {
     /// Creates a share group whose start offset is 0, and returns its id.
     fn create_group(&mut self) -> Result<String, Failure> {
         self.groups_created += 1;
-        let group = format!("compare-{}", self.groups_created);
+        let group = format!("compare-{}-{}", now_ms(), self.groups_created);
         let offsets = Offsets::from([((TOPIC.to_string(), 0), Committed::at(0))]);
         self.kafka.reset_deadline();
         self.kafka.set_start_offsets(&group, &offsets)?.into_values().collect::<Result<(), Failure>>()?;

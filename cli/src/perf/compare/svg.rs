@@ -118,11 +118,11 @@ mod tests {
             <text x="12" y="80">tiny <tspan class="dim">requests: 200,000/s / 55,000/s</tspan></text>
             <rect class="bar" x="482.5" y="69" width="153.7" height="14" rx="2"/>
             <text x="742" y="80">3.64 ×</text>
-            <line class="goal" x1="613.3" y1="66" x2="613.3" y2="86"/>
+            <line class="goal" x1="674.1" y1="66" x2="674.1" y2="86"/>
             <text x="12" y="106">tiny <tspan class="dim">CPU per request: 3.50 µs / 20.5 µs</tspan></text>
             <rect class="bar" x="482.5" y="95" width="210.4" height="14" rx="2"/>
             <text x="742" y="106">5.86 ×</text>
-            <line class="goal" x1="647.5" y1="92" x2="647.5" y2="112"/>
+            <line class="goal" x1="708.3" y1="92" x2="708.3" y2="112"/>
             <text x="12" y="132">16k-1 <tspan class="dim">throughput: 100 MB/s / 200 MB/s</tspan></text>
             <rect class="worse" x="400.0" y="121" width="82.5" height="14" rx="2"/>
             <text x="742" y="132">0.50 ×</text>

@@ -2,7 +2,7 @@
 
 use super::broker::Broker;
 use super::child::{ChildOutput, last_lines, run};
-use super::load::{GB, LoadTarget};
+use super::load::{GB, measure_cpu};
 use super::measure::Measure::*;
 use super::target::Sample;
 use crate::output::failure::Failure;
@@ -53,21 +53,22 @@ pub fn producer_tool(
     let class = "org.apache.kafka.tools.ProducerPerformance";
     let (address, count, size) = (broker.address.to_string(), records.to_string(), bytes.to_string());
     let words = ["--bootstrap-server", &address, "--topic", topic, "--num-records", &count, "--record-size", &size];
-    let before = broker.cpu_seconds();
-    let ended = tool(bench, class, &[&words[..], &["--throughput", "-1"]].concat())?;
-    let cpu = broker.cpu_seconds() - before;
+    let words = [&words[..], &["--throughput", "-1"]].concat();
+    let (ended, cpu) = measure_cpu(broker, || tool(bench, class, &words))?;
     let line = producer_line(&ended.stdout).ok_or_else(|| bad_tool("ProducerPerformance", &ended))?;
     let [sent, per_sec, mb, p50, p99, p999] = line;
     let written = (sent * f64::from(bytes)).max(1.0);
-    Ok(Sample::from([
+    let mut sample = Sample::from([
         (RecordsPerSec, per_sec),
         (MbPerSec, mb),
         (P50, p50),
         (P99, p99),
         (P999, p999),
-        (CpuPerGb, cpu * GB / written),
+        (CpuPerGb, cpu.seconds * GB / written),
         (FailedRecords, f64::from(records) - sent),
-    ]))
+    ]);
+    sample.extend(cpu.compiling_percent.map(|percent| (Compiling, percent)));
+    Ok(sample)
 }
 
 /// Runs Kafka's `ConsumerPerformance`, which uses a consumer group.
@@ -78,21 +79,21 @@ pub fn consumer_tool(bench: &Bench<'_>, broker: &Broker, topic: &str, records: u
     let class = "org.apache.kafka.tools.ConsumerPerformance";
     let (address, count) = (broker.address.to_string(), records.to_string());
     let words = ["--bootstrap-server", &address, "--topic", topic, "--num-records", &count, "--hide-header"];
-    let before = broker.cpu_seconds();
-    let ended = tool(bench, class, &words)?;
-    let cpu = broker.cpu_seconds() - before;
+    let (ended, cpu) = measure_cpu(broker, || tool(bench, class, &words))?;
     // start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s, fetch records/s
     let line = ended.stdout.lines().rfind(|line| line.split(", ").count() == 10);
     let fields: Vec<f64> = line.unwrap_or_default().split(", ").filter_map(|field| field.parse().ok()).collect();
     let [mb, _, got, _, _, _, fetch_mb, fetch_records] = fields[..] else {
         return Err(bad_tool("ConsumerPerformance", &ended));
     };
-    Ok(Sample::from([
+    let mut sample = Sample::from([
         (RecordsPerSec, fetch_records),
         (MbPerSec, fetch_mb),
-        (CpuPerGb, cpu * 1024.0 / mb.max(1e-9)),
+        (CpuPerGb, cpu.seconds * 1024.0 / mb.max(1e-9)),
         (FailedRecords, (f64::from(records) - got).max(0.0)),
-    ]))
+    ]);
+    sample.extend(cpu.compiling_percent.map(|percent| (Compiling, percent)));
+    Ok(sample)
 }
 
 /// Measures a command's wall-clock time from start to exit, in milliseconds.

@@ -1,15 +1,16 @@
 //! The transaction benchmark: measures commits on a warm broker, then reads all records back with `read_committed`.
 
 use super::bench::Bench;
-use super::broker::{Broker, BrokerSetup, Kind, PROBE};
+use super::broker::Broker;
 use super::child::check_interrupt;
-use super::disk::{sync_filesystem, warm_page_cache};
 use super::load::measure_cpu;
 use super::measure::Measure::*;
-use super::plan::{Durability, Transactions};
-use super::readiness::{client, make_topic};
+use super::plan::Transactions;
+use super::readiness::{client, create, delete_topic, end_offsets, temporary_topic_name};
+use super::shared::SharedBroker;
 use super::target::Sample;
-use super::warm_up::warm_up;
+use super::throughput::prepare_page_cache;
+use super::warm_up::{measure_warm, warm_up};
 use crate::client::consumer::fetcher::{Fetched, Fetcher, Next};
 use crate::client::consumer::limits::{Limits, OutOfRange};
 use crate::client::offsets::{LATEST, select_partitions};
@@ -21,7 +22,8 @@ use crate::perf::transactions::{TRANSACTION_TIMEOUT_MS, TransactionLoad, Transac
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-const TOPIC: &str = "compare";
+/// Upper bound on the bytes that a run writes.
+const WRITTEN_BYTES: u64 = 128 << 20;
 /// How long the `read_committed` consumer may wait for its next record.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -29,36 +31,42 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// Fails if the broker or a transaction fails, or if the records of the acknowledged commits cannot be read.
-pub fn sample(ui: &Ui, bench: &Bench<'_>, kind: Kind, plan: &Transactions) -> Result<Option<Sample>, Failure> {
+pub fn sample(
+    ui: &Ui,
+    bench: &Bench<'_>,
+    shared: &SharedBroker,
+    plan: &Transactions,
+) -> Result<Option<Sample>, Failure> {
     // Kafka's `__transaction_state` inherits the broker's flush setting, so both brokers sync it as well as the topic.
-    let setup = BrokerSetup::new(bench, kind, Durability::Synced, "run")?;
-    let broker = setup.start(bench, PROBE, 0)?;
+    let (broker, kind, topic) = (&shared.process, shared.process.kind, temporary_topic_name());
     let mut kafka = client(broker.address)?;
     if !is_supported(kafka.link(To::Any)?.connection()) {
         return Ok(None);
     }
-    make_topic(&mut kafka, TOPIC, plan.partitions)?;
+    create(&mut kafka, &topic, plan.partitions)?;
+    end_offsets(&mut kafka, &topic)?;
     let records = records_per_partition(plan);
-    let (mut engine, mut load) = connect(&mut kafka, plan, &records)?;
+    let (mut engine, mut load) = connect(&mut kafka, &topic, plan, &records)?;
     let mut commits: u64 = 0;
     let mut run = |seconds: f64| -> Result<Sample, Failure> {
-        let (sample, count) = measure(bench, &broker, &mut engine, &mut load, seconds)?;
+        let (sample, count) = measure(bench, broker, &mut engine, &mut load, seconds)?;
         commits += count;
         Ok(sample)
     };
-    warm_up(bench, &broker, &mut run)?;
-    sync_filesystem(&bench.work);
-    warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
-    let mut sample = run(bench.seconds)?;
-    sample.insert(PeakMemory, broker.memory_mib().1);
+    if shared.previous.is_none() {
+        warm_up(bench, shared, &mut run)?;
+    }
+    prepare_page_cache(bench, WRITTEN_BYTES)?;
+    let sample = measure_warm(bench, || run(bench.seconds))?;
 
     let expected: Vec<u64> = records.iter().map(|count| count * commits).collect();
-    let found = count_committed(ui, bench, &mut kafka)?;
+    let found = count_committed(ui, bench, &mut kafka, &topic)?;
     if found != expected {
         let message = format!("{kind} acknowledged {commits} commits, but a read_committed consumer disagrees");
-        let cause = format!("records per partition of topic {TOPIC}: expected {expected:?}, read {found:?}");
+        let cause = format!("records per partition of topic {topic}: expected {expected:?}, read {found:?}");
         return Err(Failure::new("LOAD", message).because(cause));
     }
+    delete_topic(&mut kafka, &topic)?;
     Ok(Some(sample))
 }
 
@@ -69,8 +77,13 @@ fn records_per_partition(plan: &Transactions) -> Vec<u64> {
 }
 
 /// Initializes the producers and opens a connection for each.
-fn connect(kafka: &mut Kafka, plan: &Transactions, records: &[u64]) -> Result<(Engine, TransactionLoad), Failure> {
-    let leader = kafka.cluster.leader(TOPIC, 0).map_err(|code| Failure::from_error_code(code, TOPIC, None))?.id;
+fn connect(
+    kafka: &mut Kafka,
+    topic: &str,
+    plan: &Transactions,
+    records: &[u64],
+) -> Result<(Engine, TransactionLoad), Failure> {
+    let leader = kafka.cluster.leader(topic, 0).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
     let (mut producers, mut streams) = (Vec::new(), Vec::new());
     for index in 0..plan.producers {
         let id = format!("compare-{index}");
@@ -78,7 +91,7 @@ fn connect(kafka: &mut Kafka, plan: &Transactions, records: &[u64]) -> Result<(E
         producers.push(TransactionalProducer::new(id, id_and_epoch));
         streams.push(kafka.open(leader)?.into_stream());
     }
-    let load = TransactionLoad::new(TOPIC, kafka.settings().client_id(), records, plan.record_bytes, producers);
+    let load = TransactionLoad::new(topic, kafka.settings().client_id(), records, plan.record_bytes, producers);
     Ok((Engine::new(streams)?, load))
 }
 
@@ -110,13 +123,13 @@ fn measure(
 
 /// Counts each partition's records with `read_committed`, up to the high watermark. Stops early if no more arrive,
 /// which means that a transaction was left open.
-fn count_committed(ui: &Ui, bench: &Bench<'_>, kafka: &mut Kafka) -> Result<Vec<u64>, Failure> {
+fn count_committed(ui: &Ui, bench: &Bench<'_>, kafka: &mut Kafka, topic: &str) -> Result<Vec<u64>, Failure> {
     kafka.reset_deadline();
-    let partitions = select_partitions(kafka, TOPIC, &[])?;
+    let partitions = select_partitions(kafka, topic, &[])?;
     let (mut from, mut to) = (BTreeMap::new(), BTreeMap::new());
     for (partition, result) in kafka.list_offsets(&partitions, LATEST)? {
         let (end, _) =
-            result.map_err(|code| Failure::from_error_code(code, format!("{TOPIC}-{}", partition.1), None))?;
+            result.map_err(|code| Failure::from_error_code(code, format!("{topic}-{}", partition.1), None))?;
         from.insert(partition.clone(), 0);
         to.insert(partition, end);
     }

@@ -1,6 +1,7 @@
 //! Warm-up load before a measurement. Until JIT compilation settles, a benchmark measures the compiler and unoptimized
 //! code. Three JVMs on two cores need minutes to warm up.
 
+use super::broker::Kind;
 use super::load::{Length, LoadTarget, produce};
 use super::measure::Measure::Compiling;
 use super::plan::Produce;
@@ -11,11 +12,18 @@ use crate::perf::compare::bench::Bench;
 use std::time::{Duration, Instant};
 
 /// Brokers are warm when JIT compilation takes less than this percentage of their CPU time.
-const COMPILING_MAX: f64 = 5.0;
+pub const COMPILING_MAX: f64 = 5.0;
 /// Maximum warm-up time. After it the brokers are measured anyway, and the sample shows the remaining compilation.
-const WARM_UP_TIME_MAX: Duration = Duration::from_secs(300);
+pub const WARM_UP_TIME_MAX: Duration = Duration::from_secs(300);
+/// Maximum number of runs for one sample.
+const ATTEMPTS_MAX: u32 = 3;
 
-/// Calls `load` with a duration in seconds until the brokers are warm. Does nothing with `--warm-seconds 0`.
+fn is_cold(sample: &Sample) -> bool {
+    sample.get(&Compiling).is_some_and(|percent| *percent >= COMPILING_MAX)
+}
+
+/// Calls `load` with a duration in seconds until the brokers are warm, and returns its last result. Does nothing with
+/// `--warm-seconds 0`.
 ///
 /// # Errors
 /// Fails if the workload fails.
@@ -23,25 +31,46 @@ pub fn warm_up(
     bench: &Bench<'_>,
     brokers: &dyn LoadTarget,
     mut load: impl FnMut(f64) -> Result<Sample, Failure>,
-) -> Result<(), Failure> {
-    let (seconds, began) = (bench.warm_seconds(brokers.kind()), Instant::now());
-    let mut is_cold = seconds > 0.0;
-    while is_cold && began.elapsed() < WARM_UP_TIME_MAX {
-        is_cold = load(seconds)?.get(&Compiling).is_some_and(|percent| *percent >= COMPILING_MAX);
+) -> Result<Sample, Failure> {
+    let (seconds, deadline) = (bench.warm_seconds(brokers.kind()), Instant::now() + brokers.warm_up_time_max());
+    if seconds <= 0.0 {
+        return Ok(Sample::new());
     }
-    Ok(())
+    loop {
+        let sample = load(seconds)?;
+        if !is_cold(&sample) || Instant::now() >= deadline {
+            return Ok(sample);
+        }
+    }
 }
 
-/// Warms the brokers up for a produce workload: first unthrottled, then at the workload's rate if it has one.
+/// Warms the brokers up for a produce workload: first unthrottled, then at the workload's rate if it has one. Returns
+/// the last result.
 ///
 /// # Errors
 /// Fails if the workload fails.
-pub fn warm_up_producing(bench: &Bench<'_>, brokers: &dyn LoadTarget, plan: &Produce) -> Result<(), Failure> {
+pub fn warm_up_producing(bench: &Bench<'_>, brokers: &dyn LoadTarget, plan: &Produce) -> Result<Sample, Failure> {
     let paced = plan.rate.map(|_| *plan);
+    let mut last = Sample::new();
     for plan in [Produce { rate: None, ..*plan }].into_iter().chain(paced) {
-        warm_up(bench, brokers, |seconds| {
+        last = warm_up(bench, brokers, |seconds| {
             with_new_topic(bench, brokers, 1, |topic| produce(bench, brokers, topic, &plan, Length::Time(seconds)))
         })?;
     }
-    Ok(())
+    Ok(last)
+}
+
+/// Calls `run`, and repeats it if JIT compilation disturbed it: a new topic or connection can make a warm JVM discard
+/// compiled code. Nothing is repeated with `--warm-seconds 0`.
+///
+/// # Errors
+/// Fails if the workload fails.
+pub fn measure_warm(bench: &Bench<'_>, mut run: impl FnMut() -> Result<Sample, Failure>) -> Result<Sample, Failure> {
+    let mut sample = run()?;
+    for _ in 1..ATTEMPTS_MAX {
+        if is_cold(&sample) && bench.warm_seconds(Kind::Kafka) > 0.0 {
+            sample = run()?;
+        }
+    }
+    Ok(sample)
 }

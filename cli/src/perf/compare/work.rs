@@ -1,22 +1,27 @@
-//! Executes one run of one row: starts a new broker, warms it up, measures it and removes it.
+//! Executes one run of one row, on a shared broker or on brokers that the run starts itself.
 
 use super::broker::{Broker, BrokerSetup, Kind, PROBE};
 use super::child::pause;
-use super::disk::{sync_filesystem, warm_page_cache};
+use super::compaction;
+use super::disk::sync_filesystem;
 use super::groups;
 use super::load::{Length, consume, produce};
 use super::measure::Measure;
 use super::measure::Measure::*;
-use super::plan::{Durability, Produce, Workload};
-use super::readiness::{client, has_groups, make_topic};
+use super::plan::{Durability, Preset, Produce, Workload};
+use super::readiness::{client, make_topic};
 use super::rows::{MEMORY_LOADS, ONE as FILL, Row};
+use super::scaling;
 use super::secure;
 use super::share;
+use super::shared::{SharedBroker, SharedBrokers};
 use super::target::Sample;
-use super::tools::{consumer_tool, producer_tool, whole_process};
+use super::throughput::{
+    FOUR_IN_64K, measure_cold_read, measure_consumer_tool, measure_fetch, measure_produce, measure_producer_tool,
+};
+use super::tools::whole_process;
 use super::transactions;
 use super::trio::{self, LocalCluster};
-use super::warm_up::{warm_up, warm_up_producing};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
@@ -25,8 +30,6 @@ use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 const TOPIC: &str = "compare";
-/// Number of 1 KB records that the fetch rows read from the page cache (half a gigabyte).
-pub const CACHED_RECORDS: u64 = 512 << 10;
 /// Records written to each partition before a restart.
 const RECORDS_PER_PARTITION: u64 = 100;
 /// Delay between startup and the idle memory reading.
@@ -41,8 +44,13 @@ const LISTINGS: usize = 9;
 /// Broker directories whose data is reused across runs, by row name and broker kind.
 pub type ReusedSetups = BTreeMap<(&'static str, Kind), BrokerSetup>;
 
-/// Four of these batches nearly fill a 64 KB fetch.
-const FOUR_IN_64K: Produce = Produce { records_per_batch: 15, ..FILL };
+/// The brokers that outlive a row.
+#[derive(Default)]
+pub struct RunningBrokers {
+    pub shared: SharedBrokers,
+    /// The Kafka cluster of the three-broker produce rows.
+    cluster: Option<LocalCluster>,
+}
 
 /// Runs the row once. Returns `None` if the broker does not support its workload.
 ///
@@ -54,97 +62,56 @@ pub fn sample(
     row: &Row,
     kind: Kind,
     kept: &mut ReusedSetups,
-    jvms: &mut Option<LocalCluster>,
+    running: &mut RunningBrokers,
 ) -> Result<Option<Sample>, Failure> {
+    let brokers = &mut running.shared;
+    let mut turn = |work: &dyn Fn(&SharedBroker) -> Result<Option<Sample>, Failure>| {
+        brokers.take_turn(bench, kind, row.work.presets()[0], work)
+    };
     match row.work {
-        Workload::Produce(plan, promise) => measure_produce(bench, kind, &plan, promise).map(Some),
-        Workload::OpenLoop(plan) => {
-            let mut all = measure_produce(bench, kind, &plan, Durability::PageCache)?;
-            let synced = measure_produce(bench, kind, &plan, Durability::Synced)?;
-            for (from, to) in [(P50, SyncedP50), (P99, SyncedP99), (P999, SyncedP999)] {
-                all.extend(synced.get(&from).map(|value| (to, *value)));
-            }
-            Ok(Some(all))
+        Workload::Produce(plan, _) | Workload::SecureProduce(plan) => {
+            turn(&|broker| measure_produce(bench, broker, &plan).map(Some))
         }
-        Workload::Fetch(bytes) => measure_fetch(bench, kind, bytes).map(Some),
-        Workload::SecureProduce(plan) => secure::measure_produce(bench, kind, &plan).map(Some),
-        Workload::SecureFetch(bytes) => secure::measure_fetch(bench, kind, bytes).map(Some),
-        Workload::Acls(plan, count) => secure::measure_acls(bench, kind, &plan, count).map(Some),
+        Workload::OpenLoop(plan) => measure_open_loop(bench, kind, &plan, brokers).map(Some),
+        Workload::Fetch(bytes) => turn(&|broker| measure_fetch(bench, broker, &FOUR_IN_64K, bytes).map(Some)),
+        Workload::SecureFetch(bytes) => turn(&|broker| measure_fetch(bench, broker, &FILL, bytes).map(Some)),
+        Workload::ColdRead(plan) => turn(&|broker| measure_cold_read(bench, broker, &plan).map(Some)),
+        Workload::Compaction(keys) => turn(&|broker| compaction::sample(ui, bench, broker, keys).map(Some)),
         Workload::ProducerTool(records, bytes, partitions) => {
-            with_broker(bench, kind, Durability::PageCache, partitions, &FILL, |broker| {
-                producer_tool(bench, broker, TOPIC, (records, bytes))
-            })
-            .map(Some)
+            turn(&|broker| measure_producer_tool(bench, broker, (records, bytes), partitions).map(Some))
         }
-        Workload::ConsumerTool(records, bytes) => measure_consumer_tool(bench, kind, records, bytes),
+        Workload::ConsumerTool(records, bytes) => turn(&|broker| measure_consumer_tool(bench, broker, records, bytes)),
+        Workload::GroupJoin(members) => turn(&|broker| groups::join(bench, &broker.process, members as usize)),
+        Workload::GroupCommits(groups, rate) => turn(&|broker| groups::commits(bench, broker, groups as usize, rate)),
+        Workload::Transactions(plan) => turn(&|broker| transactions::sample(ui, bench, broker, &plan)),
+        Workload::Share(plan) => turn(&|broker| share::sample(bench, broker, &plan)),
+        Workload::TopicList => turn(&|broker| measure_topic_list(bench, &broker.process).map(Some)),
+        Workload::Acls(plan, count) => secure::measure_acls(bench, kind, &plan, count).map(Some),
+        Workload::Scaling(topics, partitions) => scaling::sample(bench, kind, topics, partitions).map(Some),
         Workload::Memory => memory(bench, kind).map(Some),
         Workload::Start(partitions) => measure_startup(bench, row, kind, partitions, kept).map(Some),
         Workload::Killed(partitions) => measure_crash_recovery(bench, row, kind, partitions, kept).map(Some),
-        Workload::GroupJoin(members) => {
-            groups::join(bench, &BrokerSetup::new(bench, kind, Durability::PageCache, "run")?, members as usize)
-        }
-        Workload::GroupCommits(groups, rate) => {
-            groups::commits(bench, &BrokerSetup::new(bench, kind, Durability::PageCache, "run")?, groups as usize, rate)
-        }
         Workload::GroupLoad(groups) => {
             let site = || BrokerSetup::new(bench, kind, Durability::PageCache, row.name);
             groups::load(bench, (row.name, kind), site, groups, kept)
         }
-        Workload::Transactions(plan) => transactions::sample(ui, bench, kind, &plan),
-        Workload::Share(plan) => share::sample(bench, kind, &plan),
-        Workload::TopicList => measure_topic_list(bench, kind).map(Some),
-        Workload::Cluster(work) => trio::sample(bench, kind, work, jvms).map(Some),
+        Workload::Cluster(work) => trio::sample(bench, kind, work, &mut running.cluster).map(Some),
     }
 }
 
-/// Starts a new broker, creates the topic, warms up with `plan` and calls `measured`. Adds peak memory to the sample.
-fn with_broker(
+fn measure_open_loop(
     bench: &Bench<'_>,
     kind: Kind,
-    promise: Durability,
-    partitions: u32,
     plan: &Produce,
-    measured: impl FnOnce(&Broker) -> Result<Sample, Failure>,
+    brokers: &mut SharedBrokers,
 ) -> Result<Sample, Failure> {
-    let site = BrokerSetup::new(bench, kind, promise, "run")?;
-    let broker = site.start(bench, PROBE, 0)?;
-    make_topic(&mut client(broker.address)?, TOPIC, partitions)?;
-    warm_up_producing(bench, &broker, plan)?;
-    sync_filesystem(&bench.work);
-    warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
-    let mut sample = measured(&broker)?;
-    sample.insert(PeakMemory, broker.memory_mib().1);
-    Ok(sample)
-}
-
-fn measure_produce(bench: &Bench<'_>, kind: Kind, plan: &Produce, promise: Durability) -> Result<Sample, Failure> {
-    with_broker(bench, kind, promise, plan.partitions, plan, |broker| {
-        produce(bench, broker, TOPIC, plan, Length::Time(bench.seconds))
-    })
-}
-
-fn measure_fetch(bench: &Bench<'_>, kind: Kind, bytes: u32) -> Result<Sample, Failure> {
-    with_broker(bench, kind, Durability::PageCache, 1, &FILL, |broker| {
-        produce(bench, broker, TOPIC, &FOUR_IN_64K, Length::Records(CACHED_RECORDS))?;
-        sync_filesystem(&bench.work);
-        warm_up(bench, broker, |seconds| consume(bench, broker, TOPIC, bytes, seconds))?;
-        consume(bench, broker, TOPIC, bytes, bench.seconds)
-    })
-}
-
-fn measure_consumer_tool(bench: &Bench<'_>, kind: Kind, records: u32, bytes: u32) -> Result<Option<Sample>, Failure> {
-    let mut groups = true;
-    let sample = with_broker(bench, kind, Durability::PageCache, 1, &FILL, |broker| {
-        groups = has_groups(broker.address)?;
-        if !groups {
-            return Ok(Sample::new());
-        }
-        let plan = Produce { record_bytes: bytes, ..FILL };
-        produce(bench, broker, TOPIC, &plan, Length::Records(records.into()))?;
-        sync_filesystem(&bench.work);
-        consumer_tool(bench, broker, TOPIC, records)
-    })?;
-    Ok(groups.then_some(sample))
+    let work = |broker: &SharedBroker| measure_produce(bench, broker, plan).map(Some);
+    let mut all = brokers.take_turn(bench, kind, Preset::PageCache, &work)?.unwrap_or_default();
+    let synced = brokers.take_turn(bench, kind, Preset::Synced, &work)?.unwrap_or_default();
+    for (from, to) in [(P50, SyncedP50), (P99, SyncedP99), (P999, SyncedP999)] {
+        all.extend(synced.get(&from).map(|value| (to, *value)));
+    }
+    Ok(all)
 }
 
 fn memory(bench: &Bench<'_>, kind: Kind) -> Result<Sample, Failure> {
@@ -240,15 +207,13 @@ fn measure_crash_recovery(
     Ok(Sample::from([(StartKilled, ms(time))]))
 }
 
-fn measure_topic_list(bench: &Bench<'_>, kind: Kind) -> Result<Sample, Failure> {
-    let site = BrokerSetup::new(bench, kind, Durability::PageCache, "run")?;
-    let broker = site.start(bench, PROBE, 0)?;
+fn measure_topic_list(bench: &Bench<'_>, broker: &Broker) -> Result<Sample, Failure> {
     let mut kafka = client(broker.address)?;
     for index in 0..LISTED {
         make_topic(&mut kafka, &format!("topic-{index}"), 1)?;
     }
     let address = broker.address.to_string();
-    let times = match kind {
+    let times = match broker.kind {
         Kind::Kqd => {
             let mut list = bench.kq();
             list.args(["topic", "list", "-b", &address]);

@@ -10,6 +10,7 @@ use super::{Curve, idle_clients, sparse};
 use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::readiness::{client, make_topic};
+use kq::record::Codec;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 const TOPIC: &str = "curve";
@@ -30,7 +31,16 @@ pub fn allow_many_files() {
 /// The workload used at every point.
 pub fn load(record_bytes: u32, records_per_batch: u32) -> Produce {
     let (connections, in_flight, partitions) = (16, 8, 1);
-    Produce { record_bytes, records_per_batch, connections, in_flight, partitions, rate: None, idempotent: false }
+    Produce {
+        record_bytes,
+        records_per_batch,
+        connections,
+        in_flight,
+        partitions,
+        rate: None,
+        idempotent: false,
+        codec: Codec::None,
+    }
 }
 
 /// Returns requests per second and the broker's CPU time per request, in microseconds.

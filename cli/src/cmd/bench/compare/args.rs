@@ -10,7 +10,7 @@ use std::path::PathBuf;
 /// Compare kqd with Apache Kafka on this machine, alternating the same workloads between them
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  \
-        kq bench compare                                  # all rows; takes hours\n  \
+        kq bench compare                                  # all rows; takes about an hour\n  \
         kq bench compare --row tiny --row 16k-16 --rounds 3\n  \
         kq bench compare --brokers 3                      # three-broker clusters\n  \
         kq bench compare --only kqd --row tiny --rounds 1   # a single workload, for profiling\n  \

@@ -16,10 +16,10 @@ use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Kind;
 use crate::perf::compare::plan::Workload;
 use crate::perf::compare::report::Outcome;
-use crate::perf::compare::rows::{ROWS, Row};
+use crate::perf::compare::rows::{ROWS, Row, execution_order};
 use crate::perf::compare::target::{Sample, findings};
-use crate::perf::compare::trio::LocalCluster;
-use crate::perf::compare::work::ReusedSetups;
+use crate::perf::compare::work::{ReusedSetups, RunningBrokers};
+use std::collections::BTreeMap;
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
@@ -36,18 +36,20 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         .map(|name| format!("TCP congestion control: {} on both ends (the system default)", name.trim()))
         .collect();
     notes.iter().for_each(|note| ui.note(note));
-    let mut outcomes: Vec<Outcome> = Vec::new();
+    let mut outcomes: BTreeMap<usize, Outcome> = BTreeMap::new();
     let mut failures: Vec<Failure> = Vec::new();
-    let mut jvms = None;
-    for row in rows {
-        let (outcome, failed) = run_row(ui, &bench, args, row, &mut jvms);
+    let mut running = RunningBrokers::default();
+    for index in execution_order(&rows) {
+        let (outcome, failed) = run_row(ui, &bench, args, rows[index], &mut running);
         let interrupted = failed.as_ref().is_some_and(|failure| failure.kind == FailureKind::Interrupted);
-        outcomes.push(outcome);
+        outcomes.insert(index, outcome);
         failures.extend(failed);
         if interrupted {
             break;
         }
     }
+    drop(running);
+    let outcomes: Vec<Outcome> = outcomes.into_values().collect();
     write(args, &outcomes)?;
     match ui.format() {
         Format::Json | Format::Yaml => {
@@ -93,8 +95,9 @@ fn run_row(
     bench: &Bench<'_>,
     args: &Args,
     row: &'static Row,
-    jvms: &mut Option<LocalCluster>,
+    running: &mut RunningBrokers,
 ) -> (Outcome, Option<Failure>) {
+    running.shared.begin_row(row.work.presets());
     let (mut kqd, mut kafka): (Vec<Sample>, Vec<Sample>) = (Vec::new(), Vec::new());
     let mut notes: Vec<String> = Vec::new();
     let mut failed = None;
@@ -106,7 +109,7 @@ fn run_row(
             if kind == Kind::Kafka && round >= row.kafka_rounds_max {
                 continue;
             }
-            match work::sample(ui, bench, row, kind, &mut kept, jvms) {
+            match work::sample(ui, bench, row, kind, &mut kept, running) {
                 Ok(Some(sample)) => {
                     ui.note(progress_line(row, round + 1, kind, &sample));
                     if kind == Kind::Kqd { kqd.push(sample) } else { kafka.push(sample) }
@@ -138,7 +141,9 @@ fn run_row(
             Err(failure) => failed = Some(failure),
         }
     }
-    (Outcome { row, findings: findings(&kqd, &kafka, row.targets), limit, notes }, failed)
+    let findings = findings(&kqd, &kafka, row.targets);
+    notes.extend(report::caveats(&findings));
+    (Outcome { row, findings, limit, notes }, failed)
 }
 
 fn progress_line(row: &Row, round: u32, kind: Kind, sample: &Sample) -> String {

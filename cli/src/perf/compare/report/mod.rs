@@ -3,6 +3,7 @@
 use super::measure::Measure;
 use super::rows::Row;
 use super::target::{Finding, Goal, Verdict, median};
+use super::warm_up::COMPILING_MAX;
 use crate::output::Column;
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -151,6 +152,22 @@ pub fn markdown(outcomes: &[Outcome]) -> String {
         );
     }
     text
+}
+
+/// Notes on results that were measured under other conditions than intended.
+pub fn caveats(findings: &[Finding]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for finding in findings {
+        if finding.measure == Measure::Compiling
+            && let Some(percent) = median(&finding.kafka).filter(|percent| *percent >= COMPILING_MAX)
+        {
+            notes.push(format!("Kafka was not fully warm: JIT compilation took {percent:.0} % of its CPU time"));
+        }
+        if finding.measure == Measure::DiskRead && finding.kqd.iter().chain(&finding.kafka).any(|rate| *rate <= 0.0) {
+            notes.push("a run read nothing from a disk; set --data-dir to a directory that is not in memory".into());
+        }
+    }
+    notes
 }
 
 /// The notes printed below the table: the hardware baseline of each row that missed a target, and each row's own notes.

@@ -33,17 +33,17 @@ fn the_table_shows_goals_and_with_wide_everything() {
     let table = |all| crate::output::text_table(&section(all), all, false);
     expect![[r#"
         ROW         MEASURE          KQD        KAFKA     RATIO   TARGET     VERDICT
-        tiny        requests         200,000/s  55,000/s  3.64 ×  ≥ 3 ×      reached
-        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  ≤ 0.25 ×   reached
+        tiny        requests         200,000/s  55,000/s  3.64 ×  ≥ 5 ×      missed
+        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  ≤ 0.15 ×   missed
         16k-1       throughput       100 MB/s   200 MB/s  0.50 ×  ≥ 3 ×      missed
         topic-list  whole process    12.0 ms    -         -       ≤ 15.0 ms  reached
     "#]]
     .assert_eq(&table(false));
     expect![[r#"
         ROW         MEASURE          KQD        KAFKA     RATIO   TARGET     VERDICT  RUNS
-        tiny        requests         200,000/s  55,000/s  3.64 ×  ≥ 3 ×      reached  3+2
+        tiny        requests         200,000/s  55,000/s  3.64 ×  ≥ 5 ×      missed   3+2
         tiny        p50              0.50 ms    1.50 ms   0.33 ×  -          -        3+2
-        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  ≤ 0.25 ×   reached  3+2
+        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  ≤ 0.15 ×   missed   3+2
         16k-1       throughput       100 MB/s   200 MB/s  0.50 ×  ≥ 3 ×      missed   1+1
         topic-list  whole process    12.0 ms    -         -       ≤ 15.0 ms  reached  1+0
     "#]]
@@ -55,8 +55,8 @@ fn markdown_is_a_table() {
     expect![[r#"
         | measure | kqd | Kafka | ratio | target | |
         |---|---|---|---|---|---|
-        | 1 record of 100 B a request, 64 connections × 2 in flight, page cache: requests | 200,000/s | 55,000/s | 3.64 × | ≥ 3 × | reached |
-        | … CPU per request | 3.50 µs | 20.5 µs | 0.17 × | ≤ 0.25 × | reached |
+        | 1 record of 100 B a request, 64 connections × 2 in flight, page cache: requests | 200,000/s | 55,000/s | 3.64 × | ≥ 5 × | missed |
+        | … CPU per request | 3.50 µs | 20.5 µs | 0.17 × | ≤ 0.15 × | missed |
         | 16 KB batches, 1 connection × 5 in flight, page cache: throughput | 100 MB/s | 200 MB/s | 0.50 × | ≥ 3 × | missed |
         | `kq topic list`, whole process: whole process | 12.0 ms | - | - | ≤ 15.0 ms | reached |
     "#]].assert_eq(&markdown(&outcomes()));
@@ -68,6 +68,19 @@ fn a_missed_row_says_what_the_machine_can_do() {
         tiny: failed on kafka: it fell over
         16k-1: socket to page cache: 400 MB/s; kqd is at 25 % of that"#]]
     .assert_eq(&remarks(&outcomes()).join("\n"));
+}
+
+#[test]
+fn a_cold_jvm_and_a_cached_cold_read_are_noted() {
+    let notes = |compiling, read| {
+        let kafka = Sample::from([(Measure::Compiling, compiling), (Measure::DiskRead, read)]);
+        caveats(&findings(&[], &[kafka], &[]))
+    };
+    assert!(notes(4.9, 300.0).is_empty());
+    expect![[r#"
+        Kafka was not fully warm: JIT compilation took 12 % of its CPU time
+        a run read nothing from a disk; set --data-dir to a directory that is not in memory"#]]
+    .assert_eq(&notes(12.0, 0.0).join("\n"));
 }
 
 #[test]

@@ -47,7 +47,7 @@ pub const ROWS: &[Row] = &[
         "leader",
         "an unmodified librdkafka producer during leader failover",
         Workload::Cluster(ClusterWorkload::LeaderFailover),
-        &[(GapKilled, Within(1500.0)), (GapStopped, Within(300.0))],
+        &[(GapKilled, Within(1100.0)), (GapStopped, Within(300.0))],
     ),
     row(
         "coordinator",
