@@ -5,6 +5,7 @@
 //!
 //! - An entry delivered as committed is on disk locally and on a majority, and no other entry will ever have its index.
 //! - A vote or acknowledgement is sent only after the write that records it is on disk ([`Quorum::persisted`]).
+//! - Heartbeats and their responses wait for no write other than that of their term, so a slow disk causes no election.
 //! - A standalone node uses no timers and becomes the leader when [`Quorum::campaign`] is called.
 //! - Timeouts are derived from the seed and the term, so runs are reproducible.
 //!
@@ -68,6 +69,8 @@ pub struct Quorum {
     snapshot_retry_ms: i64,
     marks: u64,
     pending_writes: VecDeque<PendingWrite>,
+    /// The latest term that is on disk.
+    persisted_term: Term,
     /// Whether the voter set and this node's peer id still have to be written to the journal.
     base_unwritten: bool,
     /// Whether the journal is non-empty.
@@ -102,6 +105,7 @@ struct PendingWrite {
     mark: u64,
     /// The last raft-rs `Ready` number that this write covers.
     number: u64,
+    term: Term,
     messages: Vec<Message>,
     snapshot: Option<SnapshotData>,
 }
@@ -352,6 +356,7 @@ impl Quorum {
     /// Reports that the write with this mark and all earlier writes are on disk.
     pub fn persisted(&mut self, mark: u64) {
         while let Some(done) = self.pending_writes.pop_front_if(|writing| writing.mark <= mark) {
+            self.persisted_term = done.term;
             self.released.extend(done.messages);
             if done.snapshot.is_some() {
                 self.installed = done.snapshot;
@@ -405,7 +410,11 @@ impl Quorum {
         messages.append(&mut raft.take_messages());
         let question = |state: &ReadState| Some((state.index, u64::from_be_bytes(*state.request_ctx.first_chunk()?)));
         self.confirmed_checks.extend(raft.take_read_states().iter().filter_map(question));
-        let promises = raft.take_persisted_messages();
+        let mut promises = raft.take_persisted_messages();
+        // raft-rs holds back every message of a follower, but a heartbeat response promises nothing about the log.
+        let term = self.persisted_term;
+        let is_heartbeat = |m: &mut Message| m.get_msg_type() == MessageType::MsgHeartbeatResponse && m.term <= term;
+        messages.extend(promises.extract_if(.., is_heartbeat));
         let committed = raft.take_committed_entries();
         ready.committed = committed.iter().map(entry).collect();
         // A commit index change alone can wait for the next write. A committed voter change must survive a restart,
@@ -458,7 +467,7 @@ impl Quorum {
             WriteContents::Entries(entries) if !replaces_all => journal::encode(now, None, entries, &hard),
             _ => journal::encode(now, Some((self.peer, store.base())), store.entries(), &hard),
         };
-        self.pending_writes.push_back(PendingWrite { mark: self.marks, number, messages, snapshot });
+        self.pending_writes.push_back(PendingWrite { mark: self.marks, number, term: hard.term, messages, snapshot });
         let replaces_all = std::mem::replace(&mut self.written, true) && replaces_all;
         Write { count: journal::count(&batch), batch, mark: self.marks, replaces_all }
     }

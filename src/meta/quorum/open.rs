@@ -80,6 +80,7 @@ impl Quorum {
             true => conf(&[Voter { peer: PLACEHOLDER_VOTER, ..Voter::default() }], Some(peer)),
             false => conf(&voters, Some(peer)),
         };
+        let persisted_term = content.hard.term;
         let store = Store::new(content.hard, state, content.base, content.entries);
         let (_, tick_ms) = ticks(&config);
         let mut quorum = Quorum {
@@ -94,6 +95,7 @@ impl Quorum {
             snapshot_retry_ms: config.election_ms.saturating_mul(SNAPSHOT_RETRY_ELECTIONS),
             marks: 0,
             pending_writes: VecDeque::new(),
+            persisted_term,
             base_unwritten: content.peer != peer,
             written: !journal.is_empty(),
             released: Vec::new(),

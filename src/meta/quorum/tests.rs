@@ -147,6 +147,8 @@ struct Group {
     nodes: BTreeMap<NodeId, (Quorum, Vec<u8>)>,
     /// Nodes that are cut off from the network.
     disconnected: Vec<NodeId>,
+    /// Nodes whose writes do not complete, with the mark of their last write.
+    stalled: BTreeMap<NodeId, u64>,
     applied: BTreeMap<NodeId, Vec<Vec<u8>>>,
     /// Confirmed leadership checks.
     confirmed: Vec<(NodeId, u64)>,
@@ -156,8 +158,9 @@ struct Group {
 
 impl Group {
     fn new() -> Group {
-        let (nodes, applied) = (BTreeMap::new(), BTreeMap::new());
-        Group { now: 0, nodes, disconnected: Vec::new(), applied, confirmed: Vec::new(), notes: Vec::new(), largest: 0 }
+        let (nodes, stalled, applied) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let (disconnected, confirmed, notes) = (Vec::new(), Vec::new(), Vec::new());
+        Group { now: 0, nodes, disconnected, stalled, applied, confirmed, notes, largest: 0 }
     }
 
     /// Starts a node on its existing journal, or on an empty one.
@@ -232,7 +235,10 @@ impl Group {
                     journal.clear();
                 }
                 journal.extend(write.batch);
-                quorum.persisted(write.mark);
+                match self.stalled.get_mut(&id) {
+                    Some(mark) => *mark = write.mark,
+                    None => quorum.persisted(write.mark),
+                }
             }
             self.confirmed.extend((ready.confirmed > 0).then_some((id, ready.confirmed)));
             let applied = self.applied.entry(id).or_default();
@@ -266,6 +272,34 @@ fn no_election_starts_while_the_leader_is_alive() {
     group.run(500, |_| false);
     let is_missed = |group: &mut Group| THREE.iter().any(|id| group.quorum(*id).leader() != Some(1));
     assert!(!group.run(10_000, is_missed), "{:?}", group.notes);
+}
+
+#[test]
+fn stalled_disks_delay_commits_but_cause_no_election() {
+    let mut group = three();
+    group.run(500, |_| false);
+    let term = group.quorum(1).active();
+    group.stalled = [(2, 0), (3, 0)].into();
+    group.quorum(1).propose(b"one".to_vec()).expect("the node is the leader");
+    let is_committed = |group: &mut Group| group.applied[&1].contains(&b"one".to_vec());
+    assert!(!group.run(2_000, |group| is_committed(group) || group.quorum(1).active() != term), "{:?}", group.notes);
+    for (id, mark) in std::mem::take(&mut group.stalled) {
+        group.quorum(id).persisted(mark);
+    }
+    assert!(group.run(50, is_committed));
+    assert_eq!(group.quorum(1).active(), term);
+}
+
+#[test]
+fn a_vote_waits_for_the_disk() {
+    let mut group = three();
+    group.run(500, |_| false);
+    (group.disconnected, group.stalled) = (vec![1], [(3, 0)].into());
+    assert!(!group.run(2_000, |group| group.quorum(2).leader() == Some(2) || group.quorum(3).leader() == Some(3)));
+    for (id, mark) in std::mem::take(&mut group.stalled) {
+        group.quorum(id).persisted(mark);
+    }
+    assert!(group.run(2_000, |group| group.leader().is_some()));
 }
 
 #[test]
