@@ -2,10 +2,13 @@
 //! durable before the recovery point passes the batches that it describes.
 
 use super::checkpoint::format_epochs;
-use super::disk::{Disk, DiskFile, DiskResult};
-use super::names::EPOCHS_FILE;
-use super::partition::Log;
+use super::deferred::DeferredIo;
+use super::disk::{Disk, DiskError, DiskFile, DiskResult};
+use super::names::{EPOCHS_FILE, remove_optional};
+use super::partition::{DirtyFiles, Log};
 use crate::types::{Epoch, Offset};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Leader epochs with their start offsets, oldest first, and the state of their checkpoint file.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +18,18 @@ pub struct SavedEpochs {
     pub(super) due: bool,
     /// Makes staged file names unique, because an earlier staged file may still await its rename.
     serial: u32,
+    /// A worker could not stage the checkpoint, so it is due again.
+    failed: Arc<AtomicBool>,
+}
+
+impl SavedEpochs {
+    pub(super) fn is_due(&self) -> bool {
+        self.due || self.failed.load(Ordering::Acquire)
+    }
+
+    pub(super) fn take_failure(&self) -> bool {
+        self.failed.swap(false, Ordering::AcqRel)
+    }
 }
 
 /// A temporary file that is ready to replace a log's leader epoch checkpoint.
@@ -39,6 +54,12 @@ fn staged_path(folder: &str, serial: u32) -> String {
     format!("{folder}/{EPOCHS_FILE}.{serial}.tmp")
 }
 
+fn write_staged<D: Disk>(disk: &D, path: &str, text: &str) -> DiskResult<D::File> {
+    let file = disk.create(path)?;
+    file.write_at(&[text.as_bytes()], 0)?;
+    Ok(file)
+}
+
 impl<D: Disk> Log<D> {
     /// Sets the leader epochs and their start offsets, oldest first. The next sync writes the checkpoint.
     pub fn save_epochs(&mut self, epochs: Vec<(Epoch, Offset)>) {
@@ -60,6 +81,29 @@ impl<D: Disk> Log<D> {
         self.epochs.entries.clone()
     }
 
+    /// Like [`Log::take_dirty`], but a checkpoint that is due is staged by the returned work, which must run first.
+    pub(crate) fn take_dirty_deferred(&mut self) -> (DirtyFiles<D>, Option<DeferredIo<D>>) {
+        let is_due = std::mem::take(&mut self.epochs.due) | self.epochs.take_failure();
+        let mut dirty = self.take_dirty();
+        if !is_due {
+            return (dirty, None);
+        }
+        self.epochs.serial = self.epochs.serial.wrapping_add(1);
+        let (serial, failed) = (self.epochs.serial, Arc::clone(&self.epochs.failed));
+        dirty.epochs = Some(StagedEpochs { folder: self.dir.clone(), serial });
+        let text = format_epochs(&self.epochs.entries);
+        let staging = self.defer(move |disk, dir| {
+            let path = staged_path(dir, serial);
+            if let Ok(file) = write_staged(disk, &path, &text) {
+                return Ok(vec![file]);
+            }
+            failed.store(true, Ordering::Release);
+            // The sync would rename a partial file over the checkpoint.
+            remove_optional(disk, &path).map(|()| Vec::new()).map_err(DiskError::unsynced)
+        });
+        (dirty, Some(staging))
+    }
+
     /// Writes the new checkpoint to a temporary file and returns it for syncing. On failure, such as a full disk, the
     /// checkpoint stays pending, so that it does not fail records that were already written.
     pub(super) fn stage_epochs(&mut self) -> Option<(D::File, StagedEpochs)> {
@@ -70,8 +114,7 @@ impl<D: Disk> Log<D> {
         let staged = StagedEpochs { folder: self.dir.clone(), serial: self.epochs.serial };
         let path = staged_path(&self.dir, staged.serial);
         let text = format_epochs(&self.epochs.entries);
-        let written = self.disk.create(&path).and_then(|file| file.write_at(&[text.as_bytes()], 0).map(|()| file));
-        match written {
+        match write_staged(&self.disk, &path, &text) {
             Ok(file) => {
                 self.epochs.due = false;
                 Some((file, staged))

@@ -2,10 +2,42 @@
 //! offset set by DeleteRecords (KIP-107). The log start offset advances first, and the files are deleted only once it
 //! is checkpointed (rule 22).
 
+use super::deferred::DeferredIo;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, TXN_INDEX, parse_file_name, remove_optional, segment_path};
 use super::partition::{Log, PendingDelete};
 use crate::types::{Millis, Offset};
+
+/// The removal of the files of deleted segments.
+struct Sweep {
+    segments: usize,
+    /// Segments below this offset are removed, including any that an earlier sweep failed to remove.
+    below: Offset,
+    /// The base offset of the log's first segment.
+    first_base: Offset,
+    /// A new active segment's directory entry must be durable before old segments are deleted, or the log end offset
+    /// could be lost. It is already durable if the segment has a synced record.
+    syncs_first: bool,
+}
+
+impl Sweep {
+    fn run<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<()> {
+        if self.syncs_first {
+            disk.sync_dir(dir)?;
+        }
+        let names = disk.list(dir)?;
+        let files = || names.iter().filter_map(|name| parse_file_name(name));
+        for (base, _) in files().filter(|(base, ext)| *ext == LOG && *base < self.below) {
+            for ext in [LOG, INDEX, TIME_INDEX] {
+                remove_optional(disk, &segment_path(dir, base, ext))?;
+            }
+        }
+        for (offset, ext) in files().filter(|(at, ext)| [SNAPSHOT, TXN_INDEX].contains(ext) && *at < self.first_base) {
+            remove_optional(disk, &segment_path(dir, offset, ext))?;
+        }
+        Ok(())
+    }
+}
 
 impl<D: Disk> Log<D> {
     /// Advances the log start offset past all segments that breach retention, but not past `upto`. If any segment was
@@ -47,6 +79,15 @@ impl<D: Disk> Log<D> {
         Ok(Some(self.start))
     }
 
+    /// Whether [`Log::retain`], or [`Log::roll_if_due`] before compaction, would roll the active segment.
+    pub(crate) fn must_roll_for_cleaning(&mut self, now: Millis, clock: Millis, upto: Offset) -> DiskResult<bool> {
+        if self.config.compact && self.is_roll_due(now) {
+            return Ok(true);
+        }
+        let may_expire = self.config.delete && self.active_segment().size > 0 && self.end <= upto;
+        Ok(may_expire && self.expired(clock, upto)?.max(self.excess(upto)) == self.segments.len())
+    }
+
     /// Advances the log start offset to `start` for DeleteRecords and returns the resulting offset. Checkpoint it
     /// before responding. The next [`Log::retain`] removes the segments.
     pub fn trim(&mut self, start: Offset) -> Offset {
@@ -60,32 +101,28 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn sweep(&mut self, now: Millis) -> DiskResult<usize> {
-        let delay = self.config.file_delete_delay_ms;
-        let due = self.pending_deletes.iter().take_while(|d| now.saturating_sub(d.since) >= delay).count();
-        if due == 0 {
-            return Ok(0);
-        }
-        // A new active segment's directory entry must be durable before old segments are deleted, or the log end offset
-        // could be lost. If the segment has a synced record, the entry is already durable and this blocking sync is
-        // skipped.
-        if self.recovery_point <= self.active_segment().base {
-            self.disk.sync_dir(&self.dir)?;
-        }
-        for doomed in self.pending_deletes.drain(..due) {
-            for ext in [LOG, INDEX, TIME_INDEX] {
-                remove_optional(&self.disk, &segment_path(&self.dir, doomed.base, ext))?;
-            }
-            self.open_files.retain(|(base, _)| *base != doomed.base);
-        }
-        for name in self.disk.list(&self.dir)? {
-            if let Some((offset, ext @ (SNAPSHOT | TXN_INDEX))) = parse_file_name(&name)
-                && offset < self.segments[0].base
-            {
-                remove_optional(&self.disk, &segment_path(&self.dir, offset, ext))?;
-            }
-        }
+        let Some(sweep) = self.take_sweep(now) else { return Ok(0) };
         self.dir_dirty = true;
-        Ok(due)
+        sweep.run(&self.disk, &self.dir).map(|()| sweep.segments)
+    }
+
+    /// Like [`Log::sweep`], but leaves the files to a worker.
+    pub(crate) fn defer_sweep(&mut self, now: Millis) -> Option<DeferredIo<D>> {
+        let sweep = self.take_sweep(now)?;
+        Some(self.defer(move |disk, dir| sweep.run(disk, dir).map(|()| Vec::new())))
+    }
+
+    fn take_sweep(&mut self, now: Millis) -> Option<Sweep> {
+        let delay = self.config.file_delete_delay_ms;
+        let segments = self.pending_deletes.iter().take_while(|d| now.saturating_sub(d.since) >= delay).count();
+        if segments == 0 {
+            return None;
+        }
+        self.pending_deletes.drain(..segments);
+        let first_base = self.segments[0].base;
+        let below = self.pending_deletes.first().map_or(first_base, |next| next.base);
+        self.open_files.retain(|(base, _)| *base >= below);
+        Some(Sweep { segments, below, first_base, syncs_first: self.recovery_point <= self.active_segment().base })
     }
 
     /// When [`Log::sweep`] is next due.

@@ -1,14 +1,28 @@
-//! Rolls the active segment.
+//! Rolls the active segment, in two steps so that a worker can create the files.
 
+use super::deferred::Deferred;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, TIME_INDEX, segment_path};
 use super::partition::{Log, create_segment};
 use super::scanner::{BatchScanner, HEADER_BYTES};
 use super::segment::{Segment, open_or_create};
 use crate::types::Millis;
+use std::sync::Arc;
 
 /// Minimum time since a segment was created or opened before the periodic check rolls it for record age.
 const ROLL_AGAIN_MS: Millis = 3_600_000;
+
+/// The blocking part of a roll.
+pub(crate) type PendingRoll<D> = Arc<Deferred<DiskResult<RollFiles<<D as Disk>::File>>>>;
+
+/// The old segment's indexes and the new segment's file.
+#[derive(Clone)]
+pub(crate) struct RollFiles<F> {
+    index: F,
+    time_index: F,
+    next: F,
+    preallocated: bool,
+}
 
 impl<D: Disk> Log<D> {
     /// Rolls the active segment if it is old enough, so that retention and compaction also reach idle logs. Returns
@@ -17,16 +31,20 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn roll_if_due(&mut self, now: Millis) -> DiskResult<bool> {
+        let due = self.is_roll_due(now);
+        if due {
+            self.roll(now)?;
+        }
+        Ok(due)
+    }
+
+    pub(super) fn is_roll_due(&self, now: Millis) -> bool {
         let (segment, roll_ms) = (self.active_segment(), self.roll_ms());
         // Record age matters because the segment may predate this process. `ROLL_AGAIN_MS` keeps a producer of old
         // timestamps from causing a roll at every check.
         let here_ms = now.saturating_sub(segment.created);
         let is_old = here_ms > roll_ms || (here_ms > ROLL_AGAIN_MS && segment.age(now, now) > roll_ms);
-        let due = segment.size > 0 && is_old;
-        if due {
-            self.roll(now)?;
-        }
-        Ok(due)
+        segment.size > 0 && is_old
     }
 
     /// Reads the active segment's first timestamp when the log is opened. If that fails, its age counts from now.
@@ -58,25 +76,54 @@ impl<D: Disk> Log<D> {
             return Ok(());
         }
         old.seal();
-        let (old_base, old_size) = (old.base, old.size);
         let last = self.segments.len() - 1;
         match self.segments[last].flush_indexes(&self.disk, &self.dir) {
             Err(error) if error.kind == DiskErrorKind::Full && goes => {}
             flushed => drop(flushed?),
         }
-        if self.preallocated {
-            self.active.set_len(u64::from(old_size))?;
+        self.begin_roll();
+        self.finish_roll(now)
+    }
+
+    /// Returns the work that creates the next segment's files. Call [`Log::finish_roll`] before the next append.
+    pub(crate) fn begin_roll(&mut self) -> PendingRoll<D> {
+        if let Some(roll) = &self.pending_roll {
+            return Arc::clone(roll);
         }
-        let index = open_or_create(&self.disk, &segment_path(&self.dir, old_base, INDEX))?;
-        let time_index = open_or_create(&self.disk, &segment_path(&self.dir, old_base, TIME_INDEX))?;
-        // This is the last fallible step: once the new file exists, further appends must go to it.
-        let next = create_segment(&self.disk, &self.dir, base, &self.config)?;
+        let (base, old_base, old_size) = (self.end, self.active_segment().base, self.active_segment().size);
+        assert_ne!(old_base, base, "a roll must not replace the active segment's file");
+        let oversized = self.preallocated.then(|| self.active.clone());
+        let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), Arc::clone(&self.config));
+        let roll = Deferred::shared(move || -> DiskResult<RollFiles<D::File>> {
+            if let Some(file) = oversized {
+                file.set_len(u64::from(old_size))?;
+            }
+            let index = open_or_create(&disk, &segment_path(&dir, old_base, INDEX))?;
+            let time_index = open_or_create(&disk, &segment_path(&dir, old_base, TIME_INDEX))?;
+            // This is the last fallible step: once the new file exists, further appends must go to it.
+            let next = create_segment(&disk, &dir, base, &config)?;
+            Ok(RollFiles { index, time_index, next, preallocated: config.preallocate })
+        });
+        self.pending_roll = Some(Arc::clone(&roll));
+        roll
+    }
+
+    /// Makes the new segment the active one. Blocks unless the work of [`Log::begin_roll`] has run.
+    pub(crate) fn finish_roll(&mut self, now: Millis) -> DiskResult<()> {
+        let Some(roll) = self.pending_roll.take() else { return Ok(()) };
+        let RollFiles { index, time_index, next, preallocated } = roll.run()?;
+        let base = self.end;
+        let old = self.active_mut();
+        old.seal();
+        let old_base = old.base;
+        let flushed = old.offsets.flush(&index).and_then(|()| old.times.flush(&time_index));
         let old_file = std::mem::replace(&mut self.active, next);
-        self.preallocated = self.config.preallocate;
+        self.preallocated = preallocated;
         self.dirty.extend([old_file.clone(), index, time_index]);
         self.keep_open(old_base, old_file);
         self.segments.push(Segment::empty(base, now));
         self.dir_dirty = true;
-        Ok(())
+        // On a full disk the entries stay in memory, and the index is rebuilt when it is next loaded.
+        flushed.or_else(|error| if error.kind == DiskErrorKind::Full { Ok(()) } else { Err(error) })
     }
 }

@@ -1,9 +1,10 @@
 //! Appends and syncs. The batches that one pass of the event loop appends to a log are written with one call.
 
 use super::flush::Task;
+use super::roll::Held;
 use super::{LogManager, storage_fault};
 use crate::event::{Appended, Input, StorageError};
-use crate::log::{AppendBatch, Disk, DiskErrorKind, DiskFile};
+use crate::log::{AppendBatch, Disk, DiskErrorKind};
 use crate::types::{Epoch, LogId, META_LOG, Millis, Offset};
 use std::borrow::Cow;
 
@@ -38,7 +39,7 @@ impl<D: Disk> LogManager<D> {
     pub fn end_pass(&mut self, now: Millis, pass: &mut Pass<'_>) {
         self.write_appends(now, pass);
         for (log, generation) in pass.syncs.drain(..) {
-            self.sync(log, generation);
+            self.run_or_hold(now, log, Held::Sync { generation });
         }
         self.start_flushes();
     }
@@ -47,19 +48,48 @@ impl<D: Disk> LogManager<D> {
         // The sort is stable, so the batches of one log stay in order.
         pass.appends.sort_by_key(|append| append.log);
         for batches in pass.appends.chunk_by(|a, b| a.log == b.log && a.generation == b.generation) {
-            self.counters.append_writes += 1;
-            self.counters.batches_appended += batches.len() as u64;
-            let (log, generation) = (batches[0].log, batches[0].generation);
-            // If the directory fails, the node learns that after the result of the append.
-            let position = self.out.inputs.len();
-            let result = self.append(now, batches);
-            self.out.inputs.insert(position, Input::Appended { log, generation, result });
+            self.append_or_hold(now, batches);
+            if self.rolls.holds_too_much() {
+                self.wait_for_roll(now, batches[0].log);
+            }
         }
         pass.appends.clear();
     }
 
-    /// `batches` is not empty and belongs to one log.
-    fn append(&mut self, now: Millis, batches: &[PendingAppend<'_>]) -> Result<Appended, StorageError> {
+    /// Appends the batches that fit into the active segment, and holds the others until the log has rolled. `batches`
+    /// is not empty and belongs to one log.
+    pub(super) fn append_or_hold(&mut self, now: Millis, batches: &[PendingAppend<'_>]) {
+        let (log, generation) = (batches[0].log, batches[0].generation);
+        let mut rest = batches;
+        if !self.rolls.is_pending(log) {
+            // If the directory fails, the node learns that after the result of the append.
+            let position = self.out.inputs.len();
+            let (written, end) = match self.append(now, batches) {
+                Ok(appended) => appended,
+                Err(fault) => {
+                    return self.out.inputs.insert(position, Input::Appended { log, generation, result: Err(fault) });
+                }
+            };
+            if written > 0 {
+                self.counters.append_writes += 1;
+                self.counters.batches_appended += written as u64;
+                self.out.inputs.push(Input::Appended { log, generation, result: Ok(Appended { end, rolled: false }) });
+            }
+            rest = &batches[written..];
+            if rest.is_empty() {
+                return;
+            }
+            self.start_roll(now, log, generation);
+        }
+        let copy = |append: &PendingAppend<'_>| -> PendingAppend<'static> {
+            let PendingAppend { log, generation, base_offset, epoch, .. } = *append;
+            PendingAppend { log, generation, base_offset, epoch, batch: Cow::Owned(append.batch.to_vec()) }
+        };
+        self.run_or_hold(now, log, Held::Appends(rest.iter().map(copy).collect()));
+    }
+
+    /// Returns the number of batches that were appended, and the new log end offset.
+    fn append(&mut self, now: Millis, batches: &[PendingAppend<'_>]) -> Result<(usize, Offset), StorageError> {
         let PendingAppend { log, generation, base_offset, .. } = batches[0];
         let (dir, open) = self.open_log(log, generation)?;
         if open.end() != base_offset {
@@ -72,23 +102,27 @@ impl<D: Disk> LogManager<D> {
             .map(|b| AppendBatch { base_offset: b.base_offset, epoch: b.epoch, bytes: &b.batch })
             .collect();
         let result = match self.dirs[dir].mark_in_use() {
-            Ok(()) => self.open_log(log, generation)?.1.append(now, &list),
+            Ok(()) => {
+                let open = self.open_log(log, generation)?.1;
+                open.append_until_roll(now, &list).map(|written| (written, open.end()))
+            }
             Err(error) => Err(error),
         };
-        match &result {
-            Ok(appended) if appended.rolled && log == META_LOG => self.reserve_metadata_space(),
-            // The node itself logs an append that failed for lack of space.
-            Err(error) if error.kind != DiskErrorKind::Full => self.disk_failed(dir, error),
-            _ => {}
+        // The node itself logs an append that failed for lack of space.
+        if let Err(error) = &result
+            && error.kind != DiskErrorKind::Full
+        {
+            self.disk_failed(dir, error);
         }
         result.map_err(|error| storage_fault(&error))
     }
 
-    fn sync(&mut self, log: LogId, generation: u32) {
+    pub(super) fn sync(&mut self, log: LogId, generation: u32) {
         let result = match self.open_log(log, generation) {
             Ok((_, open)) if open.recovery_point() == open.end() => Ok(open.end()),
             Ok((dir, open)) => {
-                let dirty = open.take_dirty();
+                let (dirty, staging) = open.take_dirty_deferred();
+                self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
                 return self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty });
             }
             Err(fault) => Err(fault),
@@ -101,7 +135,8 @@ impl<D: Disk> LogManager<D> {
         if let Ok((dir, open)) = self.open_log(log, generation)
             && open.is_dirty()
         {
-            let dirty = open.take_dirty();
+            let (dirty, staging) = open.take_dirty_deferred();
+            self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
             self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty });
         }
     }
@@ -113,8 +148,6 @@ impl<D: Disk> LogManager<D> {
         let Some((base, _)) = open.segments().last() else { return };
         let (dir, path) = (entry.dir, format!("{}/{base:020}.log", open.name().dir_name()));
         let bytes = u64::from(open.config().segment_bytes);
-        if let Ok(file) = self.dirs[dir].disk.open(&path) {
-            file.reserve(bytes);
-        }
+        self.dirs[dir].tasks.push(Task::Reserve { path, bytes });
     }
 }

@@ -69,6 +69,9 @@ impl<D: Disk> LogManager<D> {
         let dir = result.dir;
         let fault = result.failure.as_ref().map(storage_fault);
         let checkpoint_error = result.failure.clone().or_else(|| result.checkpoint_failure.clone());
+        for error in &result.deferred_errors {
+            self.disk_failed(dir, error);
+        }
         if !result.synced.is_empty() {
             self.schedule_checkpoint(now);
         }

@@ -9,7 +9,7 @@ use crate::log::checkpoint::{
     CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, MetaProperties, Offsets, RECOVERY_POINTS, read_offsets,
     remove_clean_shutdown, write_clean_shutdown, write_offsets,
 };
-use crate::log::{Disk, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
+use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
 use crate::types::Partition;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -93,7 +93,7 @@ impl<D: Disk> LogDir<D> {
         // A crash may have interrupted a deletion before the checkpoint was rewritten.
         let mut stale = BTreeSet::new();
         for (topic, partition) in deleted.iter().filter_map(|name| parse_dir_name(name.rsplit_once('.')?.0)) {
-            if !names.contains(&format!("{topic}-{partition}")) {
+            if names.binary_search(&format!("{topic}-{partition}")).is_err() {
                 stale.extend(recovery_points.remove_entry(&(topic.to_owned(), partition)).map(|(key, _)| key));
             }
         }
@@ -214,7 +214,11 @@ pub(super) fn sync_everything<D: Disk>(disk: &D) -> DiskResult<()> {
 /// Syncs the files and the directory of every log. Files beside the logs are synced when they are written.
 pub(super) fn sync_each_log<D: Disk>(disk: &D) -> DiskResult<()> {
     for dir in partition_dirs(disk)? {
-        for path in files_in(disk, &dir).unwrap_or_default() {
+        let paths = match files_in(disk, &dir) {
+            Err(error) if error.kind == DiskErrorKind::NotFound => continue,
+            paths => paths?,
+        };
+        for path in paths {
             ignore_missing(disk.open(&path).and_then(|file| file.sync()))?;
         }
         ignore_missing(disk.sync_dir(&dir))?;

@@ -1,7 +1,8 @@
 //! Group commit: one round makes everything that waits in a log directory durable.
 //!
-//! A round syncs data, renames deleted logs, writes checkpoints and truncates logs, in that order. After a failed sync
-//! every later round fails too: Linux reports the error once and then treats the lost pages as clean.
+//! A round runs the logs' deferred file operations, syncs data, renames deleted logs, writes checkpoints and truncates
+//! logs, in that order. After a failed sync every later round fails too: Linux reports the error once and then treats
+//! the lost pages as clean.
 
 use super::dir::{InUseMark, sync_each_log};
 use super::ignore_missing;
@@ -9,7 +10,7 @@ use super::moves::PromoteJob;
 use super::recover::OpenJob;
 use super::truncate::TruncatedLog;
 use crate::log::checkpoint::{LOG_STARTS, Offsets, write_offsets};
-use crate::log::{DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs};
+use crate::log::{DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs};
 use crate::types::{LogId, Offset};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -26,6 +27,13 @@ pub(super) enum Task<D: Disk> {
         log: LogId,
         generation: u32,
         dirty: DirtyFiles<D>,
+    },
+    /// Write or remove files in a log's directory, and sync the change.
+    Deferred(DeferredIo<D>),
+    /// Allocate space for a file, if possible.
+    Reserve {
+        path: String,
+        bytes: u64,
     },
     /// Sync every log, because the recovered logs have too many files to keep open.
     SyncEverything,
@@ -82,6 +90,8 @@ pub(super) struct FlushResult<D: Disk> {
     pub truncated: Vec<(Box<TruncatedLog<D>>, DiskResult<()>)>,
     pub promotions: Vec<PromoteJob<D>>,
     pub opens: Vec<OpenJob<D>>,
+    /// Deferred operations that failed although the disk works, such as for lack of space.
+    pub deferred_errors: Vec<DiskError>,
     /// Nothing in this round counts, and the directory goes offline.
     pub failure: Option<DiskError>,
     /// Only the checkpoints were not written, so `advanced_starts` and `released` do not count.
@@ -107,12 +117,16 @@ impl<D: Disk> FlushJob<D> {
             truncated: Vec::new(),
             promotions: Vec::new(),
             opens: Vec::new(),
+            deferred_errors: Vec::new(),
             failure: flusher.failure.clone(),
             checkpoint_failure: None,
         };
         let mut dirty_set = DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), everything: false };
         let (mut log_starts, mut checkpoints) = (None, Vec::new());
         let (mut deletions, mut truncations) = (Vec::new(), Vec::new());
+        if result.failure.is_none() {
+            result.failure = self.in_use.ensure(disk).err();
+        }
         for task in self.tasks {
             match task {
                 Task::Sync { log, generation, dirty } => {
@@ -120,6 +134,12 @@ impl<D: Disk> FlushJob<D> {
                     dirty_set.files.extend(dirty.files);
                     dirty_set.dirs.extend(dirty.dirs);
                     dirty_set.epochs.extend(dirty.epochs);
+                }
+                Task::Deferred(io) => result.run_deferred(io, &mut dirty_set),
+                Task::Reserve { path, bytes } => {
+                    if let Ok(file) = disk.open(&path) {
+                        file.reserve(bytes);
+                    }
                 }
                 Task::SyncEverything => dirty_set.everything = true,
                 Task::LogStarts { starts, advanced } => {
@@ -139,7 +159,7 @@ impl<D: Disk> FlushJob<D> {
             }
         }
         if result.failure.is_none() {
-            result.failure = self.in_use.ensure(disk).and_then(|()| dirty_set.sync(disk, &mut flusher.costs)).err();
+            result.failure = dirty_set.sync(disk, &mut flusher.costs).err();
         }
         if !deletions.is_empty() {
             result.rename_deleted(disk, deletions);
@@ -159,6 +179,18 @@ impl<D: Disk> FlushJob<D> {
 }
 
 impl<D: Disk> FlushResult<D> {
+    fn run_deferred(&mut self, io: DeferredIo<D>, dirty_set: &mut DirtySet<D>) {
+        if self.failure.is_some() {
+            return;
+        }
+        match io.work.run() {
+            Ok(files) => dirty_set.files.extend(files),
+            Err(error) if error.kind == DiskErrorKind::Io => self.failure = Some(error),
+            Err(error) => self.deferred_errors.push(error),
+        }
+        dirty_set.dirs.push(io.dir);
+    }
+
     /// Renames the directories of deleted logs, and makes that durable with one sync.
     fn rename_deleted(&mut self, disk: &D, logs: Vec<(String, Box<Log<D>>)>) {
         let names: Vec<String> = logs.iter().map(|(name, _)| name.clone()).collect();
@@ -229,7 +261,10 @@ impl<D: Disk> DirtySet<D> {
             if !self.epochs.is_empty() && !disk.try_sync_file_system() {
                 sync_each_log(disk)?;
             }
-            costs.file_system_us = disk.elapsed_us() - began;
+            // A large round says little about smaller ones, so `syncfs` stays in use until a round finds it slower.
+            let us = disk.elapsed_us() - began;
+            let was_faster = self.everything || us <= costs.file_us * count as u64;
+            costs.file_system_us = if was_faster { 0 } else { us };
             return Ok(());
         }
         let began = disk.elapsed_us();

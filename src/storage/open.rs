@@ -247,8 +247,12 @@ impl<D: Disk> LogManager<D> {
         self.awaiting_sync += usize::from(must_wait);
         // A new log is synced too, although nothing waits for it yet.
         if had_high_watermark || open.is_dirty() {
-            let mut dirty = open.take_dirty();
-            if self.awaiting_sync > AWAITING_SYNC_MAX {
+            let is_over_limit = self.awaiting_sync > AWAITING_SYNC_MAX;
+            // The flusher would keep the staged leader epoch files of a whole round open.
+            let (mut dirty, staging) =
+                if is_over_limit { (open.take_dirty(), None) } else { open.take_dirty_deferred() };
+            state.tasks.extend(staging.map(Task::Deferred));
+            if is_over_limit {
                 (dirty.files, dirty.dirs) = (Vec::new(), Vec::new());
                 state.tasks.push(Task::SyncEverything);
             }

@@ -24,6 +24,7 @@ impl<D: Disk> LogManager<D> {
     /// # Errors
     /// What failed. Those directories get no clean-shutdown file.
     pub fn close(mut self) -> Result<(), String> {
+        self.finish_all_rolls();
         let mut failures = Vec::new();
         for dir in 0..self.dirs.len() {
             let flush_failure = Flusher::failure(&self.dirs[dir].flusher);

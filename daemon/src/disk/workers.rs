@@ -23,8 +23,10 @@ pub struct StorageWorkers {
 struct DirWorkers {
     flush_queue: Sender<Job<RealDisk>>,
     flusher: JoinHandle<()>,
+    roller: ThreadPool,
     recovery: ThreadPool,
     mover: ThreadPool,
+    time_lookups: ThreadPool,
 }
 
 impl StorageWorkers {
@@ -44,8 +46,10 @@ impl StorageWorkers {
             Ok(DirWorkers {
                 flush_queue,
                 flusher: flusher.map_err(|e| format!("cannot start a thread: {e}"))?,
+                roller: ThreadPool::new(&format!("kqd-roll-{dir}"), 1),
                 recovery: ThreadPool::new(&format!("kqd-open-{dir}"), recovery_threads),
                 mover: ThreadPool::new(&format!("kqd-move-{dir}"), 1),
+                time_lookups: ThreadPool::new(&format!("kqd-time-{dir}"), 1),
             })
         };
         let workers = StorageWorkers {
@@ -72,10 +76,12 @@ impl StorageWorkers {
         let pool = match job.worker() {
             // Sending fails only after the flusher panicked. Nothing more is acknowledged then.
             Worker::Flusher(dir) => return drop(self.dirs[dir].flush_queue.send(job)),
+            Worker::Roller(dir) => &self.dirs[dir].roller,
             Worker::Recovery(dir) => &self.dirs[dir].recovery,
             Worker::Mover(dir) => &self.dirs[dir].mover,
             Worker::Cleaner => &self.cleaner,
             Worker::Reader => &self.readers,
+            Worker::TimeLookup(dir) => &self.dirs[dir].time_lookups,
             Worker::Validator => &self.validators,
         };
         let mailbox = self.mailbox.clone();
