@@ -498,6 +498,10 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn move_folder_away(&self) -> DiskResult<String> {
+        if let Some(roll) = &self.pending_roll {
+            // Run later, it could create its files in a new log of the same name.
+            let _ = roll.run();
+        }
         move_away(&self.disk, &self.name)
     }
 

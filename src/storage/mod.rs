@@ -13,6 +13,7 @@
 mod append;
 mod checkpoint;
 mod cleaner;
+mod compaction;
 mod delete;
 mod dir;
 mod flush;
@@ -84,8 +85,7 @@ pub struct LogManager<D: Disk> {
     awaiting_sync: usize,
     /// Logs whose segments a job is reading, for compaction or for a move. A log has one such job at a time.
     busy: BTreeSet<LogId>,
-    /// When each pending compaction was scheduled.
-    compacting_since: BTreeMap<LogId, Millis>,
+    cleaner: compaction::Cleaner<D>,
     /// The target directory of each log that is moving.
     move_targets: BTreeMap<LogId, usize>,
     /// Future logs that have caught up and wait to be promoted.
@@ -94,7 +94,6 @@ pub struct LogManager<D: Disk> {
     loaded: Vec<(FileRange, Vec<u8>)>,
     rolls: roll::Rolls,
     timers: Timers,
-    compaction_enabled: bool,
     /// No other node has replicas.
     is_standalone: bool,
     /// The clock that record timestamps are compared with. Delays use the monotonic `now` instead.
@@ -161,7 +160,7 @@ impl<D: Disk> LogManager<D> {
             metadata_is_current: false,
             awaiting_sync: 0,
             busy: BTreeSet::new(),
-            compacting_since: BTreeMap::new(),
+            cleaner: compaction::Cleaner::default(),
             move_targets: BTreeMap::new(),
             future_logs: BTreeMap::new(),
             loaded: Vec::new(),
@@ -172,7 +171,6 @@ impl<D: Disk> LogManager<D> {
                 sweep_at: None,
                 retry_at: None,
             },
-            compaction_enabled: true,
             is_standalone: !settings.cluster.is_cluster(),
             record_clock: 0,
             counters: StorageCounters::default(),
@@ -192,7 +190,7 @@ impl<D: Disk> LogManager<D> {
 
     /// Applies the broker settings, at startup and after each change.
     pub fn configure(&mut self, settings: &BrokerSettings) {
-        self.compaction_enabled = settings.log_cleaner_enable;
+        self.cleaner.configure(settings);
         for dir in &mut self.dirs {
             let mut entries = settings.log_dirs.iter().zip(&self.real_paths);
             dir.cordoned = entries.any(|(entry, path)| *path == dir.path && settings.is_cordoned(entry));
@@ -221,6 +219,7 @@ impl<D: Disk> LogManager<D> {
                 if self.postpone_cleanup(log, generation, upto, tombstones) => {}
             Effect::Settings { ref settings } => {
                 self.configure(settings);
+                self.run_cleaner(now);
                 return Some(effect);
             }
             Effect::Reply { .. }
@@ -235,7 +234,9 @@ impl<D: Disk> LogManager<D> {
             _ => {
                 // Every other operation must see the appends that came before it.
                 self.write_appends(now, pass);
-                return self.change_or_hold(now, effect);
+                let other = self.change_or_hold(now, effect);
+                self.run_cleaner(now);
+                return other;
             }
         }
         None
@@ -251,7 +252,6 @@ impl<D: Disk> LogManager<D> {
             }
             Effect::Carry { log, generation, dir } => self.start_move(log, generation, dir),
             Effect::Settle { log, generation } => self.promote_future_log(now, log, generation),
-            Effect::Delete { log } => self.delete(log),
             Effect::Configure { log, config } => {
                 if let Some(open) = self.entry(log).and_then(|entry| entry.log.as_mut()) {
                     open.configure(config);
@@ -285,15 +285,19 @@ impl<D: Disk> LogManager<D> {
         match result.0 {
             Outcome::Opened(result) => self.opened(*result),
             Outcome::Foreign { dir, request } => self.found_foreign(now, dir, request),
-            Outcome::Flushed(result) => self.flushed(now, result),
+            Outcome::Flushed(result) => {
+                self.flushed(now, result);
+                self.queue_synced_logs(now);
+            }
             Outcome::Rolled { log, id } => self.roll_files_created(now, log, id),
             Outcome::Copied(future) => self.copied(*future),
-            Outcome::Compacted { log, generation, result } => self.compacted(log, generation, result),
+            Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
             Outcome::Answer { token, answer } => self.out.inputs.push(Input::Answer { token, answer }),
             Outcome::LookedUp(lookup) => self.looked_up(now, *lookup),
             Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
         }
+        self.run_cleaner(now);
         self.start_flushes();
     }
 
@@ -302,6 +306,7 @@ impl<D: Disk> LogManager<D> {
         [self.timers.checkpoint_at, self.timers.sweep_at, self.timers.retry_at, self.changes.deadline()]
             .into_iter()
             .flatten()
+            .chain(self.cleaner.deadline())
             .min()
     }
 
@@ -316,6 +321,7 @@ impl<D: Disk> LogManager<D> {
         if self.timers.sweep_at.is_some_and(|at| at <= now) {
             self.sweep(now, now, None);
         }
+        self.run_cleaner(now);
         self.out.log_events.extend(self.changes.take(now));
         self.start_flushes();
     }

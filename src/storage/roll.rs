@@ -28,6 +28,12 @@ impl Rolls {
     pub fn holds_too_much(&self) -> bool {
         self.held_bytes > HELD_BYTES_MAX
     }
+
+    fn remove(&mut self, log: LogId) -> Option<Roll> {
+        let roll = self.by_log.remove(&log)?;
+        self.held_bytes -= roll.held.iter().map(Held::bytes).sum::<usize>();
+        Some(roll)
+    }
 }
 
 struct Roll {
@@ -66,10 +72,16 @@ impl<D: Disk> LogManager<D> {
             Effect::SaveProducers { log, generation, offset, bytes } => {
                 (log, Effect::SaveProducers { log, generation, offset, bytes })
             }
+            Effect::Delete { log } => {
+                // The flusher waits for the roll before it renames the directory. The held operations fail.
+                let held = self.rolls.remove(log).map(|roll| roll.held).unwrap_or_default();
+                self.delete(log);
+                held.into_iter().for_each(|operation| self.run_or_hold(now, log, operation));
+                return None;
+            }
             // These hand the log to another job, which must not meet a half-created segment.
             Effect::Open { log, .. }
             | Effect::Settle { log, .. }
-            | Effect::Delete { log }
             | Effect::Truncate { log, .. }
             | Effect::Restart { log, .. } => {
                 self.wait_for_roll(now, log);
@@ -95,7 +107,7 @@ impl<D: Disk> LogManager<D> {
 
     /// Starts the roll that retention or compaction would otherwise do on the event loop.
     fn roll_before_cleaning(&mut self, now: Millis, log: LogId, generation: u32, upto: Offset) {
-        if self.rolls.is_pending(log) {
+        if self.rolls.is_pending(log) || self.cleaner.is_swapping(log, 0) {
             return;
         }
         let clock = self.record_clock;
@@ -146,8 +158,7 @@ impl<D: Disk> LogManager<D> {
     }
 
     fn finish_roll(&mut self, now: Millis, log: LogId) {
-        let Some(Roll { generation, mut held, .. }) = self.rolls.by_log.remove(&log) else { return };
-        self.rolls.held_bytes -= held.iter().map(Held::bytes).sum::<usize>();
+        let Some(Roll { generation, mut held, .. }) = self.rolls.remove(log) else { return };
         let Some(entry) = self.entry(log) else { return };
         let dir = entry.dir;
         let Some(open) = &mut entry.log else { return };

@@ -130,6 +130,8 @@ fn rolls_snapshots_retention_and_deletion_wait_only_in_jobs() {
     harness.drain();
     assert_eq!(harness.offsets_of(".log"), [3]);
 
+    // The second batch starts a roll, which the deletion overtakes.
+    (3..5).for_each(|offset| harness.produce(SLOW, offset));
     harness.submit(Effect::Delete { log: SLOW });
     harness.drain();
     assert!(!harness.slow_files().iter().any(|path| path.starts_with("slow-0")));
