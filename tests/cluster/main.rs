@@ -22,6 +22,7 @@ mod observability;
 mod open_files;
 mod roles;
 mod settings;
+mod slow_disk;
 mod start;
 mod txn_apis;
 mod validation;
