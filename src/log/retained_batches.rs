@@ -1,7 +1,6 @@
 //! `RetainedBatches`: the batches that compaction must keep for producer state, and the markers that it may remove.
 
-use super::disk::{DiskFile, DiskResult};
-use super::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES};
+use super::scanner::BatchSummary;
 use crate::record::BatchHeader;
 use crate::record::producer::BATCHES_KEPT_MAX;
 use crate::types::{Offset, ProducerId};
@@ -30,21 +29,13 @@ pub(super) struct RetainedBatches {
 }
 
 impl RetainedBatches {
-    /// Scans the next segment.
-    pub(super) fn scan<F: DiskFile>(&mut self, file: &F, size: u32) -> DiskResult<()> {
-        let mut walk = BatchScanner::new(file, 0, u64::from(size), HEADER_SCAN_BYTES);
-        while let Some((at, head)) = walk.next()? {
-            if head.producer_id >= 0
-                && let Some(header) = walk.header(at).and_then(|bytes| BatchHeader::peek(bytes).ok())
-            {
-                self.add(&header);
-            }
-        }
-        self.is_incomplete |= walk.position() < u64::from(size);
-        Ok(())
+    /// Records that the rest of a segment could not be read.
+    pub(super) fn mark_incomplete(&mut self) {
+        self.is_incomplete = true;
     }
 
-    fn add(&mut self, header: &BatchHeader) {
+    /// Adds the next batch that has a producer id.
+    pub(super) fn add(&mut self, header: &BatchHeader) {
         let latest = self.producers.entry(header.producer_id).or_default();
         if latest.epoch != header.producer_epoch {
             // Batches of an older epoch are fenced, so they cannot be retried.

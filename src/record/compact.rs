@@ -1,10 +1,10 @@
 //! Compaction of one batch: removes records and preserves everything else (rule 23, KIP-534).
 
-use super::batch::{BatchHeader, TimestampType};
+use super::batch::{BatchHeader, HEADER_BYTES, TimestampType};
 use super::builder::{Builder, Fields};
 use super::compress::Codec;
 use super::error::RecordError;
-use super::records::{Record, decode};
+use super::records::{Decoded, Record, decode};
 use crate::types::{Epoch, Millis, Offset};
 
 /// The result of filtering a batch.
@@ -27,17 +27,25 @@ pub fn filter(
     batch: &[u8],
     horizon: Option<Millis>,
     max_bytes: usize,
+    keep: impl FnMut(&Record<'_>) -> bool,
+) -> Result<FilterResult, RecordError> {
+    filter_decoded(&decode(batch, max_bytes)?, horizon, keep)
+}
+
+/// Like [`filter`], for a batch that is already decoded. Calls `keep` once for each record, in order.
+pub(crate) fn filter_decoded(
+    decoded: &Decoded<'_>,
+    horizon: Option<Millis>,
     mut keep: impl FnMut(&Record<'_>) -> bool,
 ) -> Result<FilterResult, RecordError> {
-    let decoded = decode(batch, max_bytes)?;
     let old = decoded.header;
     let horizon = old.delete_horizon().or(horizon);
     let codec = old.codec()?;
-    let mut builder = builder_from_header(&old, codec, batch.len());
+    let mut builder = builder_from_header(&old, codec, HEADER_BYTES + decoded.size());
     if let Some(horizon) = horizon {
         builder.set_delete_horizon(horizon);
     }
-    for record in &decoded {
+    for record in decoded {
         let record = record?;
         if !keep(&record) {
             continue;

@@ -301,7 +301,7 @@ fn many_keys_take_several_rounds() {
     let expected = latest_in_model(&model);
     let mut rounds = 0;
     while let Some(plan) = model.log.compaction_plan(1, i64::MAX).unwrap() {
-        let compacted = plan.with_keys_bytes_max(1000).run().unwrap();
+        let compacted = plan.with_keys_bytes_max(500).run().unwrap();
         model.log.install(compacted).unwrap();
         assert_eq!(latest_in_log(&mut model), expected);
         rounds += 1;

@@ -1,0 +1,218 @@
+//! `KeyMap`: the last offset of each key, for one round of compaction.
+//!
+//! The map stores and compares whole keys, so a hash collision costs time but never a record. It is an open-addressing
+//! table that points into blocks of entries. Both grow with the number of keys.
+
+use crate::types::Offset;
+
+/// The upper bound on the map's memory, which keeps the address of an entry within 32 bits.
+const BYTES_MAX: usize = (1 << 31) - 1;
+/// The size of a block of entries. A larger entry has its own block.
+const BLOCK_BYTES: usize = 1 << 16;
+/// An entry is an offset (8 bytes), the key's length (4 bytes) and the key.
+const ENTRY_HEADER_BYTES: usize = 12;
+const SLOT_BYTES: usize = size_of::<Slot>();
+const SLOTS_MIN: usize = 16;
+
+#[derive(Clone, Copy, Default)]
+struct Slot {
+    /// The key's hash, which is never 0, or 0 in a free slot.
+    hash: u32,
+    /// The entry's block index times [`BLOCK_BYTES`], plus its position in the block.
+    address: u32,
+}
+
+pub(super) struct KeyMap {
+    slots: Vec<Slot>,
+    blocks: Vec<Vec<u8>>,
+    keys: usize,
+    bytes_max: usize,
+    /// The size of all blocks but the last.
+    full_blocks_bytes: usize,
+    seed: u64,
+}
+
+impl KeyMap {
+    /// A `seed` that differs between rounds keeps a producer from preparing keys that collide.
+    pub(super) fn new(bytes_max: usize, seed: u64) -> KeyMap {
+        KeyMap {
+            slots: vec![Slot::default(); SLOTS_MIN],
+            blocks: Vec::new(),
+            keys: 0,
+            bytes_max: bytes_max.min(BYTES_MAX),
+            full_blocks_bytes: 0,
+            seed: mix(seed),
+        }
+    }
+
+    /// Whether the map is below its memory limit, and stays there if the table has to grow for `keys` more keys. The
+    /// keys themselves may exceed the limit, because a batch is mapped as a whole.
+    pub(super) fn has_room_for(&self, keys: usize) -> bool {
+        let needed = slots_for(self.keys + keys);
+        // Both tables exist while the slots are moved.
+        let slots = self.slots.len() + if needed > self.slots.len() { needed } else { 0 };
+        self.full_blocks_bytes + self.blocks.last().map_or(0, Vec::len) + slots * SLOT_BYTES < self.bytes_max
+    }
+
+    /// Loads the memory that lookups of these keys will need. The cache misses of this short loop overlap, whereas
+    /// those of consecutive lookups do not.
+    pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
+        let mut sum = 0;
+        for key in keys {
+            let hash = self.hash(key);
+            let slot = self.slots[self.first_slot(hash)];
+            let (block, position) = split(std::hint::select_unpredictable(slot.hash == hash, slot.address, 0));
+            sum ^= self.blocks.get(block).map_or(0, |block| block[position]);
+        }
+        std::hint::black_box(sum);
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
+        let (block, position) = split(self.find(self.hash(key), key).ok()?);
+        self.blocks[block][position..].first_chunk().map(|bytes| Offset::from_be_bytes(*bytes))
+    }
+
+    pub(super) fn insert(&mut self, key: &[u8], offset: Offset) {
+        let hash = self.hash(key);
+        match self.find(hash, key) {
+            Ok(address) => {
+                let (block, position) = split(address);
+                self.blocks[block][position..position + 8].copy_from_slice(&offset.to_be_bytes());
+            }
+            Err(free) => {
+                let address = self.push_entry(key, offset);
+                self.slots[free] = Slot { hash, address };
+                self.keys += 1;
+                if slots_for(self.keys) > self.slots.len() {
+                    self.grow();
+                }
+            }
+        }
+    }
+
+    /// The address of the key's entry, or else the index of the free slot for it.
+    #[inline]
+    fn find(&self, hash: u32, key: &[u8]) -> Result<u32, usize> {
+        let mut index = self.first_slot(hash);
+        loop {
+            let slot = self.slots[index];
+            if slot.hash == 0 {
+                return Err(index);
+            }
+            if slot.hash == hash && self.has_key(slot.address, key) {
+                return Ok(slot.address);
+            }
+            index = (index + 1) & (self.slots.len() - 1);
+        }
+    }
+
+    fn has_key(&self, address: u32, key: &[u8]) -> bool {
+        let (block, position) = split(address);
+        let (header, rest) = self.blocks[block][position..].split_at(ENTRY_HEADER_BYTES);
+        header[8..] == (key.len() as u32).to_be_bytes() && rest.starts_with(key)
+    }
+
+    fn push_entry(&mut self, key: &[u8], offset: Offset) -> u32 {
+        let size = ENTRY_HEADER_BYTES + key.len();
+        if self.blocks.last().is_none_or(|block| block.len() + size > BLOCK_BYTES) {
+            self.full_blocks_bytes += self.blocks.last().map_or(0, Vec::capacity);
+            self.blocks.push(Vec::with_capacity(size.max(BLOCK_BYTES)));
+        }
+        let index = self.blocks.len() - 1;
+        let block = &mut self.blocks[index];
+        let address = u32::try_from(index * BLOCK_BYTES + block.len()).expect("one batch adds less than 2 GiB");
+        block.extend_from_slice(&offset.to_be_bytes());
+        block.extend_from_slice(&(key.len() as u32).to_be_bytes());
+        block.extend_from_slice(key);
+        address
+    }
+
+    fn grow(&mut self) {
+        let slots = 2 * self.slots.len();
+        let old = std::mem::replace(&mut self.slots, vec![Slot::default(); slots]);
+        for slot in old.into_iter().filter(|slot| slot.hash != 0) {
+            let mut index = self.first_slot(slot.hash);
+            while self.slots[index].hash != 0 {
+                index = (index + 1) & (slots - 1);
+            }
+            self.slots[index] = slot;
+        }
+    }
+
+    /// Uses the hash's high bits, so that growing moves the slots in order.
+    #[inline]
+    fn first_slot(&self, hash: u32) -> usize {
+        ((u64::from(hash) * self.slots.len() as u64) >> 32) as usize
+    }
+
+    #[inline]
+    fn hash(&self, key: &[u8]) -> u32 {
+        let (words, rest) = key.as_chunks::<8>();
+        let state = words.iter().fold(self.seed, |state, word| mix(state ^ u64::from_be_bytes(*word)));
+        let last = rest.iter().fold(key.len() as u64, |word, byte| (word << 8) | u64::from(*byte));
+        ((mix(mix(state ^ last)) >> 32) as u32).max(1)
+    }
+}
+
+/// The table size, a power of two, that `keys` fill to at most four fifths.
+fn slots_for(keys: usize) -> usize {
+    (keys + keys / 4 + 1).next_power_of_two()
+}
+
+/// The block index and the position of an entry.
+fn split(address: u32) -> (usize, usize) {
+    (address as usize / BLOCK_BYTES, address as usize % BLOCK_BYTES)
+}
+
+/// Multiplies by an odd constant and folds the two halves of the product together.
+#[inline]
+fn mix(value: u64) -> u64 {
+    let product = u128::from(value) * 0x9e37_79b9_7f4a_7c15;
+    (product >> 64) as u64 ^ product as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_with_the_same_hash_stay_distinct() {
+        let mut map = KeyMap::new(BYTES_MAX, 1);
+        let key = |i: u64| mix(i).to_be_bytes();
+        let mut hashes: Vec<(u32, u64)> = (0..300_000).map(|i| (map.hash(&key(i)), i)).collect();
+        hashes.sort_unstable();
+        let pair = hashes.windows(2).find(|pair| pair[0].0 == pair[1].0).expect("about ten pairs collide");
+        let (first, second) = (key(pair[0].1), key(pair[1].1));
+        map.insert(&first, 1);
+        assert_eq!(map.get(&second), None);
+        map.insert(&second, 2);
+        assert_eq!((map.get(&first), map.get(&second)), (Some(1), Some(2)));
+    }
+
+    #[test]
+    fn keys_of_any_size_survive_growth() {
+        let mut keys: Vec<Vec<u8>> = (0..10_000).map(|i| format!("key-{i}").into_bytes()).collect();
+        keys.splice(50..50, [0, 1, 8, BLOCK_BYTES - ENTRY_HEADER_BYTES, 3 * BLOCK_BYTES].map(|size| vec![0; size]));
+        let mut map = KeyMap::new(BYTES_MAX, 1);
+        for (offset, key) in (0..).zip(keys.iter().chain(&keys)) {
+            map.insert(key, offset);
+        }
+        map.prefetch(keys.iter().map(Vec::as_slice));
+        for (offset, key) in (keys.len() as Offset..).zip(&keys) {
+            assert_eq!(map.get(key), Some(offset));
+        }
+        assert_eq!((map.keys, map.get(b"key-")), (keys.len(), None));
+    }
+
+    #[test]
+    fn memory_stays_within_the_limit() {
+        let (limit, mut offset): (usize, Offset) = (1 << 20, 0);
+        let mut map = KeyMap::new(limit, 1);
+        while map.has_room_for(1) {
+            map.insert(&offset.to_be_bytes(), offset);
+            offset += 1;
+        }
+        let bytes = map.slots.len() * SLOT_BYTES + map.blocks.iter().map(Vec::len).sum::<usize>();
+        assert!((limit / 2..limit + 20).contains(&bytes), "{bytes} bytes for {offset} keys");
+    }
+}
