@@ -192,6 +192,7 @@ impl Broker {
         self.apply_broker_settings(out);
         let cx = cx!(self, out);
         self.groups.configure_all(cx);
+        self.replicas.reschedule_compaction(cx);
         cx.image.topics().for_each(|topic| self.replicas.reconfigure(cx, &topic.name));
         self.route(out);
     }

@@ -92,6 +92,14 @@ pub struct BrokerSettings {
     pub log_flush_scheduler_interval_ms: i64,
     /// `log.cleaner.enable`: whether compaction runs.
     pub log_cleaner_enable: bool,
+    /// `log.cleaner.threads`: the number of logs that are compacted at once.
+    pub log_cleaner_threads: i32,
+    /// `log.cleaner.dedupe.buffer.size`: the memory limit for the key maps of all cleaner threads.
+    pub log_cleaner_dedupe_buffer_size: i64,
+    /// `log.cleaner.backoff.ms`: how often compacted logs are checked for work.
+    pub log_cleaner_backoff_ms: i64,
+    /// `log.cleaner.io.max.bytes.per.second`: the rate limit for all cleaner threads together.
+    pub log_cleaner_io_max_bytes_per_second: f64,
     /// `producer.id.expiration.ms`: how long the state of an idle producer is kept.
     pub producer_id_expiration_ms: i64,
     /// Quorum, inter-broker and replication settings.
@@ -292,6 +300,10 @@ impl BrokerSettings {
             log_retention_check_interval_ms: reader.number("log.retention.check.interval.ms")?,
             log_flush_scheduler_interval_ms: reader.number("log.flush.scheduler.interval.ms")?,
             log_cleaner_enable: reader.boolean("log.cleaner.enable")?,
+            log_cleaner_threads: reader.number("log.cleaner.threads")?,
+            log_cleaner_dedupe_buffer_size: reader.number("log.cleaner.dedupe.buffer.size")?,
+            log_cleaner_backoff_ms: reader.number("log.cleaner.backoff.ms")?,
+            log_cleaner_io_max_bytes_per_second: reader.number("log.cleaner.io.max.bytes.per.second")?,
             producer_id_expiration_ms: reader.number("producer.id.expiration.ms")?,
             cluster,
             groups: GroupSettings::read(raw)?,

@@ -153,6 +153,9 @@ pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(),
             "Broker-level log.flush.interval.messages cannot be altered because leader eligibility depends on it.",
         )
         .hint("set it for the whole cluster, or flush.messages for a topic")),
+        _ if name == "log.cleaner.threads" && value.trim().parse::<i32>() == Ok(0) => {
+            Err(ConfigError::new("Log cleaner threads should be at least 1"))
+        }
         _ => setting.check(value),
     }
 }
@@ -209,6 +212,7 @@ mod tests {
         assert!(check_broker_name("num.io.thread").unwrap_err().to_string().contains("did you mean num.io.threads?"));
         broker(Layer::Cluster, "num.io.threads").expect("dynamic for all");
         broker(Layer::Broker, "log.retention.ms").expect("dynamic for one");
+        assert!(super::check_dynamic(Layer::Cluster, "log.cleaner.threads", "0").is_err());
         assert_eq!(Op::from_code(3), Some(Op::Subtract));
         assert_eq!(Op::from_code(9), None);
     }

@@ -1,6 +1,6 @@
 //! Storage work that may block, as values that a driver runs on the worker that each one names.
 
-use super::cleaner::CompactJob;
+use super::compaction::{CompactJob, CompactResult};
 use super::delete::{DiscardJob, Removal};
 use super::flush::{FlushJob, FlushResult};
 use super::lookup::Lookup;
@@ -11,7 +11,7 @@ use super::recover::{OpenJob, OpenResult};
 use super::strays::StrayScan;
 use super::truncate::TruncatedLog;
 use crate::event::QueryResult;
-use crate::log::{Compacted, Disk, DiskResult, PendingRoll, Transfer};
+use crate::log::{Disk, DiskResult, PendingRoll, Transfer};
 use crate::record::inspect::LogValidator;
 use crate::types::LogId;
 
@@ -26,7 +26,7 @@ pub enum Worker {
     Recovery(usize),
     /// Copies logs into the directory, one at a time so that the first ones finish early.
     Mover(usize),
-    /// Compacts logs, one at a time.
+    /// Runs the steps of compaction, on `log.cleaner.threads` threads.
     Cleaner,
     /// Reads records and indexes that may not be cached, in any order.
     Reader,
@@ -82,11 +82,7 @@ pub(super) enum Outcome<D: Disk> {
         id: u64,
     },
     Copied(Box<FutureLog<D>>),
-    Compacted {
-        log: LogId,
-        generation: u32,
-        result: DiskResult<Compacted>,
-    },
+    Compacted(Box<CompactResult<D>>),
     Discarded {
         dir: usize,
         name: String,

@@ -39,6 +39,18 @@ pub(super) enum Lookup<D: Disk> {
 }
 
 impl<D: Disk> Lookup<D> {
+    /// Whether the lookup or its completion reads `log` below the offset `end`.
+    pub fn reads_below(&self, log: LogId, end: Offset) -> bool {
+        let overlaps = |read: &Read| read.log == log && read.offset < end;
+        match self {
+            Lookup::Locate { query, .. } => query.reads.iter().any(overlaps),
+            Lookup::Content { read, .. } => overlaps(read),
+            Lookup::Time { snapshot, .. } => snapshot.id == log && end > 0,
+            // The indexes of a compacted segment are loaded already.
+            Lookup::Cleanup { .. } | Lookup::Space { .. } => false,
+        }
+    }
+
     /// Errors of a prefetch or an index load are dropped: the operation that follows meets and reports them.
     pub fn run(mut self: Box<Self>) -> Outcome<D> {
         match &mut *self {
@@ -92,6 +104,7 @@ impl<D: Disk> LogManager<D> {
     }
 
     pub(super) fn start_lookup(&mut self, lookup: Lookup<D>) {
+        let Some(lookup) = self.cleaner.hold_lookup(lookup) else { return };
         let worker = match &lookup {
             Lookup::Time { snapshot, .. } => Worker::TimeLookup(snapshot.dir),
             _ => Worker::Reader,
@@ -126,6 +139,7 @@ impl<D: Disk> LogManager<D> {
     }
 
     pub(super) fn looked_up(&mut self, now: Millis, lookup: Lookup<D>) {
+        let Some(lookup) = self.cleaner.hold_lookup(lookup) else { return };
         match lookup {
             Lookup::Locate { query, cold, .. } => {
                 for (_, snapshot) in &cold {

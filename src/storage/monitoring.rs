@@ -27,8 +27,8 @@ impl<D: Disk> LogManager<D> {
                 cursor.dirty_bytes += dirty_bytes(log);
             }
         }
-        let waited_ms = self.compacting_since.values().min().map_or(0, |since| now.saturating_sub(*since).max(0));
-        sink.sample(&metrics::CLEANER_BACKLOG_LOGS, &[], self.compacting_since.len() as f64);
+        let waited_ms = self.cleaner.backlog().min().map_or(0, |since| now.saturating_sub(since).max(0));
+        sink.sample(&metrics::CLEANER_BACKLOG_LOGS, &[], self.cleaner.backlog().count() as f64);
         sink.sample(&metrics::CLEANER_BACKLOG_AGE, &[], waited_ms as f64 / 1000.0);
         sink.sample(&metrics::CLEANER_DIRTY_BYTES, &[], cursor.dirty_bytes as f64);
         true

@@ -22,7 +22,7 @@ const AHEAD_BYTES_MAX: u64 = 8 << 20;
 /// A [`StorageQuery::Locate`].
 pub(super) struct LocateQuery {
     token: u64,
-    reads: Vec<Read>,
+    pub reads: Vec<Read>,
     max_bytes: u32,
     /// Logs that are not cached and are left for a later fetch, because the reads before them fill the response.
     skipped: BTreeSet<LogId>,
@@ -66,7 +66,8 @@ impl<D: Disk> LogManager<D> {
             }
             StorageQuery::Content(read) => {
                 let ahead_bytes = AHEAD_BYTES_MAX;
-                let is_cold = self.log_mut(read.log).is_some_and(|open| open.probe(now, &read, ahead_bytes).is_none());
+                let is_cold = self.cleaner.is_swapping(read.log, read.offset)
+                    || self.log_mut(read.log).is_some_and(|open| open.probe(now, &read, ahead_bytes).is_none());
                 if is_cold && let Ok(snapshot) = self.read_snapshot(read.log, read.offset) {
                     self.start_lookup(Lookup::Content { token, read, snapshot, ahead_bytes });
                 } else {
@@ -93,8 +94,10 @@ impl<D: Disk> LogManager<D> {
         let ahead_bytes = share.clamp(AHEAD_BYTES_MIN, AHEAD_BYTES_MAX);
         let (mut cold, mut bytes) = (Vec::new(), 0);
         for read in &query.reads {
+            let is_swapping = self.cleaner.is_swapping(read.log, read.offset);
             let Some(open) = self.log_mut(read.log) else { continue };
-            match open.probe(now, read, ahead_bytes) {
+            let cached = if is_swapping { None } else { open.probe(now, read, ahead_bytes) };
+            match cached {
                 Some(cached) => bytes += cached,
                 None if bytes >= u64::from(query.max_bytes) && !read.at_least_one => {
                     query.skipped.insert(read.log);

@@ -127,7 +127,7 @@ fn what_retention_takes_away() {
 
 #[test]
 fn compaction_keeps_the_last_record_of_a_key() {
-    with(&["log.retention.check.interval.ms=300", "log.cleaner.min.cleanable.ratio=0.01"], |broker, client, dir| {
+    with(&["log.cleaner.backoff.ms=100", "log.cleaner.min.cleanable.ratio=0.01"], |broker, client, dir| {
         let configs = [("cleanup.policy", "compact"), ("segment.bytes", "1048576")];
         assert_eq!(client.create("t", 1, &configs), 0);
         let filler = "x".repeat(100_000);

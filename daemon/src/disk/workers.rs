@@ -65,6 +65,7 @@ impl StorageWorkers {
 
     pub fn configure(&self, settings: &BrokerSettings) {
         self.readers.set_thread_limit(usize::try_from(settings.num_io_threads).unwrap_or(1));
+        self.cleaner.set_thread_limit(usize::try_from(settings.log_cleaner_threads).unwrap_or(1));
     }
 
     /// The threads for blocking reads.

@@ -1,11 +1,12 @@
 //! Handles storage completions for partitions: open, append, flush, trim and their failures.
 
+use super::cleanup::request_cleanup;
 use super::damage::{Damage, is_damaged};
 use super::{HostedPartition, ReplicaManager, State, partition};
 use crate::broker::PartitionStatus;
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
-use crate::event::{Appended, Effect, Level, Opened, StorageError, Tombstones};
+use crate::event::{Appended, Effect, Level, Opened, StorageError};
 use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
 use crate::types::{LogId, Millis, Offset, ProducerId};
 use std::sync::Arc;
@@ -48,6 +49,7 @@ impl ReplicaManager {
                     cx.out.push(Effect::Configure { log, config: Arc::new(config) });
                 }
                 self.take_role(cx, log, opened);
+                self.watch_for_compaction(cx, log);
                 self.update_damage_state(cx, log);
                 cx.emit(Event::FollowerPositionsLost(log));
                 PartitionStatus::Done
@@ -377,11 +379,7 @@ impl ReplicaManager {
             if self.postponed_retention.is_some() {
                 continue;
             }
-            let upto = hosted.known_high_watermark();
-            let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
-            let all_in_sync = known.is_some_and(|known| known.replicas.iter().all(|id| known.isr.contains(id)));
-            let tombstones = if all_in_sync { Tombstones::Expire } else { Tombstones::Stay };
-            cx.out.push(Effect::Retain { log: LogId(i as u32), generation: hosted.generation, upto, tombstones });
+            request_cleanup(cx, LogId(i as u32), hosted);
         }
         let next = cx.now.saturating_add(cx.settings.log_retention_check_interval_ms.max(1));
         self.schedule_retention(cx, self.postponed_retention.unwrap_or(next));

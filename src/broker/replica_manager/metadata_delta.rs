@@ -318,6 +318,7 @@ impl ReplicaManager {
                 hosted.damage = Damage::Unreported;
                 self.update_damage_state(cx, log);
             }
+            self.watch_for_compaction(cx, log);
             let Some(hosted) = self.hosted_mut(log) else { continue };
             cx.out.push(Effect::Configure { log, config: config.clone() });
             let generation = hosted.generation;

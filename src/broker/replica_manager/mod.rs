@@ -1,6 +1,7 @@
 //! [`ReplicaManager`]: this node's replicas, their leader or follower state, and the operations that wait on them.
 
 mod append;
+mod cleanup;
 mod damage;
 mod delayed;
 mod follower;
@@ -56,6 +57,7 @@ pub struct ReplicaManager {
     postponed_retention: Option<Millis>,
     /// Index of the log at which the retention pass resumes.
     retention_cursor: usize,
+    compaction: cleanup::CompactionChecks,
     /// When to retry logs that failed to open for lack of space.
     reopen_at: Option<Millis>,
 }
@@ -68,7 +70,7 @@ impl ReplicaManager {
     pub fn deadline(&self) -> Option<Millis> {
         let flush = self.flush_watch.first().map(|(at, _)| *at);
         let timers = [self.replication.deadline(), self.proposals.deadline(), self.dirs.deadline()];
-        [flush, self.retention_at, self.reopen_at].into_iter().chain(timers).flatten().min()
+        [flush, self.retention_at, self.compaction.deadline(), self.reopen_at].into_iter().chain(timers).flatten().min()
     }
 
     /// Runs due timers.
@@ -76,6 +78,9 @@ impl ReplicaManager {
         self.flush_due(cx);
         if self.retention_at.is_some_and(|at| at <= cx.now) {
             self.apply_retention(cx);
+        }
+        if self.compaction.deadline().is_some_and(|at| at <= cx.now) {
+            self.check_compaction(cx);
         }
         if self.reopen_at.is_some_and(|at| at <= cx.now) {
             self.retry_failed_opens(cx);

@@ -1,0 +1,99 @@
+//! Asks storage to check compacted logs for work every `log.cleaner.backoff.ms`.
+//!
+//! Storage repeats rounds by itself while there is work. A check skips the logs that cannot have gained any, so idle
+//! partitions cost almost nothing. The retention pass covers every log, and so retries a round that failed.
+
+use super::{HostedPartition, ReplicaManager, State};
+use crate::broker::context::Cx;
+use crate::event::{Effect, Tombstones};
+use crate::types::{LogId, Millis, Offset};
+use std::collections::BTreeMap;
+
+/// The shortest interval between two checks, whatever `log.cleaner.backoff.ms` is.
+const BACKOFF_MS_MIN: Millis = 100;
+/// The number of logs that one step visits.
+const VISITS_PER_STEP: usize = 2_000;
+/// The number of logs that one step passes to storage.
+const REQUESTS_PER_STEP: usize = 100;
+/// The pause between two steps of a check.
+const STEP_PAUSE_MS: Millis = 10;
+
+#[derive(Debug, Default)]
+pub(super) struct CompactionChecks {
+    /// The compacted logs, each with its high watermark at the last request.
+    logs: BTreeMap<LogId, Option<Offset>>,
+    /// The log at which the check resumes.
+    cursor: u32,
+    next_at: Option<Millis>,
+}
+
+impl CompactionChecks {
+    pub(super) fn deadline(&self) -> Option<Millis> {
+        self.next_at
+    }
+}
+
+impl ReplicaManager {
+    /// Includes a log that was opened or reconfigured in the next check, if it is compacted.
+    pub(super) fn watch_for_compaction(&mut self, cx: &Cx<'_, '_>, log: LogId) {
+        if self.hosted(log).is_some_and(|hosted| hosted.settings.compact) {
+            self.compaction.logs.insert(log, None);
+            self.compaction.next_at = self.compaction.next_at.or(Some(next_check(cx)));
+        }
+    }
+
+    /// Applies changed broker settings: checks every compacted log again, without waiting out a longer backoff.
+    pub fn reschedule_compaction(&mut self, cx: &Cx<'_, '_>) {
+        self.compaction.logs.values_mut().for_each(|requested| *requested = None);
+        self.compaction.next_at = self.compaction.next_at.map(|at| at.min(next_check(cx)));
+    }
+
+    pub(super) fn check_compaction(&mut self, cx: &mut Cx<'_, '_>) {
+        // Like retention, compaction does not begin during startup.
+        if self.retention_at.is_none() {
+            self.compaction.next_at = Some(next_check(cx));
+            return;
+        }
+        let checks = &mut self.compaction;
+        let (mut requests, mut removed, mut resume_at) = (0, Vec::new(), None);
+        for (visits, (&log, requested)) in checks.logs.range_mut(LogId(checks.cursor)..).enumerate() {
+            if visits == VISITS_PER_STEP || requests == REQUESTS_PER_STEP {
+                resume_at = Some(log.0);
+                break;
+            }
+            let hosted = self.hosted.get(log.0 as usize).and_then(Option::as_deref);
+            let Some(hosted) = hosted.filter(|hosted| hosted.settings.compact) else {
+                removed.push(log);
+                continue;
+            };
+            let upto = Some(hosted.known_high_watermark());
+            // With a compaction lag, work also arises as time passes.
+            let has_lag = hosted.settings.min_compaction_lag_ms > 0 || hosted.settings.max_compaction_lag_ms < i64::MAX;
+            if (has_lag || *requested != upto) && !matches!(hosted.state, State::Opening | State::Offline(_)) {
+                *requested = upto;
+                requests += 1;
+                request_cleanup(cx, log, hosted);
+            }
+        }
+        for log in removed {
+            checks.logs.remove(&log);
+        }
+        checks.cursor = resume_at.unwrap_or(0);
+        checks.next_at = match resume_at {
+            Some(_) => Some(cx.now.saturating_add(STEP_PAUSE_MS)),
+            None => (!checks.logs.is_empty()).then(|| next_check(cx)),
+        };
+    }
+}
+
+/// Asks storage to apply retention and compaction below the high watermark.
+pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPartition) {
+    let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+    let all_in_sync = known.is_some_and(|known| known.replicas.iter().all(|id| known.isr.contains(id)));
+    let tombstones = if all_in_sync { Tombstones::Expire } else { Tombstones::Stay };
+    cx.out.push(Effect::Retain { log, generation: hosted.generation, upto: hosted.known_high_watermark(), tombstones });
+}
+
+fn next_check(cx: &Cx<'_, '_>) -> Millis {
+    cx.now.saturating_add(cx.settings.log_cleaner_backoff_ms.max(BACKOFF_MS_MIN))
+}

@@ -1,0 +1,425 @@
+//! Schedules compaction: which log runs next, on how many threads and how fast.
+//!
+//! Logs with work take turns, one round each. A round runs as a series of short jobs. Between two of them it waits here
+//! for the throttle, or is cancelled, so no thread sleeps and nothing has to wait for a throttled round. The
+//! flusher then swaps the files, while lookups in the replaced segments are held back.
+
+use super::flush::Task;
+use super::job::{Outcome, Work, Worker};
+use super::lookup::Lookup;
+use super::{LogManager, checkpoint_key};
+use crate::config::BrokerSettings;
+use crate::event::{Effect, Input, Level, Tombstones};
+use crate::log::compact::{PendingSwap, Round};
+use crate::log::{Compacted, Disk, DiskErrorKind, DiskResult};
+use crate::types::{LogId, Millis, Offset};
+use std::collections::{BTreeMap, VecDeque};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// How long retention waits for a log's running round.
+const RETENTION_WAIT_MS: Millis = 3_600_000;
+/// The most that one job reads and writes, unless a single batch is larger.
+const STEP_BYTES_MAX: f64 = (16 << 20) as f64;
+/// How far compaction may run ahead of its rate limit.
+const BURST_MS: f64 = 100.0;
+
+/// The arguments of the latest [`Effect::Retain`] for a log.
+#[derive(Clone, Copy)]
+pub(super) struct CleanRequest {
+    pub generation: u32,
+    pub upto: Offset,
+    pub tombstones: Tombstones,
+}
+
+pub(super) struct Cleaner<D: Disk> {
+    limits: Limits,
+    throttle: Throttle,
+    /// Logs that have work and wait for a thread, in order.
+    queue: VecDeque<LogId>,
+    /// The request of each log in `queue`, and when the log was queued.
+    queued: BTreeMap<LogId, (CleanRequest, Millis)>,
+    /// Logs that are checked again once their recovery point reaches the offset.
+    awaiting_sync: BTreeMap<LogId, (CleanRequest, Offset)>,
+    running: BTreeMap<LogId, RunningRound>,
+    /// The running rounds that are between two jobs, in order.
+    paused: VecDeque<(LogId, Box<Round<D>>)>,
+    /// The running rounds whose files the flusher is swapping.
+    swapping: BTreeMap<LogId, Swap<D>>,
+    /// When a check last synced each compacted log.
+    synced_at: BTreeMap<LogId, Millis>,
+    retention_interval_ms: Millis,
+}
+
+struct Swap<D: Disk> {
+    pending: PendingSwap,
+    generation: u32,
+    made_progress: bool,
+    /// The line for `server.log`.
+    summary: String,
+    /// Lookups that wait for the swap.
+    held: Vec<Lookup<D>>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Limits {
+    /// The number of concurrent rounds; 0 if compaction is disabled.
+    threads: usize,
+    /// The memory limit of one round's key map.
+    keys_bytes_max: usize,
+}
+
+struct RunningRound {
+    /// The generation that the round was planned for.
+    generation: u32,
+    dir_name: String,
+    limits: Limits,
+    queued_at: Millis,
+    started_at: Millis,
+    request: CleanRequest,
+    is_retention_postponed: bool,
+}
+
+/// `log.cleaner.io.max.bytes.per.second`, shared by all rounds.
+#[derive(Default)]
+struct Throttle {
+    bytes_per_ms: f64,
+    /// When the I/O so far is within the rate.
+    resume_at: f64,
+}
+
+impl Throttle {
+    fn record(&mut self, now: Millis, bytes: u64) {
+        self.resume_at = self.resume_at.max(now as f64 - BURST_MS) + bytes as f64 / self.bytes_per_ms;
+    }
+
+    fn deadline(&self) -> Millis {
+        self.resume_at.ceil() as Millis
+    }
+
+    fn step_bytes(&self) -> u64 {
+        (self.bytes_per_ms * BURST_MS).clamp(1.0, STEP_BYTES_MAX) as u64
+    }
+}
+
+impl<D: Disk> Default for Cleaner<D> {
+    fn default() -> Self {
+        Cleaner {
+            limits: Limits::default(),
+            throttle: Throttle::default(),
+            queue: VecDeque::new(),
+            queued: BTreeMap::new(),
+            awaiting_sync: BTreeMap::new(),
+            running: BTreeMap::new(),
+            paused: VecDeque::new(),
+            swapping: BTreeMap::new(),
+            synced_at: BTreeMap::new(),
+            retention_interval_ms: 0,
+        }
+    }
+}
+
+impl<D: Disk> Cleaner<D> {
+    pub fn configure(&mut self, settings: &BrokerSettings) {
+        let threads = usize::try_from(settings.log_cleaner_threads).unwrap_or(0);
+        self.limits = Limits {
+            threads: if settings.log_cleaner_enable { threads } else { 0 },
+            keys_bytes_max: usize::try_from(settings.log_cleaner_dedupe_buffer_size).unwrap_or(0) / threads.max(1),
+        };
+        self.retention_interval_ms = settings.log_retention_check_interval_ms;
+        let bytes_per_ms = settings.log_cleaner_io_max_bytes_per_second.max(1.0) / 1000.0;
+        if bytes_per_ms != self.throttle.bytes_per_ms {
+            self.throttle = Throttle { bytes_per_ms, resume_at: f64::MIN };
+        }
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.limits.threads > 0
+    }
+
+    /// Whether a check may sync a compacted log. Such logs are checked far more often than others, but one that
+    /// acknowledges from the page cache should not be synced more often for that.
+    pub fn take_sync_turn(&mut self, now: Millis, log: LogId) -> bool {
+        let is_due = self.synced_at.get(&log).is_none_or(|at| now.saturating_sub(*at) >= self.retention_interval_ms);
+        if is_due {
+            self.synced_at.insert(log, now);
+        }
+        is_due
+    }
+
+    /// Whether a read from `offset` needs a segment whose files are being swapped.
+    pub fn is_swapping(&self, log: LogId, offset: Offset) -> bool {
+        self.swapping.get(&log).is_some_and(|swap| offset < swap.pending.end)
+    }
+
+    /// Holds back a lookup that needs such a segment, and returns any other. It is run again after the swap.
+    pub fn hold_lookup(&mut self, lookup: Lookup<D>) -> Option<Lookup<D>> {
+        let conflict = self.swapping.iter_mut().find(|(log, swap)| lookup.reads_below(**log, swap.pending.end));
+        let Some((_, swap)) = conflict else { return Some(lookup) };
+        swap.held.push(lookup);
+        None
+    }
+
+    /// When the throttle lets a paused round continue.
+    pub fn deadline(&self) -> Option<Millis> {
+        (!self.paused.is_empty()).then(|| self.throttle.deadline())
+    }
+
+    /// When each queued or running compaction was queued.
+    pub fn backlog(&self) -> impl Iterator<Item = Millis> {
+        self.queued.values().map(|(_, at)| *at).chain(self.running.values().map(|round| round.queued_at))
+    }
+
+    /// Postpones retention until the end of the log's running round, which deleting segments would waste. Returns
+    /// false if there is no such round, or it has taken too long.
+    pub fn postpone_retention(&mut self, now: Millis, log: LogId, request: CleanRequest) -> bool {
+        let Some(round) = self.running.get_mut(&log) else { return false };
+        round.request = request;
+        round.is_retention_postponed =
+            now.saturating_sub(round.started_at) < RETENTION_WAIT_MS || self.swapping.contains_key(&log);
+        round.is_retention_postponed
+    }
+}
+
+pub(super) struct CompactJob<D: Disk> {
+    log: LogId,
+    round: Box<Round<D>>,
+    /// How much to read and write, or `None` to cancel the round.
+    step_bytes: Option<u64>,
+}
+
+pub(super) struct CompactResult<D: Disk> {
+    log: LogId,
+    io_bytes: u64,
+    state: RoundState<D>,
+}
+
+enum RoundState<D: Disk> {
+    Paused(Box<Round<D>>),
+    Finished(DiskResult<Compacted>),
+    Cancelled,
+}
+
+impl<D: Disk> CompactJob<D> {
+    pub fn run(self) -> Outcome<D> {
+        let CompactJob { log, mut round, step_bytes } = self;
+        let before = round.io_bytes();
+        // The round must end even if a codec panics, because other logs wait for its thread.
+        let stepped = step_bytes.map(|bytes| {
+            catch_unwind(AssertUnwindSafe(|| round.step(bytes))).unwrap_or_else(|_| Err(round.fail_after_panic()))
+        });
+        let io_bytes = round.io_bytes() - before;
+        let state = match stepped {
+            Some(Ok(false)) => RoundState::Paused(round),
+            Some(Ok(true)) => RoundState::Finished(Ok(round.finish())),
+            Some(Err(error)) => RoundState::Finished(Err(error)),
+            None => {
+                round.remove_files();
+                RoundState::Cancelled
+            }
+        };
+        Outcome::Compacted(Box::new(CompactResult { log, io_bytes, state }))
+    }
+}
+
+impl<D: Disk> LogManager<D> {
+    /// Queues a log for compaction if it has work. [`LogManager::run_cleaner`] starts the round.
+    pub(super) fn queue_compaction(&mut self, now: Millis, log: LogId, request: CleanRequest) -> DiskResult<()> {
+        if !self.cleaner.is_enabled() || self.busy.contains(&log) {
+            return Ok(());
+        }
+        if let Some((queued, _)) = self.cleaner.queued.get_mut(&log) {
+            *queued = request;
+            return Ok(());
+        }
+        let (clock, generation) = (self.record_clock, request.generation);
+        let Ok((_, open)) = self.open_log(log, generation) else { return Ok(()) };
+        if !open.config().compact {
+            return Ok(());
+        }
+        let (synced, closed) = (open.recovery_point(), open.closed_end());
+        if open.segments_to_compact(clock, request.upto)? > 0 {
+            self.cleaner.awaiting_sync.remove(&log);
+            self.cleaner.queued.insert(log, (request, now));
+            self.cleaner.queue.push_back(log);
+        } else if synced < closed {
+            // Only synced segments are compacted.
+            self.cleaner.awaiting_sync.insert(log, (request, closed));
+            self.sync_if_dirty(log, generation);
+        }
+        Ok(())
+    }
+
+    /// Starts, continues and cancels rounds, as far as the limits allow.
+    pub(super) fn run_cleaner(&mut self, now: Millis) {
+        if !self.cleaner.swapping.is_empty() {
+            self.finish_swaps(now);
+        }
+        while self.cleaner.running.len() < self.cleaner.limits.threads && self.start_next_round(now) {}
+        for _ in 0..self.cleaner.paused.len() {
+            let Some((log, round)) = self.cleaner.paused.pop_front() else { break };
+            let step_bytes = (!self.must_cancel(log)).then(|| self.cleaner.throttle.step_bytes());
+            if step_bytes.is_some() && now < self.cleaner.throttle.deadline() {
+                self.cleaner.paused.push_back((log, round));
+            } else {
+                self.spawn(Worker::Cleaner, Work::Compact(Box::new(CompactJob { log, round, step_bytes })));
+            }
+        }
+    }
+
+    /// Checks the logs that waited for a round of group commit.
+    pub(super) fn queue_synced_logs(&mut self, now: Millis) {
+        if self.cleaner.awaiting_sync.is_empty() {
+            return;
+        }
+        let mut awaiting = std::mem::take(&mut self.cleaner.awaiting_sync);
+        let mut synced = Vec::new();
+        awaiting.retain(|log, (request, offset)| {
+            let Ok((_, open)) = self.open_log(*log, request.generation) else { return false };
+            let is_synced = open.recovery_point() >= *offset;
+            synced.extend(is_synced.then_some((*log, *request)));
+            !is_synced
+        });
+        self.cleaner.awaiting_sync = awaiting;
+        synced.into_iter().for_each(|(log, request)| self.requeue(now, log, request));
+    }
+
+    fn requeue(&mut self, now: Millis, log: LogId, request: CleanRequest) {
+        if let Ok((dir, _)) = self.open_log(log, request.generation)
+            && let Err(error) = self.queue_compaction(now, log, request)
+        {
+            self.disk_failed(dir, &error);
+        }
+    }
+
+    /// Takes the first log from the queue, and starts a round if it still has work. Returns false if none was queued.
+    fn start_next_round(&mut self, now: Millis) -> bool {
+        let Some(log) = self.cleaner.queue.pop_front() else { return false };
+        let Some((request, queued_at)) = self.cleaner.queued.remove(&log) else { return true };
+        let (clock, generation, limits) = (self.record_clock, request.generation, self.cleaner.limits);
+        let Ok((dir, open)) = self.open_log(log, generation) else { return true };
+        let (dir_name, planned) = (open.name().dir_name(), open.compaction_plan(clock, request.upto));
+        // A round of a deleted log with the same name would use the same files.
+        let is_busy = self.busy.contains(&log) || self.cleaner.running.values().any(|other| other.dir_name == dir_name);
+        match planned {
+            Ok(Some(plan)) if !is_busy => {
+                let plan = plan.with_tombstones(request.tombstones).with_keys_bytes_max(limits.keys_bytes_max);
+                let running = RunningRound {
+                    generation,
+                    dir_name,
+                    limits,
+                    queued_at,
+                    started_at: now,
+                    request,
+                    is_retention_postponed: false,
+                };
+                self.busy.insert(log);
+                self.cleaner.running.insert(log, running);
+                self.cleaner.paused.push_back((log, Box::new(Round::new(plan))));
+            }
+            Ok(_) => {}
+            Err(error) => self.disk_failed(dir, &error),
+        }
+        true
+    }
+
+    /// Whether a round's log was deleted, truncated or reconfigured, or waits to be moved. As in Kafka, new limits also
+    /// restart the round.
+    fn must_cancel(&mut self, log: LogId) -> bool {
+        let Some(&RunningRound { generation, limits, .. }) = self.cleaner.running.get(&log) else { return true };
+        limits != self.cleaner.limits
+            || !self.open_log(log, generation).is_ok_and(|(_, open)| open.config().compact)
+            || self.entry(log).is_some_and(|entry| entry.deferred_move.is_some())
+    }
+
+    pub(super) fn compaction_stepped(&mut self, now: Millis, result: CompactResult<D>) {
+        let CompactResult { log, io_bytes, state } = result;
+        self.cleaner.throttle.record(now, io_bytes);
+        let Some(&RunningRound { generation, .. }) = self.cleaner.running.get(&log) else { return };
+        match state {
+            RoundState::Paused(round) => self.cleaner.paused.push_back((log, round)),
+            RoundState::Finished(result) => self.compacted(now, log, generation, result),
+            RoundState::Cancelled => self.end_round(now, log, true),
+        }
+    }
+
+    /// Starts to install the result of a round.
+    fn compacted(&mut self, now: Millis, log: LogId, generation: u32, result: DiskResult<Compacted>) {
+        // The result is useless if the log was deleted or reopened meanwhile.
+        let Ok((dir, open)) = self.open_log(log, generation) else { return self.end_round(now, log, true) };
+        let (name, was_cleaned_to) = (open.name().dir_name(), open.cleaned_to());
+        let mut compacted = match result {
+            Ok(compacted) => compacted,
+            Err(error) => {
+                if error.kind == DiskErrorKind::Full {
+                    self.report(Level::Warn, format!("{name}: not enough disk space to compact: {error}"));
+                } else {
+                    self.disk_failed(dir, &error);
+                }
+                return self.end_round(now, log, false);
+            }
+        };
+        // Their batches were gone before this round, so they are obsolete even if it cannot be installed.
+        let markers = compacted.removed_aborts().to_vec();
+        let warnings = std::mem::take(&mut compacted.notes);
+        let (kept, dropped) = (compacted.records_kept, compacted.records_dropped);
+        let (pending, io) = open.start_swap(compacted);
+        let (key, cleaned_to, freed) = (checkpoint_key(open.name()), open.cleaned_to(), pending.freed_bytes);
+        // The flusher writes the checkpoint only after the swap.
+        let state = &mut self.dirs[dir];
+        state.tasks.push(Task::Deferred(io));
+        state.cleaner_offsets.insert(key, cleaned_to);
+        state.due.cleaner_offsets = true;
+        if !markers.is_empty() {
+            self.out.inputs.push(Input::AbortsRemoved { log, generation, markers });
+        }
+        warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning));
+        let summary = format!("{name}: compaction dropped {dropped} records, kept {kept}, freed {freed} bytes");
+        let made_progress = cleaned_to > was_cleaned_to || freed > 0;
+        self.cleaner.swapping.insert(log, Swap { pending, generation, made_progress, summary, held: Vec::new() });
+    }
+
+    /// Ends the rounds whose swap is done. One whose log was closed ends at once: its swap precedes the next open.
+    fn finish_swaps(&mut self, now: Millis) {
+        let swapping: Vec<(LogId, u32, bool)> =
+            self.cleaner.swapping.iter().map(|(log, swap)| (*log, swap.generation, swap.pending.is_done())).collect();
+        for (log, generation, is_done) in swapping {
+            if !is_done && self.open_log(log, generation).is_ok() {
+                continue;
+            }
+            let Some(swap) = self.cleaner.swapping.remove(&log) else { continue };
+            if let Ok((dir, open)) = self.open_log(log, generation) {
+                let has_transactions = open.has_transactions();
+                match open.finish_swap(&swap.pending) {
+                    Ok(()) => self.report(Level::Info, swap.summary),
+                    Err(error) => self.disk_failed(dir, &error),
+                }
+                if has_transactions {
+                    // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
+                    self.sync_if_dirty(log, generation);
+                }
+            }
+            swap.held.into_iter().for_each(|lookup| self.start_lookup(lookup));
+            self.end_round(now, log, swap.made_progress);
+        }
+    }
+
+    /// Frees a round's thread. With `may_continue`, the log is queued again at once if it has more work. A log whose
+    /// round achieved nothing waits for the node's next request instead.
+    fn end_round(&mut self, now: Millis, log: LogId, may_continue: bool) {
+        let Some(RunningRound { request, is_retention_postponed, .. }) = self.cleaner.running.remove(&log) else {
+            return;
+        };
+        self.busy.remove(&log);
+        self.start_deferred_move(log);
+        if is_retention_postponed {
+            let CleanRequest { generation, upto, tombstones } = request;
+            self.change_or_hold(now, Effect::Retain { log, generation, upto, tombstones });
+        }
+        if may_continue {
+            self.requeue(now, log, request);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
