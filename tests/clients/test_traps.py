@@ -70,8 +70,9 @@ def test_no_feature_is_claimed_that_is_not_built(kind, conn):
     levels = raw.finalized_features(conn)
     assert levels["group.version"] == 1
     assert levels["transaction.version"] == 2
+    assert levels["share.version"] == 1
     if kind == "kqd":
-        assert not {"share.version", "streams.version"} & levels.keys()
+        assert "streams.version" not in levels
 
 
 def test_a_name_with_two_addresses_is_reached_by_either(own_broker, topic):
@@ -484,7 +485,7 @@ def test_offset_for_leader_epoch(conn, topic):
 
 
 def test_find_coordinator_is_honest(kind, conn):
-    """Groups and transactional ids have a coordinator. kqd has no share groups, and says so."""
+    """Groups and transactional ids have a coordinator. That of a share-partition needs version 6."""
     def ask(key_type):
         w = raw.body(raw.FIND_COORDINATOR, 4).i8(key_type)
         r = conn.call(raw.FIND_COORDINATOR, 4, w.array(["a-key"], w.str).tags().b)
@@ -493,8 +494,7 @@ def test_find_coordinator_is_honest(kind, conn):
     for key_type in (0, 1):
         node, host, port, error = ask(key_type)
         assert (error == NONE and node == 1 and host and port > 0) or (kind != "kqd" and error == 15 and node == -1)
-    if kind == "kqd":
-        assert ask(2) == (-1, "", -1, 35)  # UNSUPPORTED_VERSION
+    assert ask(2) == (-1, "", -1, 42)  # INVALID_REQUEST
 
 
 # ---- hostile bytes --------------------------------------------------------------------------------------------------
