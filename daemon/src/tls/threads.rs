@@ -205,7 +205,7 @@ impl Worker {
                 epoll::add(&self.epoll, relay.fd(socket), token(id, socket), relay.interest(socket))
             });
             if let Err(error) = registered {
-                self.log(relay.describe(&format!("cannot register it with epoll: {error}")));
+                FAILURES.log(Level::Warn, &relay.describe(&format!("cannot register it with epoll: {error}")));
                 continue;
             }
             if relay.needs_timeout() {
