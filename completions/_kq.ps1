@@ -40,6 +40,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('acl', 'acl', [CompletionResultType]::ParameterValue, 'List, add and remove ACLs, and explain access decisions')
             [CompletionResult]::new('quota', 'quota', [CompletionResultType]::ParameterValue, 'List, set and delete client quotas')
             [CompletionResult]::new('playground', 'playground', [CompletionResultType]::ParameterValue, 'Start local test brokers on 127.0.0.1; Ctrl-C stops them')
+            [CompletionResult]::new('ui', 'ui', [CompletionResultType]::ParameterValue, 'Serve a web console for the cluster on 127.0.0.1; Ctrl-C stops it')
             [CompletionResult]::new('install', 'install', [CompletionResultType]::ParameterValue, 'Install a kq release: broker, CLI, configuration, completions and man pages')
             [CompletionResult]::new('uninstall', 'uninstall', [CompletionResultType]::ParameterValue, 'Remove a release from this machine; the active one requires confirmation')
             [CompletionResult]::new('releases', 'releases', [CompletionResultType]::ParameterValue, 'Show which releases are installed on this machine, and which one is active')
@@ -1972,6 +1973,24 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
             break
         }
+        'kq;ui' {
+            [CompletionResult]::new('--port', '--port', [CompletionResultType]::ParameterName, 'Port to listen on [default: any free port]')
+            [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('--cluster', '--cluster', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('-X', '-X ', [CompletionResultType]::ParameterName, 'Set a client setting by its Kafka name; `-X list` lists the settings')
+            [CompletionResult]::new('--command-config', '--command-config', [CompletionResultType]::ParameterName, 'Read client settings from a Kafka properties file')
+            [CompletionResult]::new('--timeout', '--timeout', [CompletionResultType]::ParameterName, 'Show an error if the brokers need longer than this for a page')
+            [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
+            [CompletionResult]::new('--read-only', '--read-only', [CompletionResultType]::ParameterName, 'Refuse every change, including producing records')
+            [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Print progress details; repeat (-vv) to print every request')
+            [CompletionResult]::new('-q', '-q', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('-h', '-h', [CompletionResultType]::ParameterName, 'Print help')
+            [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
+            break
+        }
         'kq;install' {
             [CompletionResult]::new('--from-file', '--from-file', [CompletionResultType]::ParameterName, 'Install from this archive')
             [CompletionResult]::new('--mirror', '--mirror', [CompletionResultType]::ParameterName, 'Install from this directory or URL, which must have a SHA256SUMS file [env: KQ_MIRROR]')
@@ -2237,6 +2256,13 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
         }
         'kq;doctor' {
             [CompletionResult]::new('--topic', '--topic', [CompletionResultType]::ParameterName, 'Write one record to this topic and read it back')
+            [CompletionResult]::new('--bundle', '--bundle', [CompletionResultType]::ParameterName, 'Instead of running the checks, collect logs, settings, metrics and metadata into this new .tar.gz file')
+            [CompletionResult]::new('-N', '-N ', [CompletionResultType]::ParameterName, 'Collect the bundle from these hosts; names not in the topology are used as ssh destinations')
+            [CompletionResult]::new('--node', '--node', [CompletionResultType]::ParameterName, 'Collect the bundle from these hosts; names not in the topology are used as ssh destinations')
+            [CompletionResult]::new('--topology', '--topology', [CompletionResultType]::ParameterName, 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]')
+            [CompletionResult]::new('--ssh-config', '--ssh-config', [CompletionResultType]::ParameterName, 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]')
+            [CompletionResult]::new('--ssh-user', '--ssh-user', [CompletionResultType]::ParameterName, 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]')
+            [CompletionResult]::new('--ssh-key', '--ssh-key', [CompletionResultType]::ParameterName, 'Log in with this private key [env: KQ_SSH_KEY]')
             [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
             [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
             [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')

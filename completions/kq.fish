@@ -41,6 +41,7 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "user" -d 'List, create and de
 complete -c kq -n "__fish_kq_needs_command" -f -a "acl" -d 'List, add and remove ACLs, and explain access decisions'
 complete -c kq -n "__fish_kq_needs_command" -f -a "quota" -d 'List, set and delete client quotas'
 complete -c kq -n "__fish_kq_needs_command" -f -a "playground" -d 'Start local test brokers on 127.0.0.1; Ctrl-C stops them'
+complete -c kq -n "__fish_kq_needs_command" -f -a "ui" -d 'Serve a web console for the cluster on 127.0.0.1; Ctrl-C stops it'
 complete -c kq -n "__fish_kq_needs_command" -f -a "install" -d 'Install a kq release: broker, CLI, configuration, completions and man pages'
 complete -c kq -n "__fish_kq_needs_command" -f -a "uninstall" -d 'Remove a release from this machine; the active one requires confirmation'
 complete -c kq -n "__fish_kq_needs_command" -f -a "releases" -d 'Show which releases are installed on this machine, and which one is active'
@@ -1780,6 +1781,19 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand playground; and __fish_seen_subcommand_from restart" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand playground; and __fish_seen_subcommand_from restart" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand playground; and __fish_seen_subcommand_from restart" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand ui" -l port -d 'Port to listen on [default: any free port]' -r
+complete -c kq -n "__fish_kq_using_subcommand ui" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand ui" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand ui" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand ui" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand ui" -l timeout -d 'Show an error if the brokers need longer than this for a page' -r
+complete -c kq -n "__fish_kq_using_subcommand ui" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand ui" -l read-only -d 'Refuse every change, including producing records'
+complete -c kq -n "__fish_kq_using_subcommand ui" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand ui" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand ui" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand install" -l from-file -d 'Install from this archive' -r -F
 complete -c kq -n "__fish_kq_using_subcommand install" -l mirror -d 'Install from this directory or URL, which must have a SHA256SUMS file [env: KQ_MIRROR]' -r
 complete -c kq -n "__fish_kq_using_subcommand install" -l dir -d 'Local installation directory [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]' -r -F
@@ -2018,6 +2032,12 @@ complete -c kq -n "__fish_kq_using_subcommand logs" -s v -d 'Print progress deta
 complete -c kq -n "__fish_kq_using_subcommand logs" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand logs" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand doctor" -l topic -d 'Write one record to this topic and read it back' -r
+complete -c kq -n "__fish_kq_using_subcommand doctor" -l bundle -d 'Instead of running the checks, collect logs, settings, metrics and metadata into this new .tar.gz file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand doctor" -s N -l node -d 'Collect the bundle from these hosts; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand doctor" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand doctor" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand doctor" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand doctor" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
 complete -c kq -n "__fish_kq_using_subcommand doctor" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand doctor" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand doctor" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
