@@ -11,7 +11,7 @@ use super::measure::Measure::{AclOverhead, CpuPerRequest, PeakMemory};
 use super::plan::{Durability, Produce};
 use super::readiness::{client, make_topic};
 use super::rows::ONE;
-use super::target::Sample;
+use super::target::{Sample, median};
 use super::warm_up::{warm_up, warm_up_producing};
 use super::work::CACHED_RECORDS;
 use crate::client::profile::write_private;
@@ -34,6 +34,8 @@ const CIPHER: &str = "ssl.enabled.protocols=TLSv1.3\nssl.cipher.suites=TLS_AES_1
 /// The load's user is no super user, so each of its requests is checked against the ACLs.
 const AUTHORIZER: &str =
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n";
+/// The length of one broker's turn in the ACL row.
+const TURN_SECONDS: f64 = 0.5;
 const ACLS_PER_REQUEST: usize = 1_000;
 /// Number of principals over which the ACLs are spread.
 const PRINCIPALS: u32 = 997;
@@ -74,7 +76,7 @@ impl LoadTarget for SecureBroker {
 /// # Errors
 /// Fails if the broker or the workload fails.
 pub fn measure_produce(bench: &Bench<'_>, kind: Kind, plan: &Produce) -> Result<Sample, Failure> {
-    warm_and_produce(bench, &start(bench, kind, SecurityProtocol::SaslSsl, "")?, plan)
+    warm_and_produce(bench, &start(bench, kind, "secure", SecurityProtocol::SaslSsl, "")?, plan)
 }
 
 /// Measures fetches of 16 KB batches from the page cache over SASL_SSL.
@@ -82,7 +84,7 @@ pub fn measure_produce(bench: &Bench<'_>, kind: Kind, plan: &Produce) -> Result<
 /// # Errors
 /// Fails if the broker or the workload fails.
 pub fn measure_fetch(bench: &Bench<'_>, kind: Kind, fetch_bytes: u32) -> Result<Sample, Failure> {
-    let target = start(bench, kind, SecurityProtocol::SaslSsl, "")?;
+    let target = start(bench, kind, "secure", SecurityProtocol::SaslSsl, "")?;
     make_topic(&mut client(target.bootstrap())?, TOPIC, 1)?;
     produce(bench, &target.broker, TOPIC, &ONE, Length::Records(CACHED_RECORDS))?;
     sync_filesystem(&bench.work);
@@ -95,17 +97,30 @@ pub fn measure_fetch(bench: &Bench<'_>, kind: Kind, fetch_bytes: u32) -> Result<
 /// Measures produce requests with `count` ACLs, and compares their CPU time with that of a broker without an
 /// authorizer. Both use SASL_PLAINTEXT, because encryption would make the difference look smaller.
 ///
+/// The machine's speed drifts by more than the difference, so the brokers take short turns, and the result is the
+/// median over pairs of adjacent turns.
+///
 /// # Errors
 /// Fails if a broker or the workload fails.
 pub fn measure_acls(bench: &Bench<'_>, kind: Kind, plan: &Produce, count: u32) -> Result<Sample, Failure> {
-    let baseline = warm_and_produce(bench, &start(bench, kind, SecurityProtocol::SaslPlaintext, "")?, plan)?;
-    let target = start(bench, kind, SecurityProtocol::SaslPlaintext, AUTHORIZER)?;
+    let baseline = start(bench, kind, "baseline", SecurityProtocol::SaslPlaintext, "")?;
+    let target = start(bench, kind, "acls", SecurityProtocol::SaslPlaintext, AUTHORIZER)?;
     create_acls(&mut client(target.bootstrap())?, count)?;
+    warm_and_produce(bench, &baseline, plan)?;
     let mut sample = warm_and_produce(bench, &target, plan)?;
-    let cpu = |sample: &Sample| sample.get(&CpuPerRequest).copied().filter(|micros| *micros > 0.0);
-    if let Some((with, without)) = cpu(&sample).zip(cpu(&baseline)) {
-        sample.insert(AclOverhead, 100.0 * (with / without - 1.0));
+    let cpu = |broker: &SecureBroker| -> Result<Option<f64>, Failure> {
+        let turn = produce(bench, broker, TOPIC, plan, Length::Time(TURN_SECONDS.min(bench.seconds)))?;
+        Ok(turn.get(&CpuPerRequest).copied().filter(|micros| *micros > 0.0))
+    };
+    let mut overheads = Vec::new();
+    for _ in 0..(bench.seconds / TURN_SECONDS).ceil() as u32 {
+        // Each broker goes first once.
+        let turns = [cpu(&baseline)?, cpu(&target)?, cpu(&target)?, cpu(&baseline)?];
+        for (with, without) in [turns[1].zip(turns[0]), turns[2].zip(turns[3])].into_iter().flatten() {
+            overheads.push(100.0 * (with / without - 1.0));
+        }
     }
+    sample.extend(median(&overheads).map(|overhead| (AclOverhead, overhead)));
     Ok(sample)
 }
 
@@ -119,13 +134,20 @@ fn warm_and_produce(bench: &Bench<'_>, target: &SecureBroker, plan: &Produce) ->
     Ok(sample)
 }
 
-/// Starts a new broker with a listener for `protocol`. `more` holds further lines for `server.properties`.
-fn start(bench: &Bench<'_>, kind: Kind, protocol: SecurityProtocol, more: &str) -> Result<SecureBroker, Failure> {
+/// Starts a new broker with a listener for `protocol`. `label` names its files, and `more` holds further lines for
+/// `server.properties`.
+fn start(
+    bench: &Bench<'_>,
+    kind: Kind,
+    label: &str,
+    protocol: SecurityProtocol,
+    more: &str,
+) -> Result<SecureBroker, Failure> {
     let ports = allocate_ports(2)?;
-    let setup = BrokerSetup::in_cluster(bench, kind, Durability::PageCache, "secure", (&ports[..1], 0))?;
+    let setup = BrokerSetup::in_cluster(bench, kind, Durability::PageCache, label, (&ports[..1], 0))?;
     let (name, port) = (protocol.name(), ports[1].port);
     let write = |file: &str, text: &str| -> Result<PathBuf, Failure> {
-        let path = bench.work.join(file);
+        let path = bench.work.join(format!("{label}-{file}"));
         write_private(&path, text.as_bytes()).map_err(cannot_write(&path))?;
         Ok(path)
     };
