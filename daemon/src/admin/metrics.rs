@@ -178,7 +178,7 @@ mod tests {
             "kqd_requests_total{api=\"ObserveQuorum\"} 1",
             "kqd_requests_total{api=\"TransferQuorumLeader\"} 1",
             "# TYPE kqd_requests_total counter",
-            "kqd_request_seconds_bucket{le=\"0.0002\",api=\"Produce\"} 1",
+            "kqd_request_seconds_bucket{api=\"Produce\",le=\"0.0002\"} 1",
             "kqd_fsync_seconds_count{dir=\"/d\\\"1\"} 1",
             "kqd_bytes_in_total 12",
             "kqd_connections 2",

@@ -6,6 +6,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -72,7 +73,7 @@ impl Page {
         let mut out = String::new();
         // Only the writer can fail, and a `String` does not.
         let _ = text::encode_registry(&mut out, &registry);
-        out
+        out.split_inclusive('\n').map(|line| with_le_last(line).map_or(Cow::Borrowed(line), Cow::Owned)).collect()
     }
 
     fn family_of(&mut self, metric: &Metric) -> &mut Family {
@@ -145,6 +146,14 @@ impl Value {
             }
         }
     }
+}
+
+/// The library makes `le` a bucket's first label. Scripts that match the text expect it last, as in 0.1.0.
+fn with_le_last(line: &str) -> Option<String> {
+    let (name, labels) = line.split_once('{')?;
+    let (bound, rest) = labels.strip_prefix("le=")?.split_once(',')?;
+    let (others, value) = rest.rsplit_once('}')?;
+    Some(format!("{name}{{{others},le={bound}}}{value}"))
 }
 
 /// Escapes a label value, which the library leaves to its caller. The format has no escape for other control
