@@ -192,6 +192,8 @@ fn a_stderr_that_nobody_reads_stops_nothing() {
     let data = format!("log.dirs={}/data", dir.path().display());
     command.args(["--ready", "--override", &data, "--override", "http.listener=127.0.0.1:0"]);
     command.args(["--override", "listeners=PLAINTEXT://127.0.0.1:0"]);
+    // Repeated warnings are logged at DEBUG.
+    command.arg("--debug");
     let broker = Broker::run(command, dir.path());
     for _ in 0..1_000 {
         broker.connect().write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
