@@ -176,6 +176,7 @@ pub type Overrides = BTreeMap<String, String>;
 pub struct Image {
     topics: BTreeMap<TopicId, TopicImage>,
     names: BTreeMap<String, TopicId>,
+    partition_count: usize,
     configs: BTreeMap<(ResourceType, String), Overrides>,
     next_producer_id: ProducerId,
     brokers: BTreeMap<NodeId, BrokerImage>,
@@ -285,7 +286,11 @@ impl Image {
 
     /// The total number of partitions.
     pub fn partition_count(&self) -> usize {
-        self.topics.values().map(|topic| topic.partitions.len()).sum()
+        self.partition_count
+    }
+
+    pub(crate) fn has_topic_with_prefix(&self, prefix: &str) -> bool {
+        self.names.range(prefix.to_owned()..).next().is_some_and(|(name, _)| name.starts_with(prefix))
     }
 
     /// Applies one record. Records for deleted topics are ignored.
@@ -296,13 +301,14 @@ impl Image {
                 // Drop any configs that were set for an earlier topic of this name after its deletion.
                 self.configs.remove(&(ResourceType::Topic, topic.name.clone()));
                 self.names.insert(topic.name.clone(), topic.id);
-                self.topics.insert(topic.id, topic);
+                self.partition_count -= self.topics.insert(topic.id, topic).map_or(0, |old| old.partitions.len());
             }
             Record::Partition(r) => self.replay_partition(r),
             Record::PartitionChange(r) => self.replay_change(r),
             Record::RemoveTopic(r) => {
                 if let Some(topic) = self.topics.remove(&r.topic_id) {
                     self.names.remove(&topic.name);
+                    self.partition_count -= topic.partitions.len();
                     self.configs.remove(&(ResourceType::Topic, topic.name));
                 }
             }
@@ -401,6 +407,7 @@ impl Image {
         // Partition records are written in index order.
         if r.partition_id as usize == topic.partitions.len() {
             topic.partitions.push(partition);
+            self.partition_count += 1;
         } else if let Some(known) = topic.partitions.get_mut(r.partition_id as usize) {
             *known = partition;
         }
