@@ -2,7 +2,7 @@
 
 use super::continuation::{ControllerCall, StorageCall};
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
-use super::security::AuditLog;
+use super::security::{AllowedCache, AuditLog};
 use super::share::StateCall;
 use super::share::dead_letter::DeadLetters;
 use super::txn::{MarkerWrite, TxnResult};
@@ -37,18 +37,26 @@ pub struct NodeState {
     pub file_settings: Arc<BrokerSettings>,
     /// Advertised endpoints, by listener index.
     pub endpoints: Vec<Endpoint>,
-    /// Committed metadata.
+    /// Committed metadata. Change it only through [`NodeState::image_mut`].
     pub image: Image,
     pub log_level: Level,
     /// The image has caught up with the cluster's ACLs. Always true without an authorizer.
     pub are_acls_loaded: bool,
     /// Audit entries of the current step. They are recorded wherever rights are checked, which only reads the state.
     pub(crate) audit: RefCell<AuditLog>,
+    /// Requests that the image's ACLs are known to allow.
+    pub(crate) allowed: RefCell<AllowedCache>,
     /// State changes that are yet to be logged.
     pub(crate) changes: RefCell<ChangeLog>,
 }
 
 impl NodeState {
+    /// Lends the image for a change, and forgets the decisions that were based on it.
+    pub(super) fn image_mut(&mut self) -> &mut Image {
+        self.allowed.get_mut().clear();
+        &mut self.image
+    }
+
     /// Logs a state change at the end of the step, or counts it for a summary if there are many like it.
     pub(crate) fn log_change(&self, change: Change<'_>, fields: impl FnOnce(LogMessage) -> LogMessage) {
         self.changes.borrow_mut().record(self.now, change, fields);

@@ -181,6 +181,7 @@ impl Broker {
                 cluster_id: cluster_id.to_text(),
                 are_acls_loaded: settings.security.authorizer.is_none(),
                 audit: RefCell::default(),
+                allowed: RefCell::default(),
                 changes: RefCell::default(),
                 file_settings: settings.clone(),
                 settings,

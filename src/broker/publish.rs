@@ -1,4 +1,4 @@
-//! Applies committed metadata to the image, and tells each component what has changed.
+//! Applies committed metadata to the image, and notifies each component of what has changed.
 
 use super::continuation::DelayedCreate;
 use super::metadata_changes::BatchChanges;
@@ -37,7 +37,7 @@ impl Broker {
 
     /// Installs the initial image and opens the logs that it lists.
     pub(super) fn load_image(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
-        self.state.image = image;
+        *self.state.image_mut() = image;
         self.cluster.lifecycle.begin_opening_logs();
         if self.state.settings.cluster.zookeeper.is_some() {
             // The controller's address comes from its broker registration.
@@ -87,7 +87,7 @@ impl Broker {
             Record::RemoveTopic(r) => self.state.image.topic_by_id(r.topic_id).map(|topic| topic.name.clone()),
             _ => None,
         };
-        self.state.image.replay(record);
+        self.state.image_mut().replay(record);
         if matches!(record, Record::Topic(_) | Record::Partition(_) | Record::RemoveTopic(_)) {
             self.groups.topics_changed();
         }
@@ -134,7 +134,7 @@ impl Broker {
         for id in ids.filter(|id| image.topic_by_id(*id).is_none()).collect::<Vec<TopicId>>() {
             self.apply_record(&Record::remove_topic(id), out);
         }
-        self.state.image = image;
+        *self.state.image_mut() = image;
         self.groups.topics_changed();
         self.brokers_changed(out);
         self.replicas.step_down_deposed(cx!(self, out));

@@ -4,6 +4,7 @@ use super::audit::Quoted;
 use crate::broker::context::NodeState;
 use crate::meta::Image;
 use crate::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
+use crate::security::authorizer::Decision;
 use crate::security::principal::Principal;
 use std::cell::Cell;
 
@@ -63,9 +64,20 @@ impl<'a> Access<'a> {
     /// As [`Access::allows`], without the audit log: for filters, and for the first of two alternative rights.
     pub fn permits(&self, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         let Some(settings) = &self.state.settings.security.authorizer else { return true };
+        if !self.can_decide() {
+            return false;
+        }
+        let mut allowed = self.state.allowed.borrow_mut();
+        if allowed.contains(self.caller, operation, kind, name) {
+            return true;
+        }
         let Caller { principal, host } = self.caller;
-        self.can_decide()
-            && self.state.image.acls().decide(settings, principal.as_str(), host, operation, kind, name).is_allowed()
+        let decision = self.state.image.acls().decide(settings, principal.as_str(), host, operation, kind, name);
+        // Other decisions depend on the settings too.
+        if matches!(decision, Decision::Allowed(_)) {
+            allowed.insert(self.caller, operation, kind, name);
+        }
+        decision.is_allowed()
     }
 
     pub fn allows_cluster(&self, operation: Operation) -> bool {

@@ -1,12 +1,14 @@
 //! The security state of connections and requests: who sent a request, what the sender may do, and how fast.
 
 mod access;
+mod allowed;
 mod amendments;
 mod audit;
 pub(crate) mod quotas;
 pub(crate) mod sessions;
 
 pub(crate) use access::{Access, Caller};
+pub(crate) use allowed::AllowedCache;
 pub(crate) use amendments::{Amendment, PendingAmendment};
 pub(crate) use audit::{AuditLog, Quoted};
 pub(crate) use quotas::Quotas;
