@@ -232,7 +232,7 @@ impl EffectExecutor {
                 }
                 self.storage.complete(self.now, result);
             }
-            Completion::Network(result) => self.network.complete(result),
+            Completion::Network(result) => self.network.complete(*result),
             Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
             Completion::Handshake { conn, subject } => self.handshakes.push((conn, subject)),
             Completion::Login(result) => self.peers.continue_login(self.now, result),

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 pub enum Completion {
     Storage(JobResult<RealDisk>),
-    Network(NetworkResult),
+    Network(Box<NetworkResult>),
     /// The file range that a connection waits for is in the page cache, or cannot be read.
     Warmed {
         conn: ConnId,

@@ -75,7 +75,8 @@ impl LoadTarget for SecureBroker {
 /// # Errors
 /// Fails if the broker does not start.
 pub fn start_tls(bench: &Bench<'_>, kind: Kind, more: &str) -> Result<(Broker, BrokerSetup, PathBuf), Failure> {
-    let SecureBroker { broker, client_config, _setup: setup } = start(bench, kind, "secure", SecurityProtocol::SaslSsl, more)?;
+    let SecureBroker { broker, client_config, _setup: setup } =
+        start(bench, kind, "secure", SecurityProtocol::SaslSsl, more)?;
     Ok((broker, setup, client_config))
 }
 
@@ -132,7 +133,7 @@ fn start(
     let setup = BrokerSetup::in_cluster(bench, kind, Durability::PageCache, label, (&ports[..1], 0))?;
     let (name, port) = (protocol.name(), ports[1].port);
     let write = |file: &str, text: &str| -> Result<PathBuf, Failure> {
-        let path = bench.work.join(format!("{kind}-{file}"));
+        let path = bench.work.join(format!("{kind}-{label}-{file}"));
         write_private(&path, text.as_bytes()).map_err(cannot_write(&path))?;
         Ok(path)
     };
