@@ -76,6 +76,9 @@ _kq() {
             kq,ps)
                 cmd="kq__subcmd__ps"
                 ;;
+            kq,push)
+                cmd="kq__subcmd__push"
+                ;;
             kq,quorum)
                 cmd="kq__subcmd__quorum"
                 ;;
@@ -374,7 +377,7 @@ _kq() {
 
     case "${cmd}" in
         kq)
-            opts="-h -V --help --version topic console-producer console-consumer dump-log group txn cluster broker quorum feature config user acl quota playground ui install uninstall releases release ps resume audit dist xcall top logs doctor bench profile completion generate version"
+            opts="-h -V --help --version topic console-producer console-consumer push dump-log group txn cluster broker quorum feature config user acl quota playground ui install uninstall releases release ps resume audit dist xcall top logs doctor bench profile completion generate version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -787,7 +790,7 @@ _kq() {
             fi
             case "${prev}" in
                 --row)
-                    COMPREPLY=($(compgen -W "tiny tiny-synced 16k-1 16k-16 16k-16-synced 1m-4 fetch-64k fetch-1m open-loop tls-16k tls-fetch acls producer-tool producer-tool-1000 partitions-5000 memory start kill topic-list group-join group-commits group-load consumer-tool txn 1m-2 leader coordinator create idle" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 fetch-64k fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill topic-list group-join group-commits group-load consumer-tool txn share 1m-2 leader coordinator create idle" -- "${cur}"))
                     return 0
                     ;;
                 --brokers)
@@ -3468,7 +3471,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__consumer)
-            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --queue --exec --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3523,6 +3526,14 @@ _kq() {
                     return 0
                     ;;
                 -g)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --queue)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --exec)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4626,7 +4637,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__group__subcmd__seek)
-            opts="-y -b -C -X -o -v -q -h --group --to --topic --export --execute --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --group --to --topic --share --export --execute --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5180,6 +5191,108 @@ _kq() {
                     ;;
                 -o)
                     COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__push)
+            opts="-t -g -H -b -C -X -v -q -h --topic --group --url --from-beginning --header --header-file --hmac-file --hmac-env --batch --max-in-flight --request-timeout --max-backoff --max-hold --bootstrap-server --cluster --command-config --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --topic)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -t)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --group)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -g)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --url)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --header)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -H)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --header-file)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --hmac-file)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --hmac-env)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --batch)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max-in-flight)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --request-timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max-backoff)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max-hold)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap-server)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
                 --color)

@@ -29,6 +29,7 @@ complete -c kq -n "__fish_kq_needs_command" -s V -l version -d 'Print version'
 complete -c kq -n "__fish_kq_needs_command" -f -a "topic" -d 'Create, list, describe, alter, delete, trim and move topics'
 complete -c kq -n "__fish_kq_needs_command" -f -a "console-producer" -d 'Write records to a topic'
 complete -c kq -n "__fish_kq_needs_command" -f -a "console-consumer" -d 'Read records from topics'
+complete -c kq -n "__fish_kq_needs_command" -f -a "push" -d 'Deliver each record of a topic as an HTTP POST, as a member of a share group'
 complete -c kq -n "__fish_kq_needs_command" -f -a "dump-log" -d 'Print the contents of log segments, indexes and snapshots'
 complete -c kq -n "__fish_kq_needs_command" -f -a "group" -d 'List and describe consumer groups, monitor their lag and reset their offsets'
 complete -c kq -n "__fish_kq_needs_command" -f -a "txn" -d 'List, describe and abort transactions, and find hanging ones'
@@ -330,6 +331,8 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l tail -d 'Read
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s n -l max-messages -d 'Exit after this many records' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l timeout-ms -d 'Exit if no record arrives for this many milliseconds' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s g -l group -d 'Join this consumer group, sharing partitions with its members and resuming from its committed offsets' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l queue -d 'Join this share group: each record goes to one member, and is accepted once it is printed' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; any other releases it for another delivery' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'Isolation level; with read_committed, a partition ends at its oldest open transaction' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value) or h:NAME=REGEX (header); if repeated, all must match' -r
@@ -365,6 +368,29 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l enable-systes
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand push" -s t -l topic -d 'Topic to deliver' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -s g -l group -d 'Share group to join' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l url -d 'The receiver\'s http or https URL' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -s H -l header -d 'Add a header to every request' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l header-file -d 'Add the headers in this file, one per line. Use it for credentials, which a command line would reveal' -r -F
+complete -c kq -n "__fish_kq_using_subcommand push" -l hmac-file -d 'Sign requests with HMAC-SHA256 in Kq-Signature, using the key in this file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand push" -l hmac-env -d 'Like --hmac-file, using the key in the environment variable of this name' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l batch -d 'Send up to N records per request, as lines of JSON like those of `kq console-consumer --output json`' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l max-in-flight -d 'Maximum number of concurrent requests. Fewer are sent while the receiver is slow or failing' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l request-timeout -d 'Retry a request that has no response after this long' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l max-backoff -d 'Longest pause between retries, unless Retry-After asks for more' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a record that has been failing for this long, which uses one of its delivery attempts. Time during which the receiver is unreachable or answers 429, 502 or 503 does not count' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand push" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand push" -l from-beginning -d 'Make a new group start at the earliest record instead of the next one'
+complete -c kq -n "__fish_kq_using_subcommand push" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand push" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand push" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -l files -d 'Comma-separated list of files to dump' -r -F
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -l max-message-size -d 'Maximum size of a batch that an index entry may point to' -r
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -l max-bytes -d 'Maximum number of bytes to read from each log file' -r
@@ -382,18 +408,18 @@ complete -c kq -n "__fish_kq_using_subcommand dump-log" -l cluster-metadata-deco
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -l offsets-decoder -d 'Decode __consumer_offsets records (not supported by this version of kq)'
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -l transaction-log-decoder -d 'Decode __transaction_state records'
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -l remote-log-metadata-decoder -d 'Decode tiered storage metadata records (not supported by this version of kq)'
-complete -c kq -n "__fish_kq_using_subcommand dump-log" -l share-group-state-decoder -d 'Decode share group state records (not supported by this version of kq)'
+complete -c kq -n "__fish_kq_using_subcommand dump-log" -l share-group-state-decoder -d 'Decode __share_group_state records'
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "list" -d 'List groups'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "describe" -d 'Show the offsets, lag, members or state of groups'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "lag" -d 'Show consumer group lag; exit with 10 if it exceeds --max-lag'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "lag" -d 'Show the lag of groups; exit with 10 if it exceeds --max-lag'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "seek" -d 'Reset a group\'s offsets. Shows the changes; -y applies them'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "delete" -d 'Delete groups and their committed offsets'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "delete-offsets" -d 'Delete a group\'s committed offsets for some topics or partitions'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "copy" -d 'Copy committed offsets from one group to another'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "delete" -d 'Delete groups and their offsets'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "delete-offsets" -d 'Delete a group\'s offsets for some topics or partitions'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "copy" -d 'Copy offsets from one group to another'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -l state -d 'Only groups in these states: stable, empty, dead, preparing-rebalance, completing-rebalance, assigning, reconciling' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -l type -d 'Only groups of these types: classic, consumer, share, streams' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
@@ -476,6 +502,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -l share -d 'Create the group as a share group if it does not exist'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -s y -l yes -l execute -d 'Apply the changes'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -l dry-run -d 'Show the changes without applying them (the default without -y)'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1398,7 +1425,7 @@ complete -c kq -n "__fish_kq_using_subcommand config; and not __fish_seen_subcom
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from get" -l entity -d 'Entity type: topic, broker, cluster or group. Can also be given as the first argument' -r -f -a "topic\t'A topic'
 broker\t'One broker'
 cluster\t'All brokers'
-group\t'A consumer group'"
+group\t'A consumer group or a share group'"
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from get" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from get" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from get" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -1420,7 +1447,7 @@ complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -l entity -d 'Entity type: topic, broker, cluster or group. Can also be given as the first argument' -r -f -a "topic\t'A topic'
 broker\t'One broker'
 cluster\t'All brokers'
-group\t'A consumer group'"
+group\t'A consumer group or a share group'"
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -1442,7 +1469,7 @@ complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -l entity -d 'Entity type: topic, broker, cluster or group. Can also be given as the first argument' -r -f -a "topic\t'A topic'
 broker\t'One broker'
 cluster\t'All brokers'
-group\t'A consumer group'"
+group\t'A consumer group or a share group'"
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -1464,7 +1491,7 @@ complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from diff" -l entity -d 'Entity type: topic, broker, cluster or group. Can also be given as the first argument' -r -f -a "topic\t'A topic'
 broker\t'One broker'
 cluster\t'All brokers'
-group\t'A consumer group'"
+group\t'A consumer group or a share group'"
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from diff" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from diff" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from diff" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -2175,17 +2202,23 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 tiny-synced\t''
 16k-1\t''
 16k-16\t''
+16k-16-lz4\t''
+16k-16-zstd\t''
 16k-16-synced\t''
 1m-4\t''
 fetch-64k\t''
 fetch-1m\t''
+cold-read\t''
 open-loop\t''
 tls-16k\t''
+tls-zstd\t''
 tls-fetch\t''
 acls\t''
 producer-tool\t''
 producer-tool-1000\t''
 partitions-5000\t''
+partitions-50000\t''
+compaction\t''
 memory\t''
 start\t''
 kill\t''
@@ -2195,6 +2228,7 @@ group-commits\t''
 group-load\t''
 consumer-tool\t''
 txn\t''
+share\t''
 1m-2\t''
 leader\t''
 coordinator\t''
@@ -2205,8 +2239,8 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 kafka\t'Apache Kafka'"
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l rounds -d 'Number of runs per row and broker' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-seconds -d 'Seconds of unmeasured warm-up load before each run. For Kafka it is repeated until JIT compilation settles (at most 5 minutes); for kqd it is capped at 1 second' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-bytes -d 'Bytes to write and delete before each run, to pre-fault the memory used by the page cache' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-seconds -d 'Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles (at most 5 minutes); for kqd it is capped at 1 second' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-bytes -d 'Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l data-dir -d 'Directory for broker data, on the disk to measure [default: the system\'s temporary directory]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kqd -d 'kqd binary to measure [default: the kqd built into kq]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kafka-jars -d 'Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]' -r -F
@@ -2234,8 +2268,8 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l records-per-batch -d 'Records per request' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l rounds -d 'Number of runs per point' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-seconds -d 'Seconds of unmeasured warm-up load before each run. For Kafka it is repeated until JIT compilation settles (at most 5 minutes); for kqd it is capped at 1 second' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-bytes -d 'Bytes to write and delete before each run, to pre-fault the memory used by the page cache' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-seconds -d 'Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles (at most 5 minutes); for kqd it is capped at 1 second' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-bytes -d 'Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l data-dir -d 'Directory for broker data, on the disk to measure [default: the system\'s temporary directory]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l kqd -d 'kqd binary to measure [default: the kqd built into kq]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
