@@ -209,8 +209,9 @@ fn fill(partition: &mut DescribeShareGroupOffsetsResponsePartition<'_>, summary:
             partition.error_code = error.code.code();
             partition.error_message = error.message.clone().map(Into::into);
         }
-        // Kafka stores a start offset only with the first acknowledgement, so it reports none for an empty partition.
-        Ok(state) if state.start_offset == 0 && end == Some(0) => {}
+        // Kafka's leader stores a start offset only with the first acknowledgement, so it has none for an empty
+        // partition. Without a leader epoch, the offset was set by an administrator.
+        Ok(state) if state.start_offset == 0 && end == Some(0) && state.leader_epoch >= 0 => {}
         Ok(state) => {
             partition.start_offset = state.start_offset;
             partition.leader_epoch = state.leader_epoch;

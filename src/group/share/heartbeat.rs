@@ -109,12 +109,13 @@ impl ShareGroup {
         }
         let initialization = self.initialize_subscribed(cx, settings.initialize_retry_interval_ms);
         let retry_ms = self.update_target(cx, settings);
+        // A member that sends its previous epoch may have missed the response with its assignment.
+        let is_behind = request.member_epoch != self.member(id)?.current.epoch;
         let is_changed = self.reconcile(cx, id);
         self.extend_session(id, cx.now.saturating_add(settings.session_timeout_ms));
 
         let current = &self.member(id)?.current;
-        // A member that sends its previous epoch may have missed the response with its assignment.
-        let needs_assignment = is_changed || request.topic_names.is_some() || request.member_epoch != current.epoch;
+        let needs_assignment = is_changed || is_behind || request.topic_names.is_some();
         let interval_ms = retry_ms.map_or(Millis::MAX, |ms| ms.max(SHORT_HEARTBEAT_INTERVAL_MS));
         Ok(HeartbeatReply {
             member_epoch: current.epoch,

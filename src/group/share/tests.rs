@@ -199,6 +199,15 @@ fn initialization_is_repeated_after_a_crash_a_failure_or_a_timeout() {
 }
 
 #[test]
+fn a_new_epoch_alone_does_not_resend_the_assignment() {
+    let mut c = Coordinator::stable();
+    c.advance(1_000);
+    let topic_names = Some(BTreeSet::from(["missing".to_owned()]));
+    c.send(&Heartbeat { member_id: "b".to_owned(), topic_names, ..Heartbeat::default() }).unwrap();
+    assert_eq!(c.assignment("a", 2), (3, None));
+}
+
+#[test]
 fn heartbeats_are_validated_and_fenced() {
     let mut c = Coordinator::new(2);
     assert_eq!(c.heartbeat("a", 1).err(), Some(ErrorCode::GroupIdNotFound));
