@@ -99,7 +99,8 @@ impl<D: Disk> LogManager<D> {
             let cached = if is_swapping { None } else { open.probe(now, read, ahead_bytes) };
             match cached {
                 Some(cached) => bytes += cached,
-                None if bytes >= u64::from(query.max_bytes) && !read.at_least_one => {
+                // A skipped read is still located if those before it find nothing, which must wait for a swap.
+                None if !is_swapping && bytes >= u64::from(query.max_bytes) && !read.at_least_one => {
                     query.skipped.insert(read.log);
                 }
                 None => {
