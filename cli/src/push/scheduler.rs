@@ -44,6 +44,8 @@ pub struct Request {
     pub messages: Vec<Message>,
     /// Orders requests by their first attempt.
     sequence: u64,
+    /// The sequence number of the batch that this request was split from.
+    batch_sequence: Option<u64>,
     /// The start of the current attempt, or the earliest start of the next one.
     start_at: Instant,
     failures: u32,
@@ -55,7 +57,20 @@ pub struct Request {
 
 impl Request {
     fn new(messages: Vec<Message>, now: Instant) -> Request {
-        Request { messages, sequence: 0, start_at: now, failures: 0, own_failures: 0, failing_since: None }
+        Request {
+            messages,
+            sequence: 0,
+            batch_sequence: None,
+            start_at: now,
+            failures: 0,
+            own_failures: 0,
+            failing_since: None,
+        }
+    }
+
+    /// The sequence number with which its records were first sent.
+    fn first_sequence(&self) -> u64 {
+        self.batch_sequence.unwrap_or(self.sequence)
     }
 
     fn bytes(&self) -> usize {
@@ -205,7 +220,7 @@ impl Scheduler {
 
     fn retry(&mut self, mut request: Request, response: &Response, now: Instant) -> Option<AcknowledgeType> {
         let is_ambiguous = response.outcome == Outcome::Failed;
-        if is_ambiguous && self.history.works_since(request.sequence) {
+        if is_ambiguous && self.history.works_since(request.first_sequence()) {
             request.own_failures = request.own_failures.saturating_add(1);
         } else {
             self.slow_down(request.start_at, !is_ambiguous, now);
@@ -229,7 +244,7 @@ impl Scheduler {
 
     fn is_hopeless(&self, request: &Request) -> bool {
         request.own_failures >= OWN_FAILURES_MIN
-            && self.history.works_since(request.sequence)
+            && self.history.works_since(request.first_sequence())
             && self.history.failure_rate().powi(request.own_failures) < CHANCE_MAX
     }
 
@@ -254,7 +269,9 @@ impl Scheduler {
 
     /// Sends the records of a batch one at a time, as new requests.
     fn split(&mut self, request: Request, now: Instant) {
-        self.retries.extend(request.messages.into_iter().map(|message| Request::new(vec![message], now)));
+        let batch_sequence = Some(request.sequence);
+        let single = |message| Request { batch_sequence, ..Request::new(vec![message], now) };
+        self.retries.extend(request.messages.into_iter().map(single));
     }
 
     fn take_batch(&mut self) -> Option<Vec<Message>> {
