@@ -208,7 +208,7 @@ impl BrokerSettings {
     }
 
     /// The listener and the plain name, if `key` is a security setting of a listener with TLS or SASL. Like Kafka, kq
-    /// stores dynamic values for other listeners without using them.
+    /// stores one broker's dynamic values for other listeners without using them.
     fn secured_listener_setting<'k>(&self, key: &'k str) -> Option<(&'k str, &'static str)> {
         let (scope, setting) = table::listener_setting(key)?;
         let listener = scope.split('.').next()?;
@@ -220,13 +220,19 @@ impl BrokerSettings {
 
     /// Refuses a dynamic value for a security setting of a listener, except for one broker's store location or type.
     pub(in crate::config) fn check_security_change(&self, layer: Layer, key: &str) -> Result<(), ConfigError> {
-        match self.secured_listener_setting(key) {
-            Some((_, name)) if layer == Layer::Cluster || !STORE_SETTINGS.contains(&name) => {
-                let error = ConfigError::new(format!("Cannot update these configs dynamically: [{}]", excerpt(key)));
-                Err(error.hint("set it in the broker's configuration file and restart"))
+        let is_refused = match layer {
+            Layer::Cluster => {
+                table::listener_setting(key)
+                    .is_some_and(|(_, setting)| setting.name.starts_with("ssl.") || setting.name.starts_with("sasl."))
+                    || self.secured_listener_setting(key).is_some()
             }
-            _ => Ok(()),
+            _ => self.secured_listener_setting(key).is_some_and(|(_, name)| !STORE_SETTINGS.contains(&name)),
+        };
+        if is_refused {
+            let error = ConfigError::new(format!("Cannot update these configs dynamically: [{}]", excerpt(key)));
+            return Err(error.hint("set it in the broker's configuration file and restart"));
         }
+        Ok(())
     }
 
     /// Checks that a dynamic store location or type for this node has the value of its configuration file.
