@@ -224,15 +224,15 @@ impl EffectExecutor {
         match completion {
             Completion::Storage(result) if result.is_cold_fetch() => {
                 self.metrics.cold_reads += 1;
-                self.cold_fetches.push(result);
+                self.cold_fetches.push(*result);
             }
             Completion::Storage(result) => {
                 if let Some((dir, us)) = result.flush_duration() {
                     self.metrics.synced(dir, us);
                 }
-                self.storage.complete(self.now, result);
+                self.storage.complete(self.now, *result);
             }
-            Completion::Network(result) => self.network.complete(*result),
+            Completion::Network(result) => self.network.complete(result),
             Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
             Completion::Handshake { conn, subject } => self.handshakes.push((conn, subject)),
             Completion::Login(result) => self.peers.continue_login(self.now, result),

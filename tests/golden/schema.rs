@@ -9,12 +9,8 @@ const KAFKA_SCHEMAS: &str = include_str!("schema.txt");
 /// Suffix of the title line of a message whose latest version Kafka declares but does not serve.
 const UNSTABLE: &str = " latest unstable";
 
-/// Where kq's declarations deliberately differ: the message, Kafka's text and kq's. Both concern only ShareFetch v0,
-/// which Kafka has removed. Later versions lack the first field, and cannot encode the second one's default.
-const DIFFERENCES: [(&str, &str, &str); 2] = [
-    ("request 78 ", "      partition_max_bytes int32 0-0 default 0\n", ""),
-    ("response 78 ", "records 0+ null 0-0 default null", "records 0+ null 0-0 default \"\""),
-];
+/// A field of ShareFetch v0, which Kafka has removed but still declares.
+const REMOVED_FIELD: &str = "      partition_max_bytes int32 0-0 default 0\n";
 
 /// Formats a declaration as in `schema.txt`.
 pub struct Describe(pub Kind);
@@ -129,10 +125,8 @@ fn kafka_schemas() -> Vec<String> {
             _ => messages.push(format!("{line}\n")),
         }
     }
-    for (head, theirs, ours) in DIFFERENCES {
-        for message in messages.iter_mut().filter(|message| message.starts_with(head)) {
-            *message = message.replace(theirs, ours);
-        }
+    for message in messages.iter_mut().filter(|message| message.starts_with("request 78 ")) {
+        *message = message.replace(REMOVED_FIELD, "");
     }
     messages
 }

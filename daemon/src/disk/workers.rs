@@ -39,7 +39,7 @@ impl StorageWorkers {
             // Group commit: each round takes everything that was queued during the previous one.
             let flush = move || {
                 while let Ok(first) = jobs.recv() {
-                    mailbox.post(Completion::Storage(jobs.try_iter().fold(first, Job::merge).run()));
+                    mailbox.post(Completion::Storage(Box::new(jobs.try_iter().fold(first, Job::merge).run())));
                 }
             };
             let flusher = std::thread::Builder::new().name(format!("kqd-flush-{dir}")).spawn(flush);
@@ -86,7 +86,7 @@ impl StorageWorkers {
             Worker::Validator => &self.validators,
         };
         let mailbox = self.mailbox.clone();
-        pool.run(move || mailbox.post(Completion::Storage(job.run())));
+        pool.run(move || mailbox.post(Completion::Storage(Box::new(job.run()))));
     }
 
     /// Waits for the jobs that [block shutdown](Worker::blocks_shutdown).

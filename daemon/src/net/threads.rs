@@ -71,7 +71,7 @@ impl NetworkThreads {
                 read => read,
             };
             inbound.check_frames(if decompress { DECOMPRESSED_BYTES_MAX } else { 0 });
-            mailbox.post(Completion::Network(Box::new(NetworkResult::Read { conn, inbound, bytes, end })));
+            mailbox.post(Completion::Network(NetworkResult::Read { conn, inbound, bytes, end }));
         });
     }
 
@@ -81,7 +81,7 @@ impl NetworkThreads {
         let mailbox = self.mailbox.clone();
         self.pool.run(move || {
             let (bytes, end) = out.write();
-            mailbox.post(Completion::Network(Box::new(NetworkResult::Written { conn, out, bytes, end })));
+            mailbox.post(Completion::Network(NetworkResult::Written { conn, out, bytes, end }));
         });
     }
 

@@ -13,8 +13,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 pub enum Completion {
-    Storage(JobResult<RealDisk>),
-    Network(Box<NetworkResult>),
+    Storage(Box<JobResult<RealDisk>>),
+    Network(NetworkResult),
     /// The file range that a connection waits for is in the page cache, or cannot be read.
     Warmed {
         conn: ConnId,
