@@ -11,7 +11,7 @@ rule_files:
   - alerts.yml
 
 scrape_configs:
-  # alerts.yml and the Grafana dashboard select the job "kq", and tell clusters apart by the label "cluster".
+  # alerts.yml and the Grafana dashboard select the job "kq", and distinguish clusters by the label "cluster".
   - job_name: kq
     static_configs:
       - targets: ["kq1:9644", "kq2:9644", "kq3:9644"]

@@ -273,7 +273,7 @@ impl EffectExecutor {
         let mailbox = self.mailbox.clone();
         self.workers.readers().run(move || {
             file.prefetch(position, length);
-            // Reading the range reports an I/O error, which sendfile could not tell from a failed socket.
+            // Reading the range reports an I/O error, which sendfile would confuse with a failed socket.
             let mut buffer = vec![0; 256 * 1024];
             let (mut at, end) = (position, position + length);
             let mut failure = None;

@@ -83,7 +83,7 @@ impl Harness {
         self.submit(Effect::Sync { log, generation: 0 });
     }
 
-    /// The offset up to which the node was told that a log is on disk.
+    /// The offset up to which a log was reported to the node as synced.
     fn synced(&self, wanted: LogId) -> Offset {
         let ends = self.inputs.iter().filter_map(|input| match input {
             Input::Synced { log, result: Ok(end), .. } if *log == wanted => Some(*end),

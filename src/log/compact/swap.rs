@@ -1,4 +1,4 @@
-//! Replaces source segments with the output of a round, in memory and on disk (rule 21).
+//! Replaces source segments with the output of a round, in memory and on disk.
 
 use super::{Compacted, Output};
 use crate::log::DeferredIo;

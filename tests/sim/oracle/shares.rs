@@ -252,7 +252,7 @@ impl Shares {
 }
 
 impl Oracle {
-    /// The offsets below `end` whose writes were acknowledged, that retention has kept and that nobody has accepted.
+    /// The offsets below `end` whose writes were acknowledged, that retention has kept and that are not accepted.
     fn unaccepted(&self, id: PartitionId, end: Offset) -> impl Iterator<Item = Offset> {
         let written = self.partitions.get(&id).into_iter().flat_map(move |known| known.acked.range(..end));
         written.map(|(offset, _)| *offset).filter(move |offset| {

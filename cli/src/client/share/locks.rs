@@ -13,7 +13,7 @@ pub type TopicIdPartition = (TopicId, i32);
 /// The ranges of each partition, ascending and without overlaps once they are taken from [`Locks`].
 pub type Acknowledgements = BTreeMap<TopicIdPartition, Vec<OffsetRange>>;
 
-/// Identifies one partition's part of one ShareFetch response. It tells two deliveries of the same offset apart.
+/// Identifies one partition's part of one ShareFetch response. It distinguishes two deliveries of the same offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct AcquisitionId {
     pub leader: NodeId,
