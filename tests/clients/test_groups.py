@@ -31,7 +31,9 @@ def test_members_come_and_go(broker, jvm, tmp_path, topic, client, protocol):
 
 def come_and_go(group):
     a, b, s, again = group.member("a"), group.member("b"), group.member("static", "instance"), group.member("again", "instance")
-    for m in (a, b, s):
+    # The first member leads a classic group. A returning leader may join twice, which starts a rebalance.
+    group.settled(a.go())
+    for m in (b, s):
         m.go()
     group.settled(a, b, s)
     group.produce(COUNT // 4)
