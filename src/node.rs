@@ -2,17 +2,22 @@
 
 use crate::api;
 use crate::broker::security::Quotas;
-use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint, cx};
+use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint, ShareCoordinator, cx};
 use crate::config::{BrokerSettings, Reload};
 use crate::event::{Effect, Input, Level};
 use crate::group::CoordinatorStats;
 use crate::meta::InitialCredential;
 use crate::meta::feature;
+use crate::metrics::Sink;
+use crate::record::ValidationSummary;
 use crate::security::principal::Principal;
 use crate::security::sasl::TokenValidator;
-use crate::types::{ConnId, Millis, Uuid};
+use crate::share::SHARE_STATE_TOPIC;
+use crate::types::{ConnId, Epoch, Millis, Partition, TopicId, Uuid};
 use std::net::IpAddr;
 use std::sync::Arc;
+
+pub use crate::broker::MetricsCursor;
 
 /// Startup parameters of a node.
 #[derive(Clone, Debug)]
@@ -172,6 +177,13 @@ impl Node {
         self.broker.state.wall_clock = wall;
     }
 
+    /// Collects one slice of a scrape, which takes a bounded time. Returns when to call again, or `None` once the
+    /// scrape is complete. The call may move [`Node::deadline`], because group lag needs offsets from other brokers.
+    pub fn collect_metrics(&mut self, now: Millis, cursor: &mut MetricsCursor, sink: &mut dyn Sink) -> Option<Millis> {
+        self.broker.state.now = now;
+        self.broker.collect_metrics(cursor, sink)
+    }
+
     /// Number of delayed requests, for metrics.
     pub fn parked(&self) -> usize {
         self.broker.purgatory.len()
@@ -187,9 +199,33 @@ impl Node {
         self.broker.state.image.feature_level(feature::TRANSACTION.name).is_some()
     }
 
+    /// Whether the cluster may have stored share groups, for metrics. Disabling the feature does not delete them.
+    pub fn share_groups_enabled(&self) -> bool {
+        let image = &self.broker.state.image;
+        ShareCoordinator::is_enabled(image) || image.topic(SHARE_STATE_TOPIC).is_some()
+    }
+
+    /// Number of ACLs, quotas and SCRAM entries in this node's metadata, for metrics.
+    pub fn security_entries(&self) -> usize {
+        self.broker.state.image.security_entries()
+    }
+
+    /// The leader epoch and the log generation of a partition, if this node leads it.
+    pub fn leadership(&self, topic: TopicId, partition: Partition) -> Option<(Epoch, u32)> {
+        let replicas = &self.broker.replicas;
+        let leader = replicas.leader_at(replicas.find(topic, partition)?, -1).ok()?;
+        Some((leader.epoch, leader.generation))
+    }
+
     /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.
     pub fn deferred_request_bytes(&self) -> usize {
         self.broker.connections.bytes()
+    }
+
+    /// The bytes decompressed to validate a connection's last Produce request, or 0 if a summary would not have helped.
+    /// The daemon uses it to choose the connections for [`Node::step_summarized`].
+    pub fn decompressed_bytes(&self, conn: ConnId) -> usize {
+        self.broker.connections.decompressed_bytes(conn)
     }
 
     /// The impact of stopping this broker, according to its metadata.
@@ -243,6 +279,21 @@ impl Node {
         self.finish_step(now, earlier, out);
     }
 
+    /// Like [`Node::step`] for a frame, with the result of [`api::produce::summarize`] for the same bytes. The effects
+    /// are the same, but the checks that the summary covers are not repeated.
+    pub fn step_summarized<'a>(
+        &mut self,
+        now: Millis,
+        frame: api::Frame<'a>,
+        summary: ValidationSummary,
+        out: &mut Vec<Effect<'a>>,
+    ) {
+        let api::Frame { conn, slot, peer, bytes } = frame;
+        self.broker.connections.set_summary(conn, slot, summary);
+        self.step(now, Input::Frame { conn, slot, peer, bytes }, out);
+        self.broker.connections.drop_unused_summary(conn, slot);
+    }
+
     /// Runs the work that follows every input. The effects of this step begin at `out[earlier]`.
     fn finish_step(&mut self, now: Millis, earlier: usize, out: &mut Vec<Effect<'_>>) {
         self.broker.tick(out);
@@ -252,6 +303,8 @@ impl Node {
         let broker = &mut self.broker;
         broker.connections.release_answered(earlier, out);
         api::finish_replies(broker, earlier, out);
+        broker.counters.count_errors(broker.state.log_level, earlier, out);
+        broker.state.flush_changes(now, out);
         if broker.security.is_enabled() {
             broker.security.finish_step(&broker.connections, &out[earlier..]);
             broker.state.audit.get_mut().flush(now, out);
@@ -271,6 +324,7 @@ impl Node {
             broker.expire_all(broker.purgatory.fetches(), out);
             broker.groups.drain(cx!(broker, out));
             broker.txns.drain(cx!(broker, out));
+            broker.persister.drain(cx!(broker, out));
             broker.route(out);
         }
         let ShutdownPhase::Draining { until } = self.stop else { return };
@@ -283,6 +337,7 @@ impl Node {
         if is_late || (broker.purgatory.is_empty() && !broker.connections.has_appends() && !is_opening()) {
             self.stop = ShutdownPhase::Done;
             broker.replicas.save_producers(cx!(broker, out));
+            broker.state.flush_changes(Millis::MAX, out);
             out.push(Effect::Stopped);
         }
     }

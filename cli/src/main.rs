@@ -9,9 +9,11 @@ mod output;
 mod password;
 mod perf;
 mod playground;
+mod push;
 mod scripts;
 mod signal;
 mod time;
+mod web;
 
 use clap::Parser;
 use std::process::ExitCode;

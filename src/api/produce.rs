@@ -4,15 +4,18 @@
 //! (KAFKA-18659). v10 adds leader hints (KIP-951), v12 the second transaction protocol (KIP-890), and v13
 //! topic ids (KIP-516).
 
+mod summarize;
 mod validate;
 mod verify;
+
+pub use summarize::summarize;
 
 use super::metadata::is_internal;
 use super::{Api, Context};
 use crate::broker::{
     AppendInfo, BatchRejection, Broker, Delayed, LiveBroker, ReplyTo, SequenceRange, TopicRef, WaitFor, cx,
 };
-use crate::broker::{PartitionStatus, wait_ms};
+use crate::broker::{PartitionStatus, report_errors, wait_ms};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -124,7 +127,7 @@ pub(super) fn handle<'a>(
         }
     }
     let sender = Sender { to: cx.to, listener: cx.peer.listener, is_admin: cx.client_id == ADMIN_CLIENT };
-    let mut checks = Checks::default();
+    let mut checks = Checks { summary: broker.connections.take_summary(cx.to.conn, cx.to.slot), ..Checks::default() };
     if broker.state.settings.security.authorizer.is_some() && cx.to.version >= 13 {
         let topics = request.topic_data.iter().enumerate();
         let unknown = topics.filter(|(_, topic)| broker.state.image.topic_by_id(topic.topic_id).is_none());
@@ -185,7 +188,11 @@ fn append_and_respond<'a>(
                         }
                     };
                     let appended = checked.map_err(BatchRejection::from).and_then(|()| {
-                        broker.replicas.append_produced(cx, log, acks, bytes, checks.validated.remove(&(t, p)))
+                        let validation = checks.validated.remove(&(t, p));
+                        match checks.summary {
+                            Some(_) => broker.replicas.append_summarized(cx, log, acks, bytes, validation),
+                            None => broker.replicas.append_produced(cx, log, acks, bytes, validation),
+                        }
                     });
                     appended.inspect(|info| waits.push(Wait { log, until: info.end, place: (t, p), batch }))
                 }
@@ -227,6 +234,7 @@ fn finish_without_ack(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec
     let parts = response.responses.iter().flat_map(|topic| topic.partition_responses.iter());
     match parts.map(|part| part.error_code).find(|code| *code != 0) {
         Some(code) => {
+            report_errors(Produce::NAME, code, 1, out);
             let reason = format!("produce with acks=0 failed: {}", ErrorCode::from_code(code));
             out.push(Effect::Close { conn: to.conn, reason });
         }

@@ -11,9 +11,16 @@ pub(super) use mutations::{admit_deletion, admit_new_partitions, admit_new_topic
 use super::add_partitions_to_txn::AddPartitionsToTxn;
 use super::create_partitions::CreatePartitions;
 use super::create_topics::CreateTopics;
+use super::delete_share_group_state::DeleteShareGroupState;
 use super::delete_topics::DeleteTopics;
 use super::fetch::{Fetch, FetchRequest};
+use super::initialize_share_group_state::InitializeShareGroupState;
+use super::offset_for_leader_epoch::{OffsetForLeaderEpoch, OffsetForLeaderEpochRequest};
 use super::produce::Produce;
+use super::read_share_group_state::ReadShareGroupState;
+use super::read_share_group_state_summary::ReadShareGroupStateSummary;
+use super::share_fetch::ShareFetch;
+use super::write_share_group_state::WriteShareGroupState;
 use super::write_txn_markers::WriteTxnMarkers;
 use super::{Api, Context, Row, ServedBy};
 use crate::broker::security::quotas::{ClientRequest, Throttle, Usage};
@@ -46,7 +53,7 @@ pub(super) fn before_handler(broker: &mut Broker, cx: &Context<'_>, row: &Row, b
     }
     let usage = match row.key {
         Produce::KEY => Usage::Produce { bytes: HEADER_BYTES + cx.client_id.len() + body.len() },
-        Fetch::KEY => Usage::Fetch,
+        Fetch::KEY | ShareFetch::KEY => Usage::Fetch,
         // The versions that know THROTTLING_QUOTA_EXCEEDED (KIP-599).
         CreateTopics::KEY => Usage::Mutations { is_strict: to.version >= 6 },
         DeleteTopics::KEY => Usage::Mutations { is_strict: to.version >= 5 },
@@ -69,6 +76,11 @@ pub(crate) fn on_replies(broker: &mut Broker, earlier: usize, out: &mut [Effect<
         if let Effect::Reply { conn, slot, chunks, throttle_ms } = effect
             && let Some(throttle) = quotas.finish(now, *conn, *slot, chunks.iter().map(Chunk::len).sum())
         {
+            if throttle.delay_ms > 0
+                && let Some(row) = super::find(throttle.api_key)
+            {
+                broker.counters.count_throttled(row.name, throttle.delay_ms);
+            }
             *throttle_ms = report(throttle, chunks).unsigned_abs();
         }
     }
@@ -107,8 +119,18 @@ fn looks_like_node(broker: &Broker, cx: &Context<'_>, row: &Row, body: &[u8]) ->
         // Each version has only one of the two fields, and the other is -1.
         Fetch::KEY => FetchRequest::read_prefix(body, to.version)
             .is_ok_and(|request| request.replica_id.max(request.replica_state.replica_id) >= 0),
+        OffsetForLeaderEpoch::KEY => {
+            OffsetForLeaderEpochRequest::read_prefix(body, to.version).is_ok_and(|request| request.replica_id >= 0)
+        }
         AddPartitionsToTxn::KEY => to.version >= 4,
         WriteTxnMarkers::KEY => true,
+        InitializeShareGroupState::KEY
+        | ReadShareGroupState::KEY
+        | WriteShareGroupState::KEY
+        | DeleteShareGroupState::KEY
+        | ReadShareGroupStateSummary::KEY => true,
+        // Dead letters.
+        Produce::KEY if cx.client_id == super::peer::CLIENT_ID => true,
         // In ZooKeeper mode, brokers send their requests for the controller to this listener.
         _ => row.at == ServedBy::Internal || broker.connections.is_broker_connection(to.conn),
     }

@@ -2,13 +2,18 @@
 
 use super::continuation::{ControllerCall, StorageCall};
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
-use super::security::AuditLog;
+use super::security::{AllowedCache, AuditLog};
+use super::share::StateCall;
+use super::share::dead_letter::DeadLetters;
 use super::txn::{MarkerWrite, TxnResult};
 use super::{Endpoint, GroupResult};
-use crate::config::{BrokerSettings, TopicSettings};
+use crate::change_log::{Change, ChangeLog};
+use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, PeerChannel, StorageQuery};
+use crate::log_message::LogMessage;
 use crate::meta::{Command, Image, Reply, ResourceType};
+use crate::share::{ShareError, SharePartitionKey, StateCommand, StateResult};
 use crate::txn::Markers;
 use crate::types::{LogId, Millis, NodeId, Offset, Uuid};
 use std::cell::RefCell;
@@ -32,16 +37,39 @@ pub struct NodeState {
     pub file_settings: Arc<BrokerSettings>,
     /// Advertised endpoints, by listener index.
     pub endpoints: Vec<Endpoint>,
-    /// Committed metadata.
+    /// Committed metadata. Change it only through [`NodeState::image_mut`].
     pub image: Image,
     pub log_level: Level,
     /// The image has caught up with the cluster's ACLs. Always true without an authorizer.
     pub are_acls_loaded: bool,
     /// Audit entries of the current step. They are recorded wherever rights are checked, which only reads the state.
     pub(crate) audit: RefCell<AuditLog>,
+    /// Requests that the image's ACLs are known to allow.
+    pub(crate) allowed: RefCell<AllowedCache>,
+    /// State changes that are yet to be logged.
+    pub(crate) changes: RefCell<ChangeLog>,
 }
 
 impl NodeState {
+    /// Lends the image for a change, and forgets the decisions that were based on it.
+    pub(super) fn image_mut(&mut self) -> &mut Image {
+        self.allowed.get_mut().clear();
+        &mut self.image
+    }
+
+    /// Logs a state change at the end of the step, or counts it for a summary if there are many like it.
+    pub(crate) fn log_change(&self, change: Change<'_>, fields: impl FnOnce(LogMessage) -> LogMessage) {
+        self.changes.borrow_mut().record(self.now, change, fields);
+    }
+
+    /// Writes the state changes, and the summaries that are due by `due`.
+    #[inline]
+    pub(crate) fn flush_changes(&mut self, due: Millis, out: &mut Vec<Effect<'_>>) {
+        for (level, message) in self.changes.get_mut().take(due) {
+            out.push(Effect::Note { level, message });
+        }
+    }
+
     /// Whether this process's registration has been replayed, with any broker epoch.
     pub fn is_registered(&self) -> bool {
         self.image.broker(self.node).is_some_and(|known| known.incarnation == self.incarnation)
@@ -54,6 +82,11 @@ impl NodeState {
             return Arc::new(self.settings.topic.clone());
         }
         Arc::new(TopicSettings::in_force(&self.settings, overrides))
+    }
+
+    /// A share group's settings: its overrides over the broker's defaults.
+    pub fn share_group_settings(&self, group: &str) -> ShareGroupSettings {
+        ShareGroupSettings::in_force(&self.settings, self.image.overrides(ResourceType::Group, group))
     }
 
     /// The time by the broker's clock and by the wall clock, earlier one first: they may be hours apart.
@@ -131,6 +164,14 @@ pub enum Event {
     TransactionDecided(Box<Markers>),
     /// The local transaction coordinator has markers for partitions that this broker leads.
     WriteMarkers(Box<(MarkerWrite, Callback<Vec<ErrorCode>>)>),
+
+    /// A command for the coordinator of a share-partition, local or remote.
+    ShareStateCall(Box<(StateCall, Callback<StateResult>)>),
+    /// The records of a share state log below `offset` are replaced by committed snapshots.
+    ShareStateRedundant { log: LogId, offset: Offset },
+
+    /// A share-partition has records for its group's dead-letter topic.
+    WriteDeadLetters(Box<DeadLetters>, Callback<Result<(), ShareError>>),
 
     /// The metadata log has work to do.
     DriveQuorum,
@@ -237,11 +278,35 @@ impl<'s, 'a> Cx<'s, 'a> {
         }
     }
 
+    /// Completes a share coordinator's command, unless it has timed out.
+    pub fn complete_state_command(&mut self, token: Token, result: StateResult) {
+        if let Some(Waiting::ShareState(operation)) = self.purgatory.take(token) {
+            self.complete(operation, result);
+        }
+    }
+
+    /// Sends a command to the coordinator of a share-partition. `operation` gets the result once it is committed, or
+    /// COORDINATOR_NOT_AVAILABLE after a bounded time of retries. Calls that are in flight together may be reordered.
+    pub fn call_share_coordinator(
+        &mut self,
+        key: SharePartitionKey,
+        command: StateCommand,
+        operation: Callback<StateResult>,
+    ) {
+        self.emit(Event::ShareStateCall(Box::new((StateCall { key, command }, operation))));
+    }
+
     /// Wakes a follower's fetch, unless it has timed out.
     pub fn complete_fetch(&mut self, token: Token, reason: WakeReason) {
         if let Some(Waiting::Fetch { operation, .. }) = self.purgatory.take(token) {
             self.complete(operation, reason);
         }
+    }
+
+    /// Writes a dead letter for each offset. `operation` succeeds once they are committed, or at once if the group has
+    /// no dead-letter topic.
+    pub fn write_dead_letters(&mut self, range: DeadLetters, operation: Callback<Result<(), ShareError>>) {
+        self.emit(Event::WriteDeadLetters(Box::new(range), operation));
     }
 
     pub fn query_storage(&mut self, question: StorageQuery, call: StorageCall) {

@@ -3,12 +3,15 @@
 use super::cluster::{ControllerRequest, NodeView};
 use super::coordinator::ShardRead;
 use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
+use super::share::dead_letter::DeadLetterJob;
+use super::share::{Attempt, CallResult, SharePartitionCall};
 use super::txn::MarkerDelivery;
 use super::{Broker, cx};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, QueryResult};
 use crate::meta::Reply;
 use crate::replica::IsrChange;
+use crate::share::{ShareError, StateResult};
 use crate::types::{ConnId, LogId, NodeId, Uuid};
 
 /// Why a command was sent to the controller.
@@ -38,8 +41,15 @@ pub enum ControllerCall {
     InternalTopic(Callback<()>),
     /// Records the level of `transaction.version`. The operation continues whatever the result.
     EnableTransactions(Callback<()>),
+    /// Records the level of `share.version`, and then creates the state topic if it is needed.
+    EnableShareGroups {
+        needs_topic: bool,
+        operation: Callback<Result<(), ShareError>>,
+    },
     /// A block of producer ids for the transaction coordinator.
     ProducerIds,
+    /// Creates the dead-letter topic that a job needs.
+    DeadLetterTopic(Box<DeadLetterJob>),
     /// A queued request that the local controller executes.
     Local(Box<ControllerRequest>),
     /// A client's request. The channel relays the response, so this call only ever ends in a failure.
@@ -51,7 +61,7 @@ pub enum ControllerCall {
 impl Delayed<Option<Reply>> for ControllerCall {
     fn complete(self: Box<Self>, broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
         let cx = cx!(broker, out);
-        let Broker { cluster, replicas, metadata, txns, .. } = broker;
+        let Broker { cluster, replicas, metadata, txns, share_coordinator, .. } = broker;
         match *self {
             ControllerCall::Registration => {
                 cluster.lifecycle.on_registration_response(cx, NodeView { replicas, metadata }, reply);
@@ -82,7 +92,11 @@ impl Delayed<Option<Reply>> for ControllerCall {
                 cx.complete(operation, ());
             }
             ControllerCall::EnableTransactions(operation) => txns.on_enabled(cx, reply, operation),
+            ControllerCall::EnableShareGroups { needs_topic, operation } => {
+                share_coordinator.on_enabled(cx, reply, needs_topic, operation);
+            }
             ControllerCall::ProducerIds => txns.on_producer_ids(cx, reply),
+            ControllerCall::DeadLetterTopic(job) => broker.dead_letters.on_topic_created(cx, replicas, job, reply),
             ControllerCall::Local(request) => cluster.channel.on_local_reply(cx, *request, reply),
             ControllerCall::Forwarded(conn) => {
                 let reason = "forwarded request timed out: there is no active controller, or it is changing";
@@ -98,8 +112,11 @@ impl Delayed<Option<Reply>> for ControllerCall {
 pub enum StorageCall {
     /// Marks the end of this pass's writes, after which a follower's fetch is answered.
     WakeFollower(NodeId),
+    /// Reads or decompresses the records that dead letters copy.
+    DeadLetters(Box<DeadLetterJob>),
     LoadGroups(ShardRead),
     LoadTransactions(ShardRead),
+    LoadShareState(ShardRead),
 }
 
 impl Delayed<QueryResult> for StorageCall {
@@ -107,15 +124,37 @@ impl Delayed<QueryResult> for StorageCall {
         let cx = cx!(broker, out);
         match *self {
             StorageCall::WakeFollower(node) => broker.fetch.followers.wake_follower_fetch(cx, node),
+            StorageCall::DeadLetters(job) => {
+                broker.dead_letters.on_storage_result(cx, &mut broker.replicas, job, result);
+            }
             StorageCall::LoadGroups(read) => broker.groups.on_read(cx, &mut broker.replicas, read, result),
             StorageCall::LoadTransactions(read) => broker.txns.on_read(cx, &broker.replicas, read, result),
+            StorageCall::LoadShareState(read) => broker.share_coordinator.on_read(cx, &broker.replicas, read, result),
         }
+    }
+}
+
+impl Delayed<CallResult> for SharePartitionCall {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: CallResult, out: &mut Vec<Effect<'_>>) {
+        broker.share_partitions.on_result(cx!(broker, out), &mut broker.replicas, result);
     }
 }
 
 impl Delayed<Vec<ErrorCode>> for MarkerDelivery {
     fn complete(self: Box<Self>, broker: &mut Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>) {
         broker.txns.on_markers_written(cx!(broker, out), &mut broker.replicas, *self, &codes);
+    }
+}
+
+impl Delayed<Result<(), ShareError>> for DeadLetterJob {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: Result<(), ShareError>, out: &mut Vec<Effect<'_>>) {
+        broker.dead_letters.on_written(cx!(broker, out), &mut broker.replicas, self, result);
+    }
+}
+
+impl Delayed<StateResult> for Attempt {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: StateResult, out: &mut Vec<Effect<'_>>) {
+        broker.persister.on_result(cx!(broker, out), *self, result);
     }
 }
 

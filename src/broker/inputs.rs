@@ -51,6 +51,7 @@ impl Broker {
     fn on_disconnect(&mut self, conn: ConnId, out: &mut Vec<Effect<'_>>) {
         self.fetch.sessions.disconnected(conn);
         self.fetch.followers.disconnected(conn);
+        self.share_partitions.disconnected(cx!(self, out), &mut self.replicas, conn);
         self.metadata.disconnected(conn);
         self.cluster.checks.disconnected(conn);
         self.security.disconnected(conn);
@@ -90,9 +91,16 @@ impl Broker {
             self.groups.deadline(),
             self.txns.deadline(),
             self.txn_peers.deadline(),
+            self.share_coordinator.deadline(),
+            self.share_partitions.deadline(),
+            self.persister.deadline(),
+            self.dead_letters.deadline(),
             self.metadata.deadline(),
             self.security.sessions.deadline(),
             self.state.audit.borrow().deadline(),
+            self.state.changes.borrow().deadline(),
+            self.end_offsets.next_destination().map(|_| self.state.now),
+            self.end_offset_waiters.deadline(&self.end_offsets),
             self.cluster.lifecycle.deadline(settings.roles.broker),
             self.cluster.channel.deadline(settings.controller_socket_timeout_ms.max(1)),
             self.fetch.fetcher.deadline(settings.replica.socket_timeout_ms.max(1)),
@@ -112,7 +120,11 @@ impl Broker {
         let cx = cx!(self, out);
         self.replicas.tick(cx);
         self.groups.tick(cx, &mut self.replicas);
+        self.end_offset_waiters.tick(cx, &self.end_offsets);
         self.txns.tick(cx, &mut self.replicas, &mut self.txn_peers);
+        self.share_partitions.tick(cx, &mut self.replicas);
+        self.share_coordinator.tick(cx, &mut self.replicas);
+        self.persister.tick(cx, &mut self.share_coordinator, &mut self.replicas);
         self.cluster.lifecycle.poll_lifecycle(cx, NodeView { replicas: &self.replicas, metadata: &self.metadata });
         self.route(out);
         let cx = cx!(self, out);
@@ -141,10 +153,23 @@ impl Broker {
         for node in self.fetch.fetcher.timed_out(self.state.now, timeout_ms) {
             self.reset_channel(node, PeerChannel::Fetch, out);
         }
+        let has_address = |node| self.cluster.peers.has_address(node, PeerChannel::DeadLetters);
+        let stalled = self.dead_letters.stalled(cx!(self, out), has_address);
+        for node in stalled {
+            self.reset_channel(node, PeerChannel::DeadLetters, out);
+        }
+        if let Some(node) = self.end_offsets.timed_out(self.state.now) {
+            self.reset_channel(node, PeerChannel::Markers, out);
+        }
         let peers = &self.cluster.peers;
         for (node, channel) in self.txn_peers.stalled(cx!(self, out), |node, channel| peers.has_address(node, channel))
         {
             self.reset_channel(node, channel, out);
+        }
+        let cx = cx!(self, out);
+        let peers = &self.cluster.peers;
+        for node in self.persister.peers().stalled(cx, |node| peers.has_address(node, PeerChannel::Share)) {
+            self.reset_channel(node, PeerChannel::Share, out);
         }
     }
 
@@ -167,6 +192,9 @@ impl Broker {
             Waiting::Storage(_) => {}
             Waiting::Controller(operation) => operation.complete(self, None, out),
             Waiting::Group(operation) => operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable), out),
+            Waiting::ShareState(operation) => {
+                operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable.into()), out);
+            }
             Waiting::Txn(operation) => operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable), out),
         }
         self.route(out);

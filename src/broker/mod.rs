@@ -12,11 +12,15 @@ mod coordinator;
 mod events;
 mod fetch;
 mod inputs;
+mod metadata_changes;
 mod metadata_log;
+mod metrics;
+mod peer_queue;
 mod publish;
 mod purgatory;
 mod replica_manager;
 pub(crate) mod security;
+pub(crate) mod share;
 mod txn;
 
 pub use crate::types::META_LOG;
@@ -27,29 +31,37 @@ pub use fetch::{
     FetchPosition, Session, SessionKey, SessionPart, Sessions, diverging_epoch, is_prefix_of_leader, next_epoch,
 };
 pub use metadata_log::VoterChange;
+pub use metrics::MetricsCursor;
 pub use purgatory::{PARKED_REQUESTS_MAX, PartitionStatus, Token, WAIT_MS_MAX, WakeReason};
 pub use replica_manager::{HostedPartition, Reader, RejectedSequences, SequenceRange, State, TopicRef};
 
 pub(crate) use cluster::{ControllerRequest, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch};
 pub(crate) use context::{Cx, NodeState, cx};
-pub(crate) use coordinator::GroupCoordinator;
+pub(crate) use coordinator::{GroupCoordinator, PartitionEnds};
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
+pub(crate) use metrics::report_errors;
+pub(crate) use peer_queue::PeerQueue;
 pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, wait_ms};
 pub(crate) use replica_manager::{
     AppendInfo, BatchRejection, TxnProducer, VerificationGuard, WaitFor, validation_rules,
 };
 pub(crate) use security::{Access, Caller};
-pub(crate) use txn::{MarkerWrite, PeerQueue, TxnCoordinator, Verification, write_markers};
+pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};
+pub(crate) use share::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};
+pub(crate) use share::{ShareCoordinator, StateCall};
+pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 
 use crate::config::BrokerSettings;
 use crate::event::{Effect, Level};
 use crate::meta::{Image, splitmix};
-use crate::types::{ConnId, Uuid};
+use crate::metrics::Sink;
+use crate::types::{ConnId, Millis, Uuid};
 use crate::wire::{Chunk, Message, Writer, header};
 use cluster::Cluster;
 use connection::Connections;
 use context::{Event, Status};
 use metadata_log::MetadataLog;
+use metrics::{Counters, EndOffsets, Sources};
 use purgatory::Purgatory;
 use replica_manager::ReplicaManager;
 use security::Security;
@@ -71,16 +83,26 @@ pub struct ReplyTo {
 impl ReplyTo {
     /// Sends the response.
     pub fn send<'m, M: Message<'m>>(self, response: &M, out: &mut Vec<Effect<'_>>) {
-        out.push(Effect::Reply { conn: self.conn, slot: self.slot, chunks: self.encode(response), throttle_ms: 0 });
+        let mut writer = self.write(response);
+        let errors = writer.take_errors();
+        out.push(Effect::Reply { conn: self.conn, slot: self.slot, chunks: writer.into_chunks(), throttle_ms: 0 });
+        for (code, count) in errors {
+            report_errors(M::NAME.trim_end_matches("Response"), code, count, out);
+        }
     }
 
     /// The response's frame, without the length prefix.
     #[inline]
     pub(crate) fn encode<'m, M: Message<'m>>(self, response: &M) -> Vec<Chunk> {
+        self.write(response).into_chunks()
+    }
+
+    #[inline]
+    fn write<'m, M: Message<'m>>(self, response: &M) -> Writer {
         let mut writer = Writer::with_capacity(128);
         header::encode_response(&mut writer, M::KEY, self.correlation_id, self.version >= M::FLEXIBLE_FROM);
         response.write(&mut writer, self.version);
-        writer.into_chunks()
+        writer
     }
 }
 
@@ -103,9 +125,16 @@ pub struct Broker {
     pub(crate) groups: GroupCoordinator,
     pub(crate) txns: TxnCoordinator,
     pub(crate) txn_peers: txn::TxnPeers,
+    pub(crate) share_coordinator: ShareCoordinator,
+    pub(crate) share_partitions: share::SharePartitionManager,
+    pub(crate) persister: share::Persister,
+    pub(crate) dead_letters: share::dead_letter::DeadLetterWriter,
     pub(crate) cluster: Cluster,
     pub(crate) metadata: MetadataLog,
     pub(crate) security: Security,
+    pub(crate) counters: Counters,
+    pub(crate) end_offsets: EndOffsets,
+    pub(crate) end_offset_waiters: coordinator::EndOffsetWaiters,
     /// `Some` while the metadata log is being driven: whether it must be driven once more.
     drive_again: Option<bool>,
 }
@@ -127,6 +156,10 @@ impl Broker {
             groups: GroupCoordinator::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
             txns: TxnCoordinator::default(),
             txn_peers: txn::TxnPeers::default(),
+            share_coordinator: ShareCoordinator::default(),
+            share_partitions: share::SharePartitionManager::default(),
+            persister: share::Persister::default(),
+            dead_letters: share::dead_letter::DeadLetterWriter::default(),
             cluster: Cluster {
                 lifecycle: cluster::BrokerLifecycle::new(),
                 channel: cluster::ControllerChannel::default(),
@@ -136,6 +169,9 @@ impl Broker {
             },
             metadata: MetadataLog::new(settings.clone(), seed),
             security: Security::new(&settings, [seed[0].rotate_left(31), seed[1].rotate_left(53)]),
+            counters: Counters::default(),
+            end_offsets: EndOffsets::default(),
+            end_offset_waiters: coordinator::EndOffsetWaiters::default(),
             drive_again: None,
             state: NodeState {
                 now: 0,
@@ -145,6 +181,8 @@ impl Broker {
                 cluster_id: cluster_id.to_text(),
                 are_acls_loaded: settings.security.authorizer.is_none(),
                 audit: RefCell::default(),
+                allowed: RefCell::default(),
+                changes: RefCell::default(),
                 file_settings: settings.clone(),
                 settings,
                 endpoints,
@@ -163,6 +201,24 @@ impl Broker {
             controller: self.metadata.controller(self.state.node),
             is_controller: self.metadata.is_controller_active() || !self.state.settings.cluster.is_cluster(),
         }
+    }
+
+    pub(crate) fn collect_metrics(&mut self, cursor: &mut MetricsCursor, sink: &mut dyn Sink) -> Option<Millis> {
+        let is_controller = self.status().is_controller;
+        let Broker { state, counters, replicas, metadata, groups, txns, end_offsets, .. } = self;
+        let mut sources = Sources {
+            state,
+            is_controller,
+            counters,
+            replicas,
+            metadata,
+            groups,
+            txns,
+            end_offsets,
+            share_partitions: &self.share_partitions,
+            dead_letters: &self.dead_letters,
+        };
+        cursor.collect(&mut sources, sink)
     }
 
     pub(crate) fn cache(&self) -> MetadataCache<'_> {

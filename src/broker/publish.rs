@@ -1,11 +1,13 @@
-//! Applies committed metadata to the image, and tells each component what has changed.
+//! Applies committed metadata to the image, and notifies each component of what has changed.
 
 use super::continuation::DelayedCreate;
+use super::metadata_changes::BatchChanges;
 use super::metadata_log::{Committed, SESSION_TIMEOUT_DIVISOR};
 use super::purgatory::Token;
 use super::{Broker, WaitFor, cx};
 use crate::config::{BrokerSettings, Reload};
 use crate::event::{Effect, Level};
+use crate::log_message::LogMessage;
 use crate::meta::record::Record;
 use crate::meta::{Image, Reply, ResourceType};
 use crate::types::{LogId, TopicId};
@@ -35,7 +37,7 @@ impl Broker {
 
     /// Installs the initial image and opens the logs that it lists.
     pub(super) fn load_image(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
-        self.state.image = image;
+        *self.state.image_mut() = image;
         self.cluster.lifecycle.begin_opening_logs();
         if self.state.settings.cluster.zookeeper.is_some() {
             // The controller's address comes from its broker registration.
@@ -57,11 +59,21 @@ impl Broker {
 
     fn apply_records(&mut self, records: &[Record], replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
         let (mut opening, mut configured) = (Vec::new(), 0);
+        let is_controller = self.status().is_controller;
+        // A starting broker first replays the changes that it missed, which the other nodes logged when they happened.
+        let own = self.state.incarnation;
+        let is_own = |record: &Record| matches!(record, Record::RegisterBroker(r) if r.incarnation_id == own);
+        let is_current =
+            is_controller || self.status().is_ready() || self.state.is_registered() || records.iter().any(is_own);
+        let mut changes = is_current.then(|| BatchChanges::new(records, is_controller));
         for (index, record) in records.iter().enumerate() {
             if matches!(record, Record::PartitionChange(_)) && configured < index {
                 // The change was based on the preceding configs, such as `min.insync.replicas`, so apply them first.
                 self.apply_configs(&records[configured..index], out);
                 configured = index;
+            }
+            if let Some(changes) = &mut changes {
+                changes.report(&self.state, &mut self.counters, record);
             }
             opening.extend(self.apply_record(record, out));
         }
@@ -75,7 +87,7 @@ impl Broker {
             Record::RemoveTopic(r) => self.state.image.topic_by_id(r.topic_id).map(|topic| topic.name.clone()),
             _ => None,
         };
-        self.state.image.replay(record);
+        self.state.image_mut().replay(record);
         if matches!(record, Record::Topic(_) | Record::Partition(_) | Record::RemoveTopic(_)) {
             self.groups.topics_changed();
         }
@@ -84,6 +96,7 @@ impl Broker {
             Record::RemoveTopic(r) => {
                 self.replicas.remove_topic_replicas(cx!(self, out), r.topic_id);
                 self.route(out);
+                self.share_coordinator.on_topic_deleted(cx!(self, out), &mut self.replicas, r.topic_id);
                 if let Some(name) = removed {
                     self.groups.delete_topic_offsets(cx!(self, out), &mut self.replicas, &name, r.topic_id);
                 }
@@ -115,11 +128,13 @@ impl Broker {
 
     /// Replaces the image with a newer snapshot.
     fn install_snapshot(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
+        let message = LogMessage::new("metadata snapshot installed").field("offset", self.metadata.metadata_end() - 1);
+        out.push(Effect::Note { level: Level::Info, message: message.finish() });
         let ids = self.state.image.topics().map(|topic| topic.id);
         for id in ids.filter(|id| image.topic_by_id(*id).is_none()).collect::<Vec<TopicId>>() {
             self.apply_record(&Record::remove_topic(id), out);
         }
-        self.state.image = image;
+        *self.state.image_mut() = image;
         self.groups.topics_changed();
         self.brokers_changed(out);
         self.replicas.step_down_deposed(cx!(self, out));
@@ -177,6 +192,7 @@ impl Broker {
         self.apply_broker_settings(out);
         let cx = cx!(self, out);
         self.groups.configure_all(cx);
+        self.replicas.reschedule_compaction(cx);
         cx.image.topics().for_each(|topic| self.replicas.reconfigure(cx, &topic.name));
         self.route(out);
     }

@@ -12,6 +12,7 @@ use super::listener::{Listener, SecurityProtocol, parse_listeners, parse_protoco
 use super::roles::Roles;
 use super::security::SecuritySettings;
 use super::setting::{list, parse_bool};
+use super::share::ShareSettings;
 use super::table;
 use super::topic::{self, TopicSettings};
 use super::transaction::TransactionSettings;
@@ -41,6 +42,8 @@ pub struct BrokerSettings {
     pub server_log_max_bytes: i64,
     /// `server.log.files`: the number of rotated files to keep.
     pub server_log_files: i32,
+    /// Whether `server.log.format` is `json`.
+    pub server_log_is_json: bool,
     /// `num.partitions`: the default partition count of a new topic.
     pub num_partitions: i32,
     /// `default.replication.factor`.
@@ -89,12 +92,22 @@ pub struct BrokerSettings {
     pub log_flush_scheduler_interval_ms: i64,
     /// `log.cleaner.enable`: whether compaction runs.
     pub log_cleaner_enable: bool,
+    /// `log.cleaner.threads`: the number of logs that are compacted at once.
+    pub log_cleaner_threads: i32,
+    /// `log.cleaner.dedupe.buffer.size`: the memory limit for the key maps of all cleaner threads.
+    pub log_cleaner_dedupe_buffer_size: i64,
+    /// `log.cleaner.backoff.ms`: how often compacted logs are checked for work.
+    pub log_cleaner_backoff_ms: i64,
+    /// `log.cleaner.io.max.bytes.per.second`: the rate limit for all cleaner threads together.
+    pub log_cleaner_io_max_bytes_per_second: f64,
     /// `producer.id.expiration.ms`: how long the state of an idle producer is kept.
     pub producer_id_expiration_ms: i64,
     /// Quorum, inter-broker and replication settings.
     pub cluster: ClusterSettings,
     /// Consumer groups and their offsets.
     pub groups: GroupSettings,
+    /// Share groups, the share coordinator and dead letters.
+    pub share: ShareSettings,
     /// Transactions and their state log.
     pub transactions: TransactionSettings,
     /// TLS, SASL, the authorizer and quota windows.
@@ -262,6 +275,7 @@ impl BrokerSettings {
             server_log_dir: reader.text("server.log.dir"),
             server_log_max_bytes: reader.number("server.log.max.bytes")?,
             server_log_files: reader.number("server.log.files")?,
+            server_log_is_json: reader.raw("server.log.format") == Some("json"),
             num_partitions: reader.number("num.partitions")?,
             default_replication_factor: reader.number("default.replication.factor")?,
             auto_create_topics_enable: reader.boolean("auto.create.topics.enable")?,
@@ -286,9 +300,14 @@ impl BrokerSettings {
             log_retention_check_interval_ms: reader.number("log.retention.check.interval.ms")?,
             log_flush_scheduler_interval_ms: reader.number("log.flush.scheduler.interval.ms")?,
             log_cleaner_enable: reader.boolean("log.cleaner.enable")?,
+            log_cleaner_threads: reader.number("log.cleaner.threads")?,
+            log_cleaner_dedupe_buffer_size: reader.number("log.cleaner.dedupe.buffer.size")?,
+            log_cleaner_backoff_ms: reader.number("log.cleaner.backoff.ms")?,
+            log_cleaner_io_max_bytes_per_second: reader.number("log.cleaner.io.max.bytes.per.second")?,
             producer_id_expiration_ms: reader.number("producer.id.expiration.ms")?,
             cluster,
             groups: GroupSettings::read(raw)?,
+            share: ShareSettings::read(raw)?,
             transactions: TransactionSettings::read(raw)?,
             security,
             topic: placeholder_topic_settings(),

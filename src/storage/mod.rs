@@ -1,6 +1,6 @@
 //! [`LogManager`]: all partition logs of a node, across its log directories.
 //!
-//! The manager carries out the node's storage effects. Appends and index lookups, which only touch the page cache, are
+//! The manager carries out the node's storage effects. Appends and lookups that only touch the page cache are
 //! done at once. Work that may block is returned as a [`Job`]: the daemon runs jobs on threads, and the simulator runs
 //! them after seeded delays and may crash between any two.
 //!
@@ -13,22 +13,31 @@
 mod append;
 mod checkpoint;
 mod cleaner;
+mod compaction;
 mod delete;
 mod dir;
 mod flush;
 mod job;
+mod lookup;
+mod monitoring;
 mod moves;
 mod open;
 mod query;
 mod recover;
+mod roll;
 mod shutdown;
 mod strays;
+mod sweep;
+#[cfg(test)]
+mod tests;
 mod truncate;
 
 pub use append::Pass;
 pub use dir::LogDir;
 pub use job::{Job, JobResult, Worker};
+pub use monitoring::MetricsCursor;
 
+use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
 use crate::event::{Effect, Input, Level, LogName, Opened, StorageError};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
@@ -76,21 +85,21 @@ pub struct LogManager<D: Disk> {
     awaiting_sync: usize,
     /// Logs whose segments a job is reading, for compaction or for a move. A log has one such job at a time.
     busy: BTreeSet<LogId>,
-    /// When each pending compaction was scheduled.
-    compacting_since: BTreeMap<LogId, Millis>,
+    cleaner: compaction::Cleaner<D>,
     /// The target directory of each log that is moving.
     move_targets: BTreeMap<LogId, usize>,
     /// Future logs that have caught up and wait to be promoted.
     future_logs: BTreeMap<LogId, moves::FutureLog<D>>,
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
+    rolls: roll::Rolls,
     timers: Timers,
-    compaction_enabled: bool,
     /// No other node has replicas.
     is_standalone: bool,
     /// The clock that record timestamps are compared with. Delays use the monotonic `now` instead.
     record_clock: Millis,
     counters: StorageCounters,
+    changes: ChangeLog,
     out: Output<D>,
 }
 
@@ -151,20 +160,21 @@ impl<D: Disk> LogManager<D> {
             metadata_is_current: false,
             awaiting_sync: 0,
             busy: BTreeSet::new(),
-            compacting_since: BTreeMap::new(),
+            cleaner: compaction::Cleaner::default(),
             move_targets: BTreeMap::new(),
             future_logs: BTreeMap::new(),
             loaded: Vec::new(),
+            rolls: roll::Rolls::default(),
             timers: Timers {
                 checkpoint_delay_ms: CHECKPOINT_DELAY_MS,
                 checkpoint_at: None,
                 sweep_at: None,
                 retry_at: None,
             },
-            compaction_enabled: true,
             is_standalone: !settings.cluster.is_cluster(),
             record_clock: 0,
             counters: StorageCounters::default(),
+            changes: ChangeLog::default(),
             out: Output { inputs: Vec::new(), jobs: Vec::new(), log_events: Vec::new() },
         };
         manager.configure(settings);
@@ -180,7 +190,7 @@ impl<D: Disk> LogManager<D> {
 
     /// Applies the broker settings, at startup and after each change.
     pub fn configure(&mut self, settings: &BrokerSettings) {
-        self.compaction_enabled = settings.log_cleaner_enable;
+        self.cleaner.configure(settings);
         for dir in &mut self.dirs {
             let mut entries = settings.log_dirs.iter().zip(&self.real_paths);
             dir.cordoned = entries.any(|(entry, path)| *path == dir.path && settings.is_cordoned(entry));
@@ -204,9 +214,12 @@ impl<D: Disk> LogManager<D> {
                 pass.appends.push(append::PendingAppend { log, generation, base_offset, epoch, batch });
             }
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
-            Effect::Ask { token, question } => self.query(token, question),
+            Effect::Ask { token, question } => self.query(now, token, question),
+            Effect::Retain { log, generation, upto, tombstones }
+                if self.postpone_cleanup(log, generation, upto, tombstones) => {}
             Effect::Settings { ref settings } => {
                 self.configure(settings);
+                self.run_cleaner(now);
                 return Some(effect);
             }
             Effect::Reply { .. }
@@ -221,7 +234,9 @@ impl<D: Disk> LogManager<D> {
             _ => {
                 // Every other operation must see the appends that came before it.
                 self.write_appends(now, pass);
-                return self.change_log(now, effect);
+                let other = self.change_or_hold(now, effect);
+                self.run_cleaner(now);
+                return other;
             }
         }
         None
@@ -237,7 +252,6 @@ impl<D: Disk> LogManager<D> {
             }
             Effect::Carry { log, generation, dir } => self.start_move(log, generation, dir),
             Effect::Settle { log, generation } => self.promote_future_log(now, log, generation),
-            Effect::Delete { log } => self.delete(log),
             Effect::Configure { log, config } => {
                 if let Some(open) = self.entry(log).and_then(|entry| entry.log.as_mut()) {
                     open.configure(config);
@@ -246,10 +260,11 @@ impl<D: Disk> LogManager<D> {
             Effect::Trim { log, generation, start } => self.advance_log_start(log, generation, start),
             Effect::Retain { log, generation, upto, tombstones } => self.clean(now, log, generation, upto, tombstones),
             Effect::SaveProducers { log, generation, offset, bytes } => {
-                if let Ok((dir, open)) = self.open_log(log, generation)
-                    && let Err(error) = open.save_producers(offset, &bytes)
-                {
-                    self.disk_failed(dir, &error);
+                if let Ok((dir, open)) = self.open_log(log, generation) {
+                    match open.defer_save_producers(offset, bytes) {
+                        Ok(snapshot) => self.dirs[dir].tasks.push(flush::Task::Deferred(snapshot)),
+                        Err(error) => self.disk_failed(dir, &error),
+                    }
                 }
             }
             Effect::SaveEpochs { log, generation, epochs } => {
@@ -270,19 +285,29 @@ impl<D: Disk> LogManager<D> {
         match result.0 {
             Outcome::Opened(result) => self.opened(*result),
             Outcome::Foreign { dir, request } => self.found_foreign(now, dir, request),
-            Outcome::Flushed(result) => self.flushed(now, result),
+            Outcome::Flushed(result) => {
+                self.flushed(now, result);
+                self.queue_synced_logs(now);
+            }
+            Outcome::Rolled { log, id } => self.roll_files_created(now, log, id),
             Outcome::Copied(future) => self.copied(*future),
-            Outcome::Compacted { log, generation, result } => self.compacted(log, generation, result),
+            Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
             Outcome::Answer { token, answer } => self.out.inputs.push(Input::Answer { token, answer }),
+            Outcome::LookedUp(lookup) => self.looked_up(now, *lookup),
             Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
         }
+        self.run_cleaner(now);
         self.start_flushes();
     }
 
     /// When [`LogManager::tick`] is due.
     pub fn deadline(&self) -> Option<Millis> {
-        [self.timers.checkpoint_at, self.timers.sweep_at, self.timers.retry_at].into_iter().flatten().min()
+        [self.timers.checkpoint_at, self.timers.sweep_at, self.timers.retry_at, self.changes.deadline()]
+            .into_iter()
+            .flatten()
+            .chain(self.cleaner.deadline())
+            .min()
     }
 
     /// Writes checkpoints and removes deleted segments, as far as that is due.
@@ -296,6 +321,8 @@ impl<D: Disk> LogManager<D> {
         if self.timers.sweep_at.is_some_and(|at| at <= now) {
             self.sweep(now, now, None);
         }
+        self.run_cleaner(now);
+        self.out.log_events.extend(self.changes.take(now));
         self.start_flushes();
     }
 
@@ -324,7 +351,12 @@ impl<D: Disk> LogManager<D> {
 
     /// Every open log, with the index of its directory.
     pub fn logs(&self) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
-        (0..).zip(&self.entries).filter_map(|(id, entry)| {
+        self.logs_from(LogId(0))
+    }
+
+    /// As [`LogManager::logs`], from `first` on.
+    pub fn logs_from(&self, first: LogId) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
+        (first.0..).zip(self.entries.get(first.0 as usize..).unwrap_or_default()).filter_map(|(id, entry)| {
             let entry = entry.as_ref()?;
             Some((LogId(id), entry.dir, entry.log.as_ref()?))
         })

@@ -9,6 +9,9 @@ const KAFKA_SCHEMAS: &str = include_str!("schema.txt");
 /// Suffix of the title line of a message whose latest version Kafka declares but does not serve.
 const UNSTABLE: &str = " latest unstable";
 
+/// A field of ShareFetch v0, which Kafka has removed but still declares.
+const REMOVED_FIELD: &str = "      partition_max_bytes int32 0-0 default 0\n";
+
 /// Formats a declaration as in `schema.txt`.
 pub struct Describe(pub Kind);
 
@@ -102,6 +105,8 @@ fn default(field: &FieldInfo) -> String {
         Some("Some(Vec::new())") => "[]",
         Some(text) if text.ends_with("::default())") => "{}",
         Some("Some(Bytes::Borrowed(&[]))") => "\"\"",
+        // Kafka's default for records is always null, even where null cannot be encoded.
+        Some("Some(Records::Bytes(Vec::new().into()))") => "null",
         Some(text) => {
             let text = text.strip_prefix("Some(").and_then(|t| t.strip_suffix(')')).unwrap_or(text);
             let text = text.strip_prefix("Str::Borrowed(").and_then(|t| t.strip_suffix(')')).unwrap_or(text);
@@ -119,6 +124,9 @@ fn kafka_schemas() -> Vec<String> {
             Some(message) if line.starts_with(' ') => *message += &format!("{line}\n"),
             _ => messages.push(format!("{line}\n")),
         }
+    }
+    for message in messages.iter_mut().filter(|message| message.starts_with("request 78 ")) {
+        *message = message.replace(REMOVED_FIELD, "");
     }
     messages
 }

@@ -23,6 +23,7 @@ mod logs;
 mod playground;
 mod profile;
 mod ps;
+mod push;
 mod quorum;
 mod quota;
 mod release;
@@ -31,6 +32,7 @@ mod resume;
 mod top;
 mod topic;
 mod txn;
+mod ui;
 mod uninstall;
 mod user;
 mod version;
@@ -49,11 +51,13 @@ use std::time::Duration;
 const CONTENTS: &str = "\
 Getting started
   playground        run local test brokers: `kq playground -n 3`; kill, restart
+  ui                serve a web console for topics, records, groups and cluster health
 
 Topics and records
   topic             create, list, describe, alter, delete, trim, offsets, elect-leaders, move
   console-producer  write records: `kq console-producer -t orders`
   console-consumer  read records: `kq console-consumer -t orders --from-beginning`
+  push              deliver records to a URL: `kq push -t orders -g hooks --url URL`
 
 Groups and transactions
   group             list, describe, lag, seek, delete, delete-offsets, copy
@@ -127,6 +131,7 @@ enum Command {
     ConsoleProducer(Box<console_producer::ProducerArgs>),
     #[command(alias = "consume")]
     ConsoleConsumer(Box<console_consumer::ConsumerArgs>),
+    Push(Box<push::Args>),
     DumpLog(Box<dump_log::DumpArgs>),
     /// List and describe consumer groups, monitor their lag and reset their offsets
     #[command(alias = "groups", subcommand_required = true, arg_required_else_help = true)]
@@ -189,6 +194,7 @@ enum Command {
         verb: quota::Verb,
     },
     Playground(playground::Args),
+    Ui(ui::Args),
     Install(install::Args),
     Uninstall(uninstall::Args),
     Releases(releases::Args),
@@ -244,6 +250,9 @@ impl Cli {
             Command::ConsoleConsumer(args) => perform("console-consumer", args.story.settings(Format::Table), |ui| {
                 console_consumer::run(ui, ctx, &args)
             }),
+            Command::Push(args) => {
+                perform("push", args.verbosity.settings(Format::Table), |ui| push::run(ui, ctx, &args))
+            }
             Command::Group { verb } => verb.run(ctx),
             Command::Txn { verb } => verb.run(ctx),
             Command::Cluster { verb } => verb.run(ctx),
@@ -255,6 +264,7 @@ impl Cli {
             Command::Acl { verb } => verb.run(ctx),
             Command::Quota { verb } => verb.run(ctx),
             Command::Playground(args) => args.run(),
+            Command::Ui(args) => perform("ui", args.verbosity.settings(Format::Table), |ui| ui::run(ui, ctx, &args)),
             Command::Install(args) => perform("install", args.output.settings(), |ui| install::run(ui, &args)),
             Command::Uninstall(args) => {
                 perform("uninstall", args.story.settings(Format::Table), |ui| uninstall::run(ui, &args))

@@ -23,8 +23,10 @@ pub struct StorageWorkers {
 struct DirWorkers {
     flush_queue: Sender<Job<RealDisk>>,
     flusher: JoinHandle<()>,
+    roller: ThreadPool,
     recovery: ThreadPool,
     mover: ThreadPool,
+    time_lookups: ThreadPool,
 }
 
 impl StorageWorkers {
@@ -37,15 +39,17 @@ impl StorageWorkers {
             // Group commit: each round takes everything that was queued during the previous one.
             let flush = move || {
                 while let Ok(first) = jobs.recv() {
-                    mailbox.post(Completion::Storage(jobs.try_iter().fold(first, Job::merge).run()));
+                    mailbox.post(Completion::Storage(Box::new(jobs.try_iter().fold(first, Job::merge).run())));
                 }
             };
             let flusher = std::thread::Builder::new().name(format!("kqd-flush-{dir}")).spawn(flush);
             Ok(DirWorkers {
                 flush_queue,
                 flusher: flusher.map_err(|e| format!("cannot start a thread: {e}"))?,
+                roller: ThreadPool::new(&format!("kqd-roll-{dir}"), 1),
                 recovery: ThreadPool::new(&format!("kqd-open-{dir}"), recovery_threads),
                 mover: ThreadPool::new(&format!("kqd-move-{dir}"), 1),
+                time_lookups: ThreadPool::new(&format!("kqd-time-{dir}"), 1),
             })
         };
         let workers = StorageWorkers {
@@ -61,6 +65,7 @@ impl StorageWorkers {
 
     pub fn configure(&self, settings: &BrokerSettings) {
         self.readers.set_thread_limit(usize::try_from(settings.num_io_threads).unwrap_or(1));
+        self.cleaner.set_thread_limit(usize::try_from(settings.log_cleaner_threads).unwrap_or(1));
     }
 
     /// The threads for blocking reads.
@@ -72,14 +77,16 @@ impl StorageWorkers {
         let pool = match job.worker() {
             // Sending fails only after the flusher panicked. Nothing more is acknowledged then.
             Worker::Flusher(dir) => return drop(self.dirs[dir].flush_queue.send(job)),
+            Worker::Roller(dir) => &self.dirs[dir].roller,
             Worker::Recovery(dir) => &self.dirs[dir].recovery,
             Worker::Mover(dir) => &self.dirs[dir].mover,
             Worker::Cleaner => &self.cleaner,
             Worker::Reader => &self.readers,
+            Worker::TimeLookup(dir) => &self.dirs[dir].time_lookups,
             Worker::Validator => &self.validators,
         };
         let mailbox = self.mailbox.clone();
-        pool.run(move || mailbox.post(Completion::Storage(job.run())));
+        pool.run(move || mailbox.post(Completion::Storage(Box::new(job.run()))));
     }
 
     /// Waits for the jobs that [block shutdown](Worker::blocks_shutdown).

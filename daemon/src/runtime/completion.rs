@@ -1,8 +1,10 @@
 //! The results that worker threads post to the event loop.
 
+use crate::admin::connections::HttpResponse;
 use crate::admin::reload::ConfigRead;
 use crate::disk::RealDisk;
 use crate::net::peers::LoginResult;
+use crate::net::threads::NetworkResult;
 use kq::event::{PeerChannel, ZkEvent};
 use kq::log::DiskError;
 use kq::storage::JobResult;
@@ -11,7 +13,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 pub enum Completion {
-    Storage(JobResult<RealDisk>),
+    Storage(Box<JobResult<RealDisk>>),
+    Network(NetworkResult),
     /// The file range that a connection waits for is in the page cache, or cannot be read.
     Warmed {
         conn: ConnId,
@@ -34,4 +37,6 @@ pub enum Completion {
     Login(LoginResult),
     ZooKeeper(ZkEvent),
     Config(ConfigRead),
+    /// The encoded page of a scrape.
+    Metrics(HttpResponse),
 }

@@ -2,7 +2,9 @@
 
 use super::contexts::{Contexts, Target};
 use super::relay::{Buffers, End, OnHandshake, Relay, Socket};
+use crate::logging::LogLimit;
 use crate::runtime::mailbox::Mailbox;
+use kq::event::Level;
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 use rustix::fd::OwnedFd;
@@ -12,12 +14,11 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, Connection, ServerConnection};
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fmt, io, thread};
 
-/// There is one thread for each core, up to this number.
-const THREADS_MAX: usize = 8;
 /// Maximum number of events per `epoll_wait` call.
 const EVENTS_MAX: usize = 256;
 /// Handshake steps per pass. One can take a millisecond, during which established connections wait.
@@ -30,12 +31,18 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval between checks for changed store files.
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
-/// Each thread logs a failure once per interval, and at most this many different ones.
-const LOGGED_FAILURES_MAX: usize = 20;
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// A relay's epoll tokens are twice its id plus the index of the socket.
 const SOCKETS: [Socket; 2] = [Socket::Tcp, Socket::Local];
 const MAILBOX: u64 = u64::MAX;
+
+/// Anyone who reaches the port can cause a failure.
+static FAILURES: LogLimit = LogLimit::new();
+static FAILED_HANDSHAKES: AtomicU64 = AtomicU64::new(0);
+
+/// Number of handshakes in this process that ended with an error.
+pub(crate) fn failed_handshakes() -> u64 {
+    FAILED_HANDSHAKES.load(Ordering::Relaxed)
+}
 
 /// Hands connections to the TLS threads, which start on first use. Clones share the threads.
 #[derive(Clone, Default)]
@@ -46,7 +53,8 @@ pub struct Relays {
 #[derive(Default)]
 struct Shared {
     contexts: Contexts,
-    threads_max: usize,
+    /// There is one thread even if this is 0.
+    threads_max: AtomicUsize,
     /// The threads' mailboxes, least recently used first.
     threads: Mutex<VecDeque<Mailbox<Relay>>>,
     /// Every relay holds a reference.
@@ -61,11 +69,12 @@ impl fmt::Debug for Relays {
 
 impl Relays {
     pub fn new(contexts: Contexts) -> Relays {
-        let threads_max = match contexts.is_empty() {
-            true => 0,
-            false => thread::available_parallelism().map_or(1, |cores| cores.get().min(THREADS_MAX)),
-        };
-        Relays { shared: Arc::new(Shared { contexts, threads_max, ..Shared::default() }) }
+        Relays { shared: Arc::new(Shared { contexts, ..Shared::default() }) }
+    }
+
+    /// Sets the number of threads up to which new connections start another one. Running threads stay in use.
+    pub(crate) fn set_thread_limit(&self, threads_max: usize) {
+        self.shared.threads_max.store(threads_max, Ordering::Relaxed);
     }
 
     /// Takes over an accepted non-blocking socket, and returns the event loop's end. `on_handshake` gets the subject
@@ -125,7 +134,8 @@ impl Relays {
         set_socket_send_buffer_size(&relay_end, PAIR_BUFFER_BYTES)?;
         set_socket_send_buffer_size(&loop_end, PAIR_BUFFER_BYTES)?;
         let mut threads = self.shared.threads.lock().unwrap_or_else(PoisonError::into_inner);
-        let reused = if threads.len() < self.shared.threads_max { None } else { threads.pop_front() };
+        let threads_max = self.shared.threads_max.load(Ordering::Relaxed);
+        let reused = if threads.len() < threads_max { None } else { threads.pop_front() };
         let mailbox = match reused {
             Some(mailbox) => mailbox,
             None => Worker::spawn(threads.len())?,
@@ -150,8 +160,6 @@ struct Worker {
     /// Relays that are closed at the given time if they still need a timeout, earliest first.
     deadlines: VecDeque<(Instant, u64)>,
     buffers: Buffers,
-    /// Recently logged failures, oldest first.
-    logged: VecDeque<(Instant, String)>,
 }
 
 impl Worker {
@@ -165,7 +173,6 @@ impl Worker {
             next_id: 0,
             deadlines: VecDeque::new(),
             buffers: Buffers::default(),
-            logged: VecDeque::new(),
         };
         thread::Builder::new().name(format!("kqd-tls-{number}")).spawn(move || worker.run())?;
         Ok(mailbox)
@@ -199,7 +206,7 @@ impl Worker {
                 epoll::add(&self.epoll, relay.fd(socket), token(id, socket), relay.interest(socket))
             });
             if let Err(error) = registered {
-                self.log(relay.describe(&format!("cannot register it with epoll: {error}")));
+                FAILURES.log(Level::Warn, &relay.describe(&format!("cannot register it with epoll: {error}")));
                 continue;
             }
             if relay.needs_timeout() {
@@ -250,19 +257,18 @@ impl Worker {
     }
 
     fn close(&mut self, id: u64, end: End) {
-        if let (Some(relay), End::Failed(why)) = (self.relays.remove(&id), end) {
-            self.log(relay.describe(&why));
-        }
-    }
-
-    /// Logs a failure. Anyone who reaches the port can cause one, so repeated and excess ones are logged at DEBUG.
-    fn log(&mut self, message: String) {
-        self.logged.retain(|(at, _)| at.elapsed() < LOG_INTERVAL);
-        if self.logged.len() >= LOGGED_FAILURES_MAX || self.logged.iter().any(|(_, logged)| *logged == message) {
-            tracing::debug!("{message}");
-        } else {
-            tracing::warn!("{message}");
-            self.logged.push_back((Instant::now(), message));
+        let Some(relay) = self.relays.remove(&id) else { return };
+        match end {
+            End::Closed => {}
+            End::Interrupted => {
+                let why = "the peer disconnected during the handshake (hint: unless it is stopping, check that its \
+                           listener uses TLS)";
+                FAILURES.log(Level::Info, &relay.describe(why));
+            }
+            End::Failed(why) => {
+                FAILED_HANDSHAKES.fetch_add(u64::from(relay.is_handshaking()), Ordering::Relaxed);
+                FAILURES.log(Level::Warn, &relay.describe(&why));
+            }
         }
     }
 }

@@ -54,9 +54,13 @@ impl ReplicaManager {
     /// Appends a marker or a coordinator's batch, which have no sequence to check. Returns the offset after it.
     pub fn append_internal(&mut self, cx: &mut Cx<'_, '_>, log: LogId, batch: Vec<u8>) -> Result<Offset, ErrorCode> {
         let header = BatchHeader::peek(&batch).expect("the broker builds valid batches");
-        let leader = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader_mut()?;
+        let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let (topic, size) = (hosted.name.topic_id, batch.len());
+        let leader = hosted.leader_mut()?;
         let accepted = leader.accept_internal(cx.now, &header, &batch);
-        Ok(append(cx, leader, accepted, &header, batch.into()).end)
+        let end = append(cx, leader, accepted, &header, batch.into()).end;
+        self.traffic.count_accepted(topic, accepted, size);
+        Ok(end)
     }
 
     /// Validates a producer's batch and appends it. `validation` is the result for a batch that needed a codec. A
@@ -68,6 +72,30 @@ impl ReplicaManager {
         acks: i16,
         batch: Option<Cow<'a, [u8]>>,
         validation: Option<ValidationResult>,
+    ) -> Result<AppendInfo, BatchRejection> {
+        self.check_and_append(cx, log, acks, batch, validation, batch::check_produced)
+    }
+
+    /// Like [`ReplicaManager::append_produced`], for a batch whose checksum and header were checked for its summary.
+    pub(crate) fn append_summarized<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        log: LogId,
+        acks: i16,
+        batch: Option<Cow<'a, [u8]>>,
+        validation: Option<ValidationResult>,
+    ) -> Result<AppendInfo, BatchRejection> {
+        self.check_and_append(cx, log, acks, batch, validation, BatchHeader::peek)
+    }
+
+    fn check_and_append<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        log: LogId,
+        acks: i16,
+        batch: Option<Cow<'a, [u8]>>,
+        validation: Option<ValidationResult>,
+        check: fn(&[u8]) -> Result<BatchHeader, RecordError>,
     ) -> Result<AppendInfo, BatchRejection> {
         let now = cx.now;
         let next_producer_id = cx.image.next_producer_id();
@@ -88,7 +116,7 @@ impl ReplicaManager {
         let Some(bytes) = batch else {
             return Err(BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
         };
-        let header = batch::check_produced(&bytes)?;
+        let header = check(&bytes)?;
         if header.is_transactional() && !header.has_producer() {
             return Err(BatchRejection::new(ErrorCode::InvalidRecord, "a transactional batch needs a producer id"));
         }
@@ -115,9 +143,11 @@ impl ReplicaManager {
         {
             return Err(code.into());
         }
+        let (topic, size) = (hosted.name.topic_id, bytes.len());
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept(now, &header)?;
         let mut info = append(cx, leader, accepted, &header, bytes);
+        self.traffic.count_accepted(topic, accepted, size);
         if settings.timestamp_type != TimestampType::LogAppendTime {
             info.timestamp = -1;
         }

@@ -1,6 +1,7 @@
 //! [`ReplicaManager`]: this node's replicas, their leader or follower state, and the operations that wait on them.
 
 mod append;
+mod cleanup;
 mod damage;
 mod delayed;
 mod follower;
@@ -13,6 +14,7 @@ mod partition;
 mod pre_leadership;
 mod rejected_sequences;
 mod replication;
+mod traffic;
 mod transactions;
 
 pub use append::{AppendInfo, BatchRejection, validation_rules};
@@ -48,12 +50,14 @@ pub struct ReplicaManager {
     resignations: isr_self_removal::Resignations,
     pre_leadership_batches: pre_leadership::PreLeadershipBatches,
     rejected_sequences: RejectedSequences,
+    traffic: traffic::Traffic,
     flush_watch: BTreeSet<(Millis, LogId)>,
     retention_at: Option<Millis>,
     /// When retention is due, if the next pass only expires idle producers.
     postponed_retention: Option<Millis>,
     /// Index of the log at which the retention pass resumes.
     retention_cursor: usize,
+    compaction: cleanup::CompactionChecks,
     /// When to retry logs that failed to open for lack of space.
     reopen_at: Option<Millis>,
 }
@@ -66,7 +70,7 @@ impl ReplicaManager {
     pub fn deadline(&self) -> Option<Millis> {
         let flush = self.flush_watch.first().map(|(at, _)| *at);
         let timers = [self.replication.deadline(), self.proposals.deadline(), self.dirs.deadline()];
-        [flush, self.retention_at, self.reopen_at].into_iter().chain(timers).flatten().min()
+        [flush, self.retention_at, self.compaction.deadline(), self.reopen_at].into_iter().chain(timers).flatten().min()
     }
 
     /// Runs due timers.
@@ -74,6 +78,9 @@ impl ReplicaManager {
         self.flush_due(cx);
         if self.retention_at.is_some_and(|at| at <= cx.now) {
             self.apply_retention(cx);
+        }
+        if self.compaction.deadline().is_some_and(|at| at <= cx.now) {
+            self.check_compaction(cx);
         }
         if self.reopen_at.is_some_and(|at| at <= cx.now) {
             self.retry_failed_opens(cx);
@@ -92,7 +99,8 @@ impl ReplicaManager {
 
     /// Whether any log is being opened, truncated or moved.
     pub fn is_opening_logs(&self) -> bool {
-        self.all_hosted().any(|(_, hosted)| matches!(hosted.state, State::Opening))
+        // Logs open in order, so the search ends at once from this side.
+        self.hosted.iter().rev().flatten().any(|hosted| matches!(hosted.state, State::Opening))
     }
 
     /// The log of a partition, if this node has a replica.

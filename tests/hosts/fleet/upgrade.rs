@@ -75,6 +75,17 @@ fn transactions(stage: &Stage) {
     patch_kqd(&local, other, feature);
     with(upgrade, "--dry-run").exits_with(0);
 
+    // The same check covers share groups and security records.
+    patch_kqd(&local, "share.version", "share.unknown");
+    stage.kq(&["feature", "upgrade", "-C", "prod", "share.version=1"]).exits_with(0);
+    stage.kq(&upgrade).exits_with(3).prints("does not support share groups");
+    patch_kqd(&local, "share.unknown", "share.version");
+    patch_kqd(&local, "kq.security.records", "kq.security.unknown");
+    patch_kqd(&local, "kqd_security_entries", "kqd_security_unknown");
+    with(upgrade, "--dry-run").exits_with(0);
+    stage.kq(&["quota", "set", "-C", "prod", "--user", "bob", "producer_byte_rate=1024"]).exits_with(0);
+    stage.kq(&upgrade).exits_with(3).prints("does not support ACLs, quotas and SCRAM users");
+
     stage.write("record", "one\n");
     let produce = ["console-producer", "-C", "prod", "-t", "java", "--file", "record", "--transactional-id", "t"];
     stage.kq(&produce).exits_with(0);

@@ -4,8 +4,10 @@
 mod disk;
 mod elections;
 mod full;
+mod monitoring;
 mod producers;
 mod rules;
+mod share;
 mod throttles;
 mod transactions;
 pub mod world;

@@ -6,8 +6,10 @@
 
 pub mod admin_user;
 pub mod daemons;
+pub mod diagnostics;
 pub mod election;
 pub mod facts;
+pub mod features;
 pub mod health;
 pub mod inspect;
 pub mod link;
@@ -17,7 +19,6 @@ pub mod metrics;
 pub mod rebalance;
 pub mod service;
 pub mod tail;
-pub mod transactions;
 pub mod zookeeper;
 
 pub use link::Link;
@@ -103,6 +104,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         inspect::Tune::NAME => one::<inspect::Tune>(question, link),
         inspect::Clock::NAME => one::<inspect::Clock>(question, link),
         metrics::ReadMetrics::NAME => one::<metrics::ReadMetrics>(question, link),
+        diagnostics::ReadDiagnostic::NAME => one::<diagnostics::ReadDiagnostic>(question, link),
         tail::Tail::NAME => one::<tail::Tail>(question, link),
         service::InspectConfig::NAME => one::<service::InspectConfig>(question, link),
         service::RecordConfig::NAME => one::<service::RecordConfig>(question, link),
@@ -121,8 +123,8 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         zookeeper::DeleteZnodes::NAME => one::<zookeeper::DeleteZnodes>(question, link),
         membership::ChangeMembership::NAME => one::<membership::ChangeMembership>(question, link),
         rebalance::Rebalance::NAME => one::<rebalance::Rebalance>(question, link),
-        transactions::TransactionsEnabled::NAME => one::<transactions::TransactionsEnabled>(question, link),
-        transactions::PredatesTransactions::NAME => one::<transactions::PredatesTransactions>(question, link),
+        features::FeaturesInUse::NAME => one::<features::FeaturesInUse>(question, link),
+        features::MissingFeatures::NAME => one::<features::MissingFeatures>(question, link),
         other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }
 }

@@ -1,0 +1,74 @@
+//! DeleteShareGroupState (86), v0. A group coordinator deletes the state of share-partitions.
+
+use super::share_state::{Outcome, Topics, submit};
+use super::{Api, Context};
+use crate::broker::{Broker, respond};
+use crate::event::Effect;
+use crate::message;
+use crate::share::StateCommand;
+use crate::types::Uuid;
+use crate::wire::Str;
+
+pub enum DeleteShareGroupState {}
+
+impl Api for DeleteShareGroupState {
+    const KEY: i16 = 86;
+    const NAME: &'static str = "DeleteShareGroupState";
+    const SERVED: (i16, i16) = (0, 0);
+    type Request<'a> = DeleteShareGroupStateRequest<'a>;
+    type Response<'a> = DeleteShareGroupStateResponse<'a>;
+}
+
+message! {
+    DeleteShareGroupStateRequest<'a>: key 86, versions 0..=0, flexible 0;
+    struct DeleteShareGroupStateRequest<'a> {
+        group_id: Str<'a> [0..],
+        topics: Vec<DeleteStateData> [0..],
+    }
+    struct DeleteStateData {
+        topic_id: Uuid [0..],
+        partitions: Vec<PartitionData> [0..],
+    }
+    struct PartitionData {
+        partition: i32 [0..],
+    }
+}
+
+message! {
+    DeleteShareGroupStateResponse<'a>: key 86, versions 0..=0, flexible 0;
+    struct DeleteShareGroupStateResponse<'a> {
+        results: Vec<DeleteStateResult<'a>> [0..],
+    }
+    struct DeleteStateResult<'a> {
+        topic_id: Uuid [0..],
+        partitions: Vec<PartitionResult<'a>> [0..],
+    }
+    struct PartitionResult<'a> {
+        partition: i32 [0..],
+        error_code: i16 [0..],
+        error_message: Option<Str<'a>> [0.., null 0..],
+    }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: DeleteShareGroupStateRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let entry = |data: &PartitionData| (data.partition, Ok(StateCommand::Delete));
+    let topics = request.topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().map(entry).collect()));
+    let then = move |_: &Broker, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>| {
+        let results = topics.into_iter().map(|(topic_id, partitions)| DeleteStateResult {
+            topic_id,
+            partitions: partitions.into_iter().map(partition_result).collect(),
+        });
+        to.send(&DeleteShareGroupStateResponse { results: results.collect() }, out);
+    };
+    submit(broker, &request.group_id, topics.collect(), respond(then), out);
+}
+
+fn partition_result((partition, outcome): (i32, Outcome)) -> PartitionResult<'static> {
+    PartitionResult { partition, error_code: outcome.error_code, error_message: outcome.error_message }
+}
