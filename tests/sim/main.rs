@@ -292,6 +292,7 @@ fn quorum_last_half() {
 ///   inherit that topic's checkpoint entries.
 /// - 3328, 9452: a leftover directory has the name of a log that is in another log directory, which may be missing.
 /// - 7316: a loading coordinator reports success to the heartbeat of a classic member that has expired.
+/// - 1322: one shard loads so slowly that the silent members of another expire during the audit.
 /// - 4750, 5958: a replica moves to a disk that is then replaced. It recovers with `--accept-lost-logs`.
 #[test]
 fn seeds_that_failed_once() {
@@ -301,7 +302,9 @@ fn seeds_that_failed_once() {
     for seed in [1_467, 3_328, 4_291, 4_370, 6_319, 7_995, 9_452] {
         run_seed(DATA, seed, Verbosity::Quiet);
     }
-    run_seed(GROUPS, 7_316, Verbosity::Quiet);
+    for seed in [1_322, 7_316] {
+        run_seed(GROUPS, seed, Verbosity::Quiet);
+    }
     for seed in [4_750, 5_958] {
         run_seed(TRANSACTIONS, seed, Verbosity::Quiet);
     }

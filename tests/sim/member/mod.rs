@@ -22,6 +22,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const COORDINATOR_VERSION: i16 = 4;
 const METADATA_VERSION: i16 = 12;
+/// The shortest session timeout of a classic member. Slow runs multiply it by their pace.
+pub const CLASSIC_SESSION_TIMEOUT_MS_MIN: i32 = 200;
 /// Minimum interval between a member's actions, in milliseconds. Slow runs multiply it by their pace.
 const HEARTBEAT_MS: Millis = 25;
 /// One in this many actions injects a fault.
@@ -174,7 +176,7 @@ impl Member {
             is_mixed: false,
             instance: None,
             versions,
-            session_timeout_ms: 200 + (bits >> 8 & 127) as i32,
+            session_timeout_ms: CLASSIC_SESSION_TIMEOUT_MS_MIN + (bits >> 8 & 127) as i32,
             rebalance_timeout_ms: 330 + (bits >> 16 & 127) as i32,
             subscription: BTreeSet::new(),
             pattern: None,

@@ -11,7 +11,7 @@ use super::{AnyClient, SETTINGS, SETTLE_MS_MAX, World};
 use crate::admin::Admin;
 use crate::auditor::Auditor;
 use crate::client::Topic;
-use crate::member::{CONSUMER_SESSION_TIMEOUT_MS, Member, Pattern, Protocol, Style};
+use crate::member::{CLASSIC_SESSION_TIMEOUT_MS_MIN, CONSUMER_SESSION_TIMEOUT_MS, Member, Pattern, Protocol, Style};
 use crate::oracle::groups::TopicPartition;
 use crate::oracle::offsets::RETENTION_MS;
 use crate::oracle::{Cleanup, Durability};
@@ -171,8 +171,11 @@ impl World {
         if !self.start() {
             return self.oracle.violated("the node does not restart".to_owned());
         }
+        let started_at = self.now;
         let after = self.audit();
-        if is_same && before != after && self.oracle.violation.is_none() {
+        // The members are silent, so those of a loaded shard expire if the audit waits long for another shard.
+        let is_in_time = self.now - started_at < Millis::from(CLASSIC_SESSION_TIMEOUT_MS_MIN) * self.pace;
+        if is_same && is_in_time && before != after && self.oracle.violation.is_none() {
             let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
             let differs = before.iter().find(|(question, answer)| after.get(*question) != Some(answer));
             let differs = differs.map(|(question, answer)| (question, answer, after.get(question)));
