@@ -4,6 +4,7 @@
 //! so the append path never takes the cache's lock.
 
 use super::handle::{Handle, lock};
+use crate::runtime::thread_pool::ThreadPool;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,10 +12,14 @@ use std::sync::{Arc, LazyLock, Mutex, Weak};
 
 /// The descriptor limit divided by this number is the cache's capacity. The rest is left for connections.
 const FD_LIMIT_DIVISOR: u64 = 2;
+/// The capacity divided by this number limits the descriptors that wait to be closed in the background.
+const CLOSING_DIVISOR: usize = 8;
 
 pub(super) struct FileCache {
     /// The number of open files. It is exceeded only while no file can be closed.
     capacity: usize,
+    /// Every descriptor that waits to be closed in the background holds a reference.
+    closing: Arc<()>,
     state: Mutex<State>,
 }
 
@@ -30,7 +35,7 @@ struct State {
 
 impl FileCache {
     pub fn new(capacity: usize) -> Arc<FileCache> {
-        Arc::new(FileCache { capacity, state: Mutex::default() })
+        Arc::new(FileCache { capacity, closing: Arc::default(), state: Mutex::default() })
     }
 
     /// The cache of this process, sized from the descriptor limit at the first call.
@@ -54,6 +59,15 @@ impl FileCache {
                 Err(Errno::MFILE | Errno::NFILE) if self.close_one(fd_limit()) => {}
                 result => return result,
             }
+        }
+    }
+
+    /// Closes an unlinked file on `reaper`, or at once if too many are waiting. Otherwise the removal of a large topic
+    /// would use up the descriptors.
+    pub fn close_on(&self, reaper: &ThreadPool, file: impl Send + 'static) {
+        if Arc::strong_count(&self.closing) <= self.capacity / CLOSING_DIVISOR {
+            let counted = Arc::clone(&self.closing);
+            reaper.run(move || drop((file, counted)));
         }
     }
 
@@ -179,6 +193,19 @@ mod tests {
         close_all(&cache);
         replace("closed");
         assert_eq!((read(&open), read(&closed)), (Ok("open".to_owned()), Err(DiskErrorKind::NotFound)));
+    }
+
+    #[test]
+    fn a_stalled_reaper_holds_a_limited_number_of_descriptors() {
+        let (cache, reaper) = (FileCache::new(4 * CLOSING_DIVISOR), ThreadPool::new("reaper", 1));
+        let (resume, stalled) = std::sync::mpsc::channel();
+        reaper.run(move || stalled.recv().unwrap());
+        let file = Arc::new(tempfile::tempfile().unwrap());
+        (0..100).for_each(|_| cache.close_on(&reaper, Arc::clone(&file)));
+        assert_eq!(Arc::strong_count(&file), 1 + 4);
+        resume.send(()).unwrap();
+        reaper.drain();
+        assert_eq!((Arc::strong_count(&file), Arc::strong_count(&cache.closing)), (1, 1));
     }
 
     #[test]

@@ -242,7 +242,7 @@ impl Handle {
     fn close(&self, file: Arc<File>, location: &Location) {
         self.dir.cache.remove(self.id);
         if location.is_unlinked {
-            self.dir.reaper.run(move || drop(file));
+            self.dir.cache.close_on(&self.dir.reaper, file);
         }
     }
 

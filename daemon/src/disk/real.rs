@@ -137,7 +137,7 @@ impl Disk for RealDisk {
         let unlink = || rustix::fs::unlinkat(&self.dir.fd, path, AtFlags::empty());
         self.dir.unlinking(path, unlink).map_err(|e| disk_error(e, "remove", &self.dir.path.join(path)))?;
         if let Some(held) = held {
-            self.dir.reaper.run(move || drop(held));
+            self.dir.cache.close_on(&self.dir.reaper, held);
         }
         Ok(())
     }
