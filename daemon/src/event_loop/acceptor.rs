@@ -4,6 +4,7 @@ use super::{EventLoop, KIND_HTTP, KIND_LISTENER, ListenSocket};
 use crate::admin::http::HttpStep;
 use crate::net::connection::index_of;
 use crate::net::inbound::Inbound;
+use crate::net::listener::begin_listening;
 use crate::net::peers::configure_peer_socket;
 use crate::runtime::timers::Timer;
 use kq::config::BrokerSettings;
@@ -11,8 +12,8 @@ use kq::event::Peer;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::io::Errno;
-use rustix::net::sockopt::{set_socket_keepalive, set_socket_reuseaddr, set_tcp_congestion, set_tcp_nodelay};
-use rustix::net::{SocketFlags, acceptfrom_with, listen};
+use rustix::net::sockopt::{set_socket_keepalive, set_tcp_congestion, set_tcp_nodelay};
+use rustix::net::{SocketFlags, acceptfrom_with};
 use rustix::process::{Resource, getrlimit};
 use std::net::{IpAddr, SocketAddr};
 
@@ -51,10 +52,8 @@ impl EventLoop {
             }
             let changed = match open {
                 true => {
-                    // The first call to `listen` opens the port.
-                    let opened = set_socket_reuseaddr(&socket.socket, true);
-                    if let Err(e) = opened.and_then(|()| listen(&socket.socket, socket.backlog)) {
-                        executor.fatal = Some(format!("cannot listen for clients: {e}"));
+                    if let Err(why) = begin_listening(&socket.socket, socket.backlog) {
+                        executor.fatal = Some(why);
                         return;
                     }
                     let data = EventData::new_u64(KIND_LISTENER | i as u64);

@@ -48,6 +48,19 @@ pub fn bind_all(host: &str, port: u16, sizes: SocketSizes) -> Result<Bound, Stri
     }
 }
 
+/// Opens the port of a socket that was bound without a backlog.
+///
+/// # Errors
+/// Like [`bind_all`], because another process may have taken the port meanwhile.
+pub fn begin_listening(socket: &OwnedFd, backlog: i32) -> Result<(), String> {
+    set_socket_reuseaddr(socket, true).and_then(|()| listen(socket, backlog)).map_err(|errno| {
+        match getsockname(socket).and_then(SocketAddr::try_from) {
+            Ok(address) => Failure::Address(address, errno).text("", address.port()),
+            Err(_) => format!("cannot listen for clients: {errno}"),
+        }
+    })
+}
+
 enum Failure {
     Resolve(String),
     Address(SocketAddr, Errno),
@@ -119,7 +132,6 @@ fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
 fn open(address: SocketAddr, both_families: bool, sizes: SocketSizes) -> Result<(OwnedFd, u16), Errno> {
     let family = if address.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
     let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)?;
-    set_socket_reuseaddr(&socket, true)?;
     if address.is_ipv6() {
         set_ipv6_v6only(&socket, !both_families)?;
     }
@@ -130,10 +142,14 @@ fn open(address: SocketAddr, both_families: bool, sizes: SocketSizes) -> Result<
     if let Some(bytes) = sizes.send {
         set_socket_send_buffer_size(&socket, bytes)?;
     }
-    bind(&socket, &address)?;
+    // If a socket binds with SO_REUSEADDR, others can bind the port too until it listens. So one that listens later
+    // uses the option only if it must, because of an earlier process's connections.
+    if sizes.backlog.is_some() || bind(&socket, &address).is_err() {
+        set_socket_reuseaddr(&socket, true)?;
+        bind(&socket, &address)?;
+    }
     match sizes.backlog {
         Some(backlog) => listen(&socket, backlog)?,
-        // With SO_REUSEADDR, another socket could bind the port until this one listens.
         None => set_socket_reuseaddr(&socket, false)?,
     }
     let port = SocketAddr::try_from(getsockname(&socket)?).map_or(address.port(), |bound| bound.port());
@@ -190,6 +206,19 @@ mod tests {
         let bound = bind_all("", 0, SIZES).unwrap();
         assert_eq!(bound.sockets.len(), 1);
         TcpStream::connect(("127.0.0.1", bound.port)).unwrap();
+    }
+
+    #[test]
+    fn a_port_that_opens_later_is_reserved_or_named_when_it_is_lost() {
+        let later = SocketSizes { backlog: None, ..SIZES };
+        let bound = bind_all("127.0.0.1", 0, later).unwrap();
+        let in_use = format!("port {} is in use", bound.port);
+        for sizes in [SIZES, later] {
+            assert!(bind_all("127.0.0.1", bound.port, sizes).unwrap_err().contains(&in_use));
+        }
+        set_socket_reuseaddr(&bound.sockets[0], true).unwrap();
+        let _other = bind_all("127.0.0.1", bound.port, SIZES).unwrap();
+        assert!(begin_listening(&bound.sockets[0], 8).unwrap_err().contains(&in_use));
     }
 
     #[test]
