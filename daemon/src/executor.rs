@@ -50,8 +50,6 @@ pub struct EffectExecutor {
     pub network: NetworkThreads,
     /// The TLS stores and threads.
     pub relays: Relays,
-    /// Finished TLS handshakes, with the subjects of the clients' certificates.
-    pub handshakes: Vec<(ConnId, Option<String>)>,
     /// The ZooKeeper client, if metadata is stored there.
     pub zookeeper: Option<ZooKeeper>,
     pub storage: LogManager<RealDisk>,
@@ -104,7 +102,6 @@ impl EffectExecutor {
             peers: Peers::default(),
             network: NetworkThreads::new(&settings, mailbox.clone(), relays.clone()),
             relays: relays.clone(),
-            handshakes: Vec::new(),
             zookeeper,
             storage,
             workers,
@@ -234,7 +231,7 @@ impl EffectExecutor {
             }
             Completion::Network(result) => self.network.complete(result),
             Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
-            Completion::Handshake { conn, subject } => self.handshakes.push((conn, subject)),
+            Completion::Handshake(result) => self.network.complete_handshake(result),
             Completion::Login(result) => self.peers.continue_login(self.now, result),
             Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),
             Completion::Config(read) => self.config_reader.complete(read),

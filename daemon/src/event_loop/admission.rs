@@ -6,14 +6,14 @@ use crate::logging::LogLimit;
 use crate::net::admission::Admission;
 use crate::net::buffer_pool::BUFFER_BYTES;
 use crate::net::connection::index_of;
-use crate::runtime::completion::Completion;
+use crate::net::outbound::Transport;
 use crate::runtime::timers::Timer;
 use kq::config::security::ListenerSecurity;
 use kq::event::Level;
 use kq::types::{ConnId, Millis};
-use rustix::event::epoll::{self, EventData};
 use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// Minimum time until a delayed connection is checked against the quota again.
 const RETRY_MS_MIN: Millis = 50;
@@ -44,32 +44,43 @@ impl EventLoop {
         if self.listener_security(listener).is_none_or(|security| security.tls.is_none()) {
             return self.begin_login(id, listener);
         }
-        self.set_admission(id, Admission::Handshake);
         if let Err(error) = self.begin_handshake(id, listener, ip) {
+            self.set_admission(id, Admission::Delayed);
             self.disconnected.push(id);
-            self.pause_accepting(&format!("cannot start TLS for a connection: {error} (hint: raise the nofile limit)"));
+            return self.pause_accepting(&format!("cannot start TLS for a connection: {error}"));
         }
+        self.set_admission(id, Admission::Handshake);
     }
 
-    /// Continues with the connections whose TLS handshake has succeeded.
-    pub(super) fn finish_handshakes(&mut self) {
-        for (id, subject) in std::mem::take(&mut self.executor.handshakes) {
-            let Some((listener, ip)) = self.origin(id) else { continue };
-            // On SASL_SSL, the principal comes from SASL.
-            let security = self.listener_security(listener).filter(|security| security.sasl.is_none());
-            if let (Some(subject), Some(security)) = (subject, security) {
-                let Some(name) = security.principal_rules.apply(&subject) else {
-                    let message = format!(
-                        "closed a connection from {ip}: no rule in ssl.principal.mapping.rules matches {subject}"
-                    );
-                    UNMAPPED_SUBJECTS.log(Level::Warn, &message);
-                    self.disconnected.push(id);
-                    continue;
-                };
-                self.node.set_certificate_principal(id, &name);
+    /// Continues with a connection if its TLS handshake has just succeeded.
+    pub(super) fn finish_handshake(&mut self, id: ConnId) {
+        let Some(link) = self.executor.connections.get(id) else { return };
+        let subject = match &link.out.transport {
+            Transport::Tls(session) if link.admission == Admission::Handshake && !session.is_handshaking() => {
+                session.client_subject()
             }
-            self.begin_login(id, listener);
+            _ => return,
+        };
+        let Some((listener, ip)) = self.origin(id) else { return };
+        // On SASL_SSL, the principal comes from SASL.
+        let security = self.listener_security(listener).filter(|security| security.sasl.is_none());
+        let principal = match (subject, security) {
+            (Err(why), _) => Err(why.to_owned()),
+            (Ok(Some(subject)), Some(security)) => match security.principal_rules.apply(&subject) {
+                Some(name) => Ok(Some(name)),
+                None => Err(format!("no rule in ssl.principal.mapping.rules matches {subject}")),
+            },
+            _ => Ok(None),
+        };
+        match principal {
+            Ok(Some(name)) => self.node.set_certificate_principal(id, &name),
+            Ok(None) => {}
+            Err(why) => {
+                UNMAPPED_SUBJECTS.log(Level::Warn, &format!("closed a connection from {ip}: {why}"));
+                return self.disconnected.push(id);
+            }
         }
+        self.begin_login(id, listener);
     }
 
     /// Returns `sasl.server.max.receive.size` while the connection is logging in, and admits it once it has.
@@ -114,16 +125,11 @@ impl EventLoop {
         }
     }
 
-    /// Hands the TCP socket to a TLS thread, and puts the end of the socket pair in its place.
     fn begin_handshake(&mut self, id: ConnId, listener: usize, ip: IpAddr) -> io::Result<()> {
         let executor = &mut self.executor;
         let Some(link) = executor.connections.get(id) else { return Ok(()) };
-        let mailbox = executor.mailbox.clone();
-        let on_handshake = move |subject: Option<String>| mailbox.post(Completion::Handshake { conn: id, subject });
-        epoll::delete(&self.epoll, &link.out.socket)?;
-        let tcp = link.out.socket.try_clone()?;
-        link.out.socket = executor.relays.accept(tcp, &ip.to_string(), listener, Box::new(on_handshake))?.into();
-        epoll::add(&self.epoll, &link.out.socket, EventData::new_u64(id.0), link.interest)?;
+        let session = executor.relays.accept(Arc::clone(&link.out.socket), ip.to_string(), listener)?;
+        link.out.transport = Transport::Tls(Box::new(session));
         Ok(())
     }
 

@@ -275,7 +275,6 @@ impl EventLoop {
         }
         self.completions = mail;
         self.step_all(inputs);
-        self.finish_handshakes();
         self.finish_reloads();
         self.finish_scrape();
     }
@@ -408,8 +407,7 @@ impl EventLoop {
             link.muted_until = link.muted_until.max(now + Millis::from(throttle_ms));
             executor.timers.add(link.muted_until, Timer::Unmute(id));
         }
-        let may_write = !link.cold && !link.awaits_writable && !link.out.is_lent();
-        if may_write && !self.offload_write(id) {
+        if link.may_write() && !link.awaits_writable && !self.offload_write(id) {
             let Some(link) = self.executor.connections.get(id) else { return };
             let (sent, end) = link.out.write();
             if !self.finish_write(id, sent, end) {

@@ -10,6 +10,7 @@ use crate::logging::LogLimit;
 use crate::net::admission::Admission;
 use crate::net::connection::index_of;
 use crate::net::inbound::{NextFrame, READ_BYTES_MAX, ReadEnd};
+use crate::net::outbound::Transport;
 use crate::net::peers::NODE_FRAME_BYTES_MAX;
 use kq::api::api_versions::ApiVersions;
 use kq::api::sasl_authenticate::SaslAuthenticate;
@@ -55,19 +56,29 @@ impl EventLoop {
         for id in readable.drain(..) {
             let now = self.executor.now;
             let Some(link) = self.executor.connections.get(id) else { continue };
-            if !link.accepts_requests(now) || link.backlog {
+            if !link.may_read(now) {
                 self.executor.connections.mark_dirty(id);
                 continue;
             }
             let is_admitted = link.admission == Admission::Admitted;
+            if link.admission == Admission::Handshake {
+                self.offload_handshake(id);
+                continue;
+            }
             if is_admitted && self.offload_read(id) {
                 continue;
             }
             let Some(link) = self.executor.connections.get(id) else { continue };
             let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) else { continue };
-            // Before the login, the length prefix is checked before the buffer may grow.
-            let bytes_max = if is_admitted { READ_BYTES_MAX } else { 1 };
-            let (n, end) = inbound.read_until(link.out.socket.as_fd(), &mut self.buffers, bytes_max);
+            let (n, end) = match &mut link.out.transport {
+                // One read limits the time spent on decryption. The rest of a large frame goes to a network thread.
+                Transport::Tls(session) => inbound.read_tls(session, &mut self.buffers, 1),
+                _ => {
+                    // Before the login, the length prefix is checked before the buffer may grow.
+                    let bytes_max = if is_admitted { READ_BYTES_MAX } else { 1 };
+                    inbound.read_until(link.out.socket.as_fd(), &mut self.buffers, bytes_max)
+                }
+            };
             self.finish_read(id, n, end);
         }
         self.readable = readable;

@@ -19,7 +19,7 @@ const LARGE_REQUESTS_MAX: usize = 16;
 pub enum Admission {
     /// A connection rate quota is exceeded. The socket is not read.
     Delayed,
-    /// A TLS thread performs the handshake. The socket is not read, because the principal is not known yet.
+    /// The TLS handshake is in progress. No request is taken, because the principal is not known yet.
     Handshake,
     /// SASL is in progress.
     Login,

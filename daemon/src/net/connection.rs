@@ -1,7 +1,7 @@
 //! The table of accepted connections, with their flow-control state and the connection limits.
 
 use crate::net::admission::Admission;
-use crate::net::outbound::Outbound;
+use crate::net::outbound::{Outbound, Transport};
 use kq::config::BrokerSettings;
 use kq::types::{ConnId, Millis};
 use rustix::event::epoll::EventFlags;
@@ -51,12 +51,22 @@ impl ClientConnection {
         self.admission >= Admission::Login && !self.closing && !self.out.is_full() && self.muted_until <= now
     }
 
+    /// Whether the socket may be read now, for requests or for the TLS handshake.
+    pub fn may_read(&self, now: Millis) -> bool {
+        let is_wanted = self.accepts_requests(now) || self.admission == Admission::Handshake;
+        is_wanted && !self.backlog && !self.is_read_offloaded && !self.out.transport.is_lent()
+    }
+
+    /// Whether the socket may be written now.
+    pub fn may_write(&self) -> bool {
+        !self.cold && !self.out.is_lent() && !self.out.transport.is_lent()
+    }
+
     /// The events that epoll should watch now.
     pub fn desired_interest(&self, now: Millis) -> EventFlags {
         let mut wanted = EventFlags::empty();
-        let may_read = !self.backlog && !self.memory_throttled && !self.is_read_offloaded;
-        wanted.set(EventFlags::IN, self.accepts_requests(now) && may_read);
-        wanted.set(EventFlags::OUT, self.out.has_unsent() && !self.cold && !self.out.is_lent());
+        wanted.set(EventFlags::IN, self.may_read(now) && !self.memory_throttled);
+        wanted.set(EventFlags::OUT, self.out.has_unsent() && self.may_write());
         // epoll always reports a hangup. Edge triggering keeps it from doing so on every pass until the read returns.
         wanted.set(EventFlags::ET, self.is_read_offloaded);
         wanted
@@ -104,8 +114,11 @@ impl ClientConnections {
     }
 
     /// Shuts down the write side of every connection. Data that was already sent is still delivered.
-    pub fn shutdown_writes(&self) {
-        for link in self.table.iter().flatten() {
+    pub fn shutdown_writes(&mut self) {
+        for link in self.table.iter_mut().flatten() {
+            if let Transport::Tls(session) = &mut link.out.transport {
+                session.close();
+            }
             // This fails only if the client is already gone.
             let _ = rustix::net::shutdown(&link.out.socket, rustix::net::Shutdown::Write);
         }

@@ -2,6 +2,7 @@
 //! idle connection holds no buffer.
 
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool, SPARE_BYTES_MAX};
+use crate::tls::{Received, Session};
 use kq::api::produce::summarize;
 use kq::event::Peer;
 use kq::record::{HEADER_BYTES, ValidationSummary};
@@ -15,6 +16,8 @@ use std::time::Instant;
 
 /// Maximum number of bytes read from one connection per pass.
 pub const READ_BYTES_MAX: usize = 1024 * 1024;
+/// Buffer size for a TLS connection with bulk data: enough for five requests with the default `batch.size`.
+const TLS_BUFFER_BYTES: usize = 2 * BUFFER_BYTES;
 
 /// The receiving half of a connection.
 #[derive(Debug)]
@@ -115,6 +118,28 @@ impl Inbound {
                 Err(_) => return (total, ReadEnd::Closed),
             }
         }
+    }
+
+    /// Like [`Inbound::read_until`], for a TLS connection. `bytes_max` counts encrypted bytes, and the result plaintext.
+    pub fn read_tls(&mut self, session: &mut Session, buffers: &mut BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
+        let (before, mut encrypted) = (self.buffer.len(), 0);
+        let end = loop {
+            if !self.ensure_capacity(buffers) {
+                break ReadEnd::MemoryThrottled;
+            }
+            if bytes_max > BUFFER_BYTES && self.buffer.capacity() < TLS_BUFFER_BYTES {
+                self.buffer.reserve_exact(TLS_BUFFER_BYTES - self.buffer.len());
+            }
+            match session.read(&mut self.buffer) {
+                Received::More(bytes) => encrypted += bytes,
+                Received::Drained => break ReadEnd::Drained,
+                Received::Closed => break ReadEnd::Closed,
+            }
+            if encrypted >= bytes_max || !self.wants_more() {
+                break ReadEnd::More;
+            }
+        };
+        (self.buffer.len() - before, end)
     }
 
     /// Returns the next complete frame, if any. Its bytes stay in the buffer until [`Inbound::consume`].

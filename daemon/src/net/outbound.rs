@@ -2,9 +2,10 @@
 //! complete requests in any order, so only the ready prefix is sent.
 
 use crate::disk::RealFile;
-use kq::log::DiskFile as _;
+use crate::tls::Session;
+use kq::log::{DiskError, DiskFile as _};
 use rustix::fd::OwnedFd;
-use rustix::io::Errno;
+use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -70,6 +71,7 @@ struct Reply {
 pub struct Outbound {
     /// Shared with the network threads, so that the descriptor is not reused while one of them has it.
     pub socket: Arc<OwnedFd>,
+    pub transport: Transport,
     first_slot: u64,
     slots: VecDeque<Slot>,
     queue: VecDeque<Part>,
@@ -77,6 +79,39 @@ pub struct Outbound {
     sent: usize,
     unsent_bytes: usize,
     lent: Option<Lent>,
+}
+
+/// Whether a connection uses TLS, and where its session is.
+#[derive(Debug)]
+pub enum Transport {
+    Plaintext,
+    Tls(Box<Session>),
+    /// Another thread has the session, so the connection can be neither read nor written.
+    TlsLent,
+}
+
+impl Transport {
+    pub fn is_tls(&self) -> bool {
+        !matches!(self, Transport::Plaintext)
+    }
+
+    pub fn is_lent(&self) -> bool {
+        matches!(self, Transport::TlsLent)
+    }
+
+    /// Takes the TLS session, if there is one, for use on another thread.
+    pub fn lend(&mut self) -> Transport {
+        let left = if self.is_tls() { Transport::TlsLent } else { Transport::Plaintext };
+        std::mem::replace(self, left)
+    }
+
+    fn has_unsent(&self) -> bool {
+        match self {
+            Transport::Plaintext => false,
+            Transport::Tls(session) => session.has_unsent(),
+            Transport::TlsLent => true,
+        }
+    }
 }
 
 /// The size of the queue that a network thread is writing. It still counts against the connection's limits.
@@ -107,6 +142,7 @@ impl Outbound {
     fn on(socket: Arc<OwnedFd>) -> Outbound {
         Outbound {
             socket,
+            transport: Transport::Plaintext,
             first_slot: 0,
             slots: VecDeque::new(),
             queue: VecDeque::new(),
@@ -187,9 +223,9 @@ impl Outbound {
         self.slots.len()
     }
 
-    /// Whether the send queue has data.
+    /// Whether the send queue or the TLS session may have data.
     pub fn has_unsent(&self) -> bool {
-        !self.queue.is_empty() || self.is_lent()
+        !self.queue.is_empty() || self.is_lent() || self.transport.has_unsent()
     }
 
     /// Bytes in the send queue, including file ranges.
@@ -203,7 +239,8 @@ impl Outbound {
         let (queue, sent) = (std::mem::take(&mut self.queue), std::mem::take(&mut self.sent));
         let memory_bytes = queue.iter().map(Part::memory_bytes).sum::<usize>() - sent;
         self.lent = Some(Lent { parts: queue.len(), memory_bytes });
-        Outbound { queue, sent, unsent_bytes: memory_bytes, ..Outbound::on(Arc::clone(&self.socket)) }
+        let transport = self.transport.lend();
+        Outbound { queue, sent, transport, unsent_bytes: memory_bytes, ..Outbound::on(Arc::clone(&self.socket)) }
     }
 
     /// Puts the unsent rest of a lent queue before the responses that were queued meanwhile.
@@ -211,7 +248,7 @@ impl Outbound {
         let Some(lent) = self.lent.take() else { return };
         self.unsent_bytes -= lent.memory_bytes - rest.unsent_bytes;
         rest.queue.append(&mut self.queue);
-        (self.queue, self.sent) = (rest.queue, rest.sent);
+        (self.queue, self.sent, self.transport) = (rest.queue, rest.sent, rest.transport);
     }
 
     pub fn is_lent(&self) -> bool {
@@ -247,6 +284,19 @@ impl Outbound {
 
     /// Sends queued data, up to the per-pass limit. Returns the number of bytes sent and why writing stopped.
     pub fn write(&mut self) -> (u64, WriteEnd) {
+        if self.transport.is_lent() {
+            return (0, WriteEnd::Blocked);
+        }
+        let (total, end) = self.write_queue();
+        let Transport::Tls(session) = &mut self.transport else { return (total, end) };
+        match (end, session.flush().map_err(SendError::from)) {
+            (_, Err(SendError::Broken(why))) => (total, WriteEnd::Broken(why)),
+            (WriteEnd::Done, Err(SendError::Blocked)) => (total, WriteEnd::Blocked),
+            (end, _) => (total, end),
+        }
+    }
+
+    fn write_queue(&mut self) -> (u64, WriteEnd) {
         let mut total = 0;
         while let Some(front) = self.queue.front_mut() {
             if total >= WRITE_BYTES_MAX {
@@ -265,7 +315,7 @@ impl Outbound {
                         }
                         part.warm_to = u64::MAX;
                     }
-                    send_file(&self.socket, part)
+                    send_file(&self.socket, &mut self.transport, part)
                 }
                 _ => self.send_bytes(),
             };
@@ -311,7 +361,11 @@ impl Outbound {
             let bytes = if slices.is_empty() { &bytes[self.sent..] } else { bytes };
             slices.push(IoSlice::new(bytes));
         }
-        let n = match sendmsg(&self.socket, &slices, &mut SendAncillaryBuffer::default(), flags) {
+        let sent = match &mut self.transport {
+            Transport::Tls(session) => session.encrypt(&slices),
+            _ => sendmsg(&self.socket, &slices, &mut SendAncillaryBuffer::default(), flags),
+        };
+        let n = match sent {
             Ok(n) => n,
             Err(Errno::INTR) => return Ok(0),
             Err(e) => return Err(e.into()),
@@ -381,23 +435,26 @@ impl From<Errno> for SendError {
     }
 }
 
-fn send_file(socket: &OwnedFd, part: &mut FilePart) -> Result<u64, SendError> {
+fn send_file(socket: &OwnedFd, transport: &mut Transport, part: &mut FilePart) -> Result<u64, SendError> {
     let mut position = part.position;
     let wanted = part.left.min(WRITE_BYTES_MAX).min(part.warm_to - part.position) as usize;
-    let file = part.file.descriptor().map_err(|error| SendError::Broken(error.what))?;
-    match rustix::fs::sendfile(socket, &*file, Some(&mut position), wanted) {
-        // The file ended early, so the frame cannot reach its announced length.
-        Ok(0) => {
-            Err(SendError::Broken(format!("segment file {} is shorter than expected", part.file.path().display())))
+    let broken = |error: DiskError| SendError::Broken(error.what);
+    let sent = match transport {
+        Transport::Tls(session) => {
+            session.encrypt_from(wanted, |buffer| part.file.read_at(buffer, position).map_err(broken))?
         }
-        Ok(n) => {
-            part.position += n as u64;
-            part.left -= n as u64;
-            Ok(n as u64)
+        _ => {
+            let file = part.file.descriptor().map_err(broken)?;
+            retry_on_intr(|| rustix::fs::sendfile(socket, &*file, Some(&mut position), wanted))?
         }
-        Err(Errno::INTR) => Ok(0),
-        Err(e) => Err(e.into()),
+    } as u64;
+    // The file ended early, so the frame cannot reach its announced length.
+    if sent == 0 {
+        return Err(SendError::Broken(format!("segment file {} is shorter than expected", part.file.path().display())));
     }
+    part.position += sent;
+    part.left -= sent;
+    Ok(sent)
 }
 
 #[cfg(test)]

@@ -28,11 +28,8 @@ pub enum Completion {
         host: String,
         found: Result<Vec<SocketAddr>, String>,
     },
-    /// A connection's TLS handshake has succeeded. `subject` is that of the client's certificate.
-    Handshake {
-        conn: ConnId,
-        subject: Option<String>,
-    },
+    /// A step of a TLS handshake.
+    Handshake(NetworkResult),
     /// The result of a SCRAM key derivation for a connection to another node.
     Login(LoginResult),
     ZooKeeper(ZkEvent),

@@ -1,12 +1,12 @@
-//! One TLS connection: the handshake, and the transfer between its TCP socket and its end of the socket pair.
+//! A TLS connection to another node: the handshake, and the transfer between its TCP socket and the socket pair.
 //!
 //! Each direction reads into the thread's shared buffers and writes at once. Only data that the destination did not
 //! take is kept, and the source is not read until that data is gone. An idle connection thus holds little but its keys.
 
-use super::{explain, subject};
+use super::explain;
 use rustix::event::epoll::EventFlags;
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
-use rustls::Connection;
+use rustls::ClientConnection;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::os::unix::net::UnixStream;
@@ -17,9 +17,6 @@ const READ_BYTES_MAX: usize = 256 * 1024;
 /// Bytes that are encrypted before they are sent. rustls allocates each record, and freeing more than 128 KiB at once
 /// makes the allocator return the pages to the kernel.
 const ENCRYPT_BYTES_MAX: usize = 96 * 1024;
-
-/// Called when an incoming handshake has succeeded, with the subject of the client's certificate if it sent one.
-pub type OnHandshake = Box<dyn FnOnce(Option<String>) + Send>;
 
 /// The buffers that the connections of a thread share.
 pub(super) struct Buffers {
@@ -47,10 +44,9 @@ pub(super) enum End {
 pub(super) struct Relay {
     /// The other side's hostname or address, for log messages.
     host: String,
-    tls: Connection,
+    tls: ClientConnection,
     tcp: TcpStream,
     local: UnixStream,
-    on_handshake: Option<OnHandshake>,
     /// Decrypted bytes that did not fit into the socket pair.
     undelivered: Vec<u8>,
     /// Whether the other side may send more.
@@ -64,7 +60,7 @@ pub(super) struct Relay {
 }
 
 /// A source that has no data.
-struct NoData;
+pub(super) struct NoData;
 
 impl Read for NoData {
     fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
@@ -79,14 +75,7 @@ impl Default for Buffers {
 }
 
 impl Relay {
-    pub fn new(
-        host: &str,
-        mut tls: Connection,
-        tcp: OwnedFd,
-        local: OwnedFd,
-        on_handshake: Option<OnHandshake>,
-        open: Arc<()>,
-    ) -> Relay {
+    pub fn new(host: &str, mut tls: ClientConnection, tcp: OwnedFd, local: OwnedFd, open: Arc<()>) -> Relay {
         // Back pressure is applied before reading, so a read is always encrypted completely.
         tls.set_buffer_limit(None);
         Relay {
@@ -94,7 +83,6 @@ impl Relay {
             tls,
             tcp: tcp.into(),
             local: local.into(),
-            on_handshake,
             undelivered: Vec::new(),
             receiving: true,
             sending: true,
@@ -114,9 +102,9 @@ impl Relay {
         self.tls.is_handshaking()
     }
 
-    /// Whether the thread must limit the current phase. The event loop limits incoming handshakes itself.
+    /// Whether the thread must limit the current phase.
     pub fn needs_timeout(&self) -> bool {
-        self.abandoned || (self.is_outgoing() && self.is_handshaking())
+        self.abandoned || self.is_handshaking()
     }
 
     /// The events that epoll should watch on a socket.
@@ -137,7 +125,7 @@ impl Relay {
     pub fn step(&mut self, socket: Socket, events: EventFlags, buffers: &mut Buffers) -> Result<(), End> {
         let result = self.transfer(socket, events, buffers);
         if result.is_err() {
-            // Closing a socket with unread data resets the connection, which can discard the last response or alert.
+            // Closing a socket with unread data resets the connection, which can discard the last request or alert.
             let _ = rustix::io::read(&self.tcp, &mut buffers.input[..]);
         }
         result
@@ -145,8 +133,7 @@ impl Relay {
 
     /// The log message for a failure.
     pub fn describe(&self, why: &str) -> String {
-        let direction = if self.is_outgoing() { "to" } else { "from" };
-        format!("closed a TLS connection {direction} {}: {why}", self.host)
+        format!("closed a TLS connection to {}: {why}", self.host)
     }
 
     fn transfer(&mut self, socket: Socket, events: EventFlags, buffers: &mut Buffers) -> Result<(), End> {
@@ -202,13 +189,6 @@ impl Relay {
         }
         // rustls shrinks its receive buffer only when it is about to read.
         let _ = self.tls.read_tls(&mut NoData);
-        if !self.is_handshaking()
-            && let Some(on_handshake) = self.on_handshake.take()
-        {
-            let unreadable = || End::Failed("the subject of the peer's certificate cannot be decoded".into());
-            let certificate = self.tls.peer_certificates().and_then(|chain| chain.first());
-            on_handshake(certificate.map(|der| subject(der).ok_or_else(unreadable)).transpose()?);
-        }
         self.deliver(&buffers.decrypted);
         Ok(())
     }
@@ -219,7 +199,7 @@ impl Relay {
             match self.local.write(bytes) {
                 Ok(written) => self.undelivered = bytes[written..].to_vec(),
                 Err(error) if is_transient(&error) => self.undelivered = bytes.to_vec(),
-                // The event loop has closed its end, but its last responses must still be sent.
+                // The event loop has closed its end, but its last requests must still be sent.
                 Err(_) => self.receiving = false,
             }
         }
@@ -258,13 +238,8 @@ impl Relay {
         Ok(())
     }
 
-    /// A client that disconnects during its handshake is usually a port check, so only our own attempts are logged.
     fn disconnected(&self) -> End {
-        if self.is_outgoing() && self.is_handshaking() { End::Interrupted } else { End::Closed }
-    }
-
-    fn is_outgoing(&self) -> bool {
-        matches!(self.tls, Connection::Client(_))
+        if self.is_handshaking() { End::Interrupted } else { End::Closed }
     }
 
     fn reads_tcp(&self) -> bool {

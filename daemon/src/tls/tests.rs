@@ -1,17 +1,14 @@
-//! Tests of stores as `keytool` and `openssl` write them, certificate checks, reloads and relays.
+//! Tests of stores as `keytool` and `openssl` write them, certificate checks and reloads.
+
+mod connections;
 
 use super::store::{StoreFiles, Stores};
-use super::{Contexts, Relays, Target, client_config, config, load_identity, load_trusted, subject};
+use super::{Contexts, client_config, config, load_identity, load_trusted, subject};
 use kq::config::BrokerSettings;
 use kq::config::security::{ClientAuth, KeyStore, ListenerSecurity, Secret, TlsSettings, TrustStore};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use rustix::fd::OwnedFd;
 use rustls::pki_types::ServerName;
-use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::os::unix::net::UnixStream;
 use std::process::Command;
-use std::sync::mpsc::{Receiver, channel};
 
 /// A generated certificate, which can also issue others.
 struct Certificate {
@@ -262,75 +259,4 @@ fn a_reload_keeps_the_old_store_unless_the_new_one_is_compatible() {
     assert!(lenient.reload().is_empty() && serves(&lenient, "b"));
     write("n", &["a", "b"], &ca);
     assert!(strict.reload().is_empty() && serves(&strict, "b"));
-}
-
-/// Connects two relays over TCP. Returns the client's end, the server's end and the result of the handshake.
-fn relayed(host: &str) -> (UnixStream, UnixStream, Receiver<Option<String>>) {
-    let ca = new_ca("ca");
-    let settings = inline(Some(&issue(params("node", &["a"]), Some(&ca))), &ca);
-    let relays = Relays::new(Contexts::load(&node(settings.clone(), Some(settings))).unwrap());
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let outgoing = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    let [outgoing, incoming] = [outgoing, listener.accept().unwrap().0].map(|tcp| {
-        tcp.set_nonblocking(true).unwrap();
-        OwnedFd::from(tcp)
-    });
-    let (sender, handshake) = channel();
-    let on_handshake = move |subject: Option<String>| sender.send(subject).unwrap();
-    let server = relays.accept(incoming, "client", 0, Box::new(on_handshake));
-    let [client, server] = [relays.connect(outgoing, host, Target::InterBroker), server].map(|end| {
-        let end = UnixStream::from(end.unwrap());
-        end.set_nonblocking(false).unwrap();
-        end
-    });
-    (client, server, handshake)
-}
-
-#[test]
-fn a_relay_carries_files_and_sends_everything_before_it_closes() {
-    let (mut client, mut server, handshake) = relayed("a");
-    client.write_all(b"request").unwrap();
-    assert_eq!(handshake.recv().unwrap().as_deref(), Some("CN=node"));
-    let mut request = [0; 7];
-    server.read_exact(&mut request).unwrap();
-    assert_eq!(&request, b"request");
-
-    // The response is larger than the socket buffers, and the client starts reading only when they are full.
-    let response = (0..=250).collect::<Vec<u8>>().repeat(64 * 1024);
-    let mut file = tempfile::tempfile().unwrap();
-    file.write_all(&response).unwrap();
-    let (length, (full, was_full)) = (response.len() as u64, channel());
-    let sender = std::thread::spawn(move || {
-        let mut position = 0;
-        server.set_nonblocking(true).unwrap();
-        while position < length && rustix::fs::sendfile(&server, &file, Some(&mut position), 1 << 20).is_ok() {}
-        full.send(()).unwrap();
-        server.set_nonblocking(false).unwrap();
-        while position < length {
-            rustix::fs::sendfile(&server, &file, Some(&mut position), 1 << 20).unwrap();
-        }
-    });
-    was_full.recv().unwrap();
-    let mut received = Vec::new();
-    client.read_to_end(&mut received).unwrap();
-    assert!(received == response, "received {} of {length} bytes", received.len());
-    sender.join().unwrap();
-}
-
-#[test]
-fn a_relay_passes_on_a_half_close() {
-    let (client, mut server, _handshake) = relayed("a");
-    server.write_all(b"last").unwrap();
-    server.shutdown(Shutdown::Write).unwrap();
-    assert_eq!(std::io::read_to_string(client).unwrap(), "last");
-}
-
-#[test]
-fn a_failed_handshake_delivers_nothing_and_closes_both_ends() {
-    let (mut client, server, handshake) = relayed("wrong-host");
-    // The relay may have closed its end already.
-    let _ = client.write_all(b"password");
-    assert_eq!(std::io::read_to_string(server).unwrap(), "");
-    assert_eq!(std::io::read_to_string(client).unwrap_or_default(), "");
-    assert!(handshake.recv().is_err());
 }

@@ -1,8 +1,9 @@
 //! The `kqd-tls-N` threads, which run the relays, and the `kqd-stores` thread, which watches the store files.
 
 use super::contexts::{Contexts, Target};
-use super::relay::{Buffers, End, OnHandshake, Relay, Socket};
-use crate::logging::LogLimit;
+use super::failures::{count_failed_handshake, log_failure};
+use super::relay::{Buffers, End, Relay, Socket};
+use super::session::Session;
 use crate::runtime::mailbox::Mailbox;
 use kq::event::Level;
 use rustix::event::Timespec;
@@ -11,10 +12,10 @@ use rustix::fd::OwnedFd;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use rustls::pki_types::ServerName;
-use rustls::{ClientConnection, Connection, ServerConnection};
+use rustls::{ClientConnection, ServerConnection};
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fmt, io, thread};
@@ -25,9 +26,9 @@ const EVENTS_MAX: usize = 256;
 const HANDSHAKE_STEPS_MAX: usize = 2;
 /// The requested buffer size of a socket pair, so that a typical fetch response fits. `net.core.wmem_max` caps it.
 const PAIR_BUFFER_BYTES: usize = 1024 * 1024;
-/// Time limit for an outgoing handshake, and for sending the last responses of a closed connection.
+/// Time limit for a handshake, and for sending the last requests of a closed connection.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a stopping node waits for its last responses to be sent.
+/// How long a stopping node waits for its last requests to be sent.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval between checks for changed store files.
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
@@ -35,16 +36,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 const SOCKETS: [Socket; 2] = [Socket::Tcp, Socket::Local];
 const MAILBOX: u64 = u64::MAX;
 
-/// Anyone who reaches the port can cause a failure.
-static FAILURES: LogLimit = LogLimit::new();
-static FAILED_HANDSHAKES: AtomicU64 = AtomicU64::new(0);
-
-/// Number of handshakes in this process that ended with an error.
-pub(crate) fn failed_handshakes() -> u64 {
-    FAILED_HANDSHAKES.load(Ordering::Relaxed)
-}
-
-/// Hands connections to the TLS threads, which start on first use. Clones share the threads.
+/// Starts TLS on connections. Outgoing ones go to the TLS threads, which start on first use. Clones share the threads.
 #[derive(Clone, Default)]
 pub struct Relays {
     shared: Arc<Shared>,
@@ -77,12 +69,10 @@ impl Relays {
         self.shared.threads_max.store(threads_max, Ordering::Relaxed);
     }
 
-    /// Takes over an accepted non-blocking socket, and returns the event loop's end. `on_handshake` gets the subject
-    /// of the client's certificate, if it sent one. A failed handshake closes the returned socket instead.
-    pub fn accept(&self, tcp: OwnedFd, host: &str, listener: usize, on_handshake: OnHandshake) -> io::Result<OwnedFd> {
+    /// Starts a session on a non-blocking socket that a listener has accepted from `host`.
+    pub fn accept(&self, socket: Arc<OwnedFd>, host: String, listener: usize) -> io::Result<Session> {
         let config = self.shared.contexts.server(listener).ok_or_else(not_configured)?;
-        let tls = ServerConnection::new(config).map_err(io::Error::other)?;
-        self.start(host, Connection::Server(tls), tcp, Some(on_handshake))
+        Ok(Session::new(ServerConnection::new(config).map_err(io::Error::other)?, socket, host))
     }
 
     /// Takes over a non-blocking socket that is connected to `host`, and returns the event loop's end, which may be
@@ -91,7 +81,7 @@ impl Relays {
         let config = self.shared.contexts.client(target).ok_or_else(not_configured)?;
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
         let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
-        self.start(host, Connection::Client(tls), tcp, None)
+        self.start(host, tls, tcp)
     }
 
     /// Reads the store files again, which may block. Returns one line for each store that was rejected.
@@ -122,13 +112,7 @@ impl Relays {
         }
     }
 
-    fn start(
-        &self,
-        host: &str,
-        tls: Connection,
-        tcp: OwnedFd,
-        on_handshake: Option<OnHandshake>,
-    ) -> io::Result<OwnedFd> {
+    fn start(&self, host: &str, tls: ClientConnection, tcp: OwnedFd) -> io::Result<OwnedFd> {
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let (relay_end, loop_end) = socketpair(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
         set_socket_send_buffer_size(&relay_end, PAIR_BUFFER_BYTES)?;
@@ -140,7 +124,7 @@ impl Relays {
             Some(mailbox) => mailbox,
             None => Worker::spawn(threads.len())?,
         };
-        mailbox.post(Relay::new(host, tls, tcp, relay_end, on_handshake, Arc::clone(&self.shared.open)));
+        mailbox.post(Relay::new(host, tls, tcp, relay_end, Arc::clone(&self.shared.open)));
         threads.push_back(mailbox);
         Ok(loop_end)
     }
@@ -206,7 +190,7 @@ impl Worker {
                 epoll::add(&self.epoll, relay.fd(socket), token(id, socket), relay.interest(socket))
             });
             if let Err(error) = registered {
-                FAILURES.log(Level::Warn, &relay.describe(&format!("cannot register it with epoll: {error}")));
+                log_failure(Level::Warn, &relay.describe(&format!("cannot register it with epoll: {error}")));
                 continue;
             }
             if relay.needs_timeout() {
@@ -263,11 +247,13 @@ impl Worker {
             End::Interrupted => {
                 let why = "the peer disconnected during the handshake (hint: unless it is stopping, check that its \
                            listener uses TLS)";
-                FAILURES.log(Level::Info, &relay.describe(why));
+                log_failure(Level::Info, &relay.describe(why));
             }
             End::Failed(why) => {
-                FAILED_HANDSHAKES.fetch_add(u64::from(relay.is_handshaking()), Ordering::Relaxed);
-                FAILURES.log(Level::Warn, &relay.describe(&why));
+                if relay.is_handshaking() {
+                    count_failed_handshake();
+                }
+                log_failure(Level::Warn, &relay.describe(&why));
             }
         }
     }

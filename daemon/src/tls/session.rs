@@ -1,0 +1,224 @@
+//! `Session`: TLS on an accepted connection. It decrypts into the request buffer and encrypts from the response queue.
+//!
+//! A session has one user at a time: the event loop, or the thread that the loop has lent it to. It keeps no decrypted
+//! bytes, so epoll's readiness of the socket covers all input.
+
+use super::failures::{count_failed_handshake, log_failure};
+use super::relay::NoData;
+use super::{explain, subject};
+use rustix::fd::OwnedFd;
+use rustix::io::{Errno, retry_on_intr};
+use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use rustls::ServerConnection;
+use std::cell::RefCell;
+use std::io::{self, BufRead, IoSlice, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+/// The most plaintext that one TLS record holds.
+const RECORD_BYTES_MAX: usize = 16 * 1024;
+/// The most bytes that are read at once, or encrypted before they are sent. rustls allocates each record, and freeing
+/// more than 128 KiB at once makes the allocator return the pages to the kernel.
+const CHUNK_BYTES: usize = 96 * 1024;
+
+thread_local! {
+    /// Holds encrypted input, or a piece of a segment file.
+    static CHUNK: RefCell<Vec<u8>> = RefCell::new(vec![0; CHUNK_BYTES]);
+}
+
+#[derive(Debug)]
+pub struct Session {
+    tls: ServerConnection,
+    socket: Socket,
+    /// The client's address, for log messages.
+    host: String,
+    /// Bytes that were encrypted since the last complete flush.
+    unflushed: usize,
+    /// No more is sent: the session has failed or is closed.
+    is_ended: bool,
+}
+
+/// The result of [`Session::read`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Received {
+    /// The socket may have more than the given number of bytes that were read.
+    More(usize),
+    Drained,
+    /// The client has closed its side, or the connection has failed.
+    Closed,
+}
+
+#[derive(Debug)]
+struct Socket(Arc<OwnedFd>);
+
+impl Session {
+    pub(super) fn new(mut tls: ServerConnection, socket: Arc<OwnedFd>, host: String) -> Session {
+        // `encrypt` limits the buffer.
+        tls.set_buffer_limit(None);
+        Session { tls, socket: Socket(socket), host, unflushed: 0, is_ended: false }
+    }
+
+    pub fn is_handshaking(&self) -> bool {
+        self.tls.is_handshaking()
+    }
+
+    /// Whether the event loop has closed the connection while the session was lent.
+    pub fn is_abandoned(&self) -> bool {
+        Arc::strong_count(&self.socket.0) == 1
+    }
+
+    /// The subject of the client's certificate, if it sent one.
+    ///
+    /// # Errors
+    /// The subject cannot be decoded.
+    pub fn client_subject(&self) -> Result<Option<String>, &'static str> {
+        let certificate = self.tls.peer_certificates().and_then(|chain| chain.first());
+        certificate.map(|der| subject(der).ok_or("the subject of its certificate cannot be decoded")).transpose()
+    }
+
+    /// Reads the socket once and appends the plaintext. If that exceeds the capacity, which it does by less than two
+    /// records, the buffer is left without spare capacity. Failures are logged.
+    pub fn read(&mut self, plaintext: &mut Vec<u8>) -> Received {
+        // The read may complete a record that began in an earlier one.
+        let room = (plaintext.capacity() - plaintext.len()).saturating_sub(RECORD_BYTES_MAX);
+        let wanted = room.clamp(RECORD_BYTES_MAX, CHUNK_BYTES);
+        CHUNK.with_borrow_mut(|chunk| {
+            let length = match retry_on_intr(|| rustix::io::read(&self.socket.0, &mut chunk[..wanted])) {
+                Err(Errno::AGAIN) => return Received::Drained,
+                // Many clients omit close_notify. Frames have lengths, so the event loop detects a truncated one.
+                Ok(0) | Err(_) => return Received::Closed,
+                Ok(length) => length,
+            };
+            let decrypted = catch_unwind(AssertUnwindSafe(|| self.decrypt(&chunk[..length], plaintext)));
+            // This sends handshake messages, or the alert that gives the client the reason for a failure.
+            let _ = self.flush();
+            match decrypted.unwrap_or_else(|_| Err("internal error".into())) {
+                Ok(true) if length == wanted => Received::More(length),
+                Ok(true) => Received::Drained,
+                Ok(false) => Received::Closed,
+                Err(why) => {
+                    self.fail(&why);
+                    // Closing a socket with unread data resets the connection, which can discard the alert.
+                    let _ = rustix::io::read(&self.socket.0, &mut chunk[..]);
+                    Received::Closed
+                }
+            }
+        })
+    }
+
+    /// Encrypts the first bytes of `slices` and returns their number. They are sent by a later call, or by
+    /// [`Session::flush`].
+    ///
+    /// # Errors
+    /// Earlier bytes must be sent first, and the socket is full (`EAGAIN`) or has failed.
+    pub fn encrypt(&mut self, slices: &[IoSlice<'_>]) -> Result<usize, Errno> {
+        let mut room = self.make_room()?;
+        let mut taken = Vec::with_capacity(slices.len());
+        for slice in slices {
+            let length = slice.len().min(room);
+            taken.push(IoSlice::new(&slice[..length]));
+            room -= length;
+        }
+        let length = self.tls.writer().write_vectored(&taken).map_err(|_| Errno::PIPE)?;
+        self.unflushed += length;
+        Ok(length)
+    }
+
+    /// Like [`Session::encrypt`], for up to `length` bytes that `fill` writes to a buffer. It returns their number.
+    ///
+    /// # Errors
+    /// Those of `encrypt` and of `fill`.
+    pub fn encrypt_from<E: From<Errno>>(
+        &mut self,
+        length: usize,
+        fill: impl FnOnce(&mut [u8]) -> Result<usize, E>,
+    ) -> Result<usize, E> {
+        let length = length.min(self.make_room()?);
+        CHUNK.with_borrow_mut(|chunk| {
+            let filled = fill(&mut chunk[..length])?;
+            Ok(self.encrypt(&[IoSlice::new(&chunk[..filled])])?)
+        })
+    }
+
+    /// Sends the encrypted bytes.
+    ///
+    /// # Errors
+    /// The socket is full (`EAGAIN`) or has failed.
+    pub fn flush(&mut self) -> Result<(), Errno> {
+        while self.tls.wants_write() {
+            self.tls.write_tls(&mut self.socket).map_err(|e| Errno::from_io_error(&e).unwrap_or(Errno::IO))?;
+        }
+        self.unflushed = 0;
+        Ok(())
+    }
+
+    pub fn has_unsent(&self) -> bool {
+        self.tls.wants_write()
+    }
+
+    /// Sends close_notify, if the socket takes it.
+    pub fn close(&mut self) {
+        if !std::mem::replace(&mut self.is_ended, true) && !self.is_handshaking() {
+            self.tls.send_close_notify();
+            let _ = self.flush();
+        }
+    }
+
+    /// Returns false if the client has sent close_notify.
+    fn decrypt(&mut self, mut input: &[u8], plaintext: &mut Vec<u8>) -> Result<bool, String> {
+        let mut is_open = true;
+        while is_open && !input.is_empty() {
+            self.tls.read_tls(&mut input).map_err(|error| error.to_string())?;
+            is_open = !self.tls.process_new_packets().map_err(|error| explain(&error))?.peer_has_closed();
+            let mut reader = self.tls.reader();
+            while let Ok(record @ [_, ..]) = reader.fill_buf() {
+                let length = record.len();
+                plaintext.reserve_exact(length);
+                plaintext.extend_from_slice(record);
+                reader.consume(length);
+            }
+        }
+        // rustls shrinks its receive buffer only when it is about to read.
+        let _ = self.tls.read_tls(&mut NoData);
+        Ok(is_open)
+    }
+
+    /// Returns how many bytes may be encrypted now, which is at least a record.
+    fn make_room(&mut self) -> Result<usize, Errno> {
+        if self.is_ended {
+            return Err(Errno::PIPE);
+        }
+        if self.unflushed + RECORD_BYTES_MAX > CHUNK_BYTES {
+            self.flush()?;
+        }
+        Ok(CHUNK_BYTES - self.unflushed)
+    }
+
+    fn fail(&mut self, why: &str) {
+        self.is_ended = true;
+        if self.is_handshaking() {
+            count_failed_handshake();
+        }
+        log_failure(kq::event::Level::Warn, &format!("closed a TLS connection from {}: {why}", self.host));
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl Write for Socket {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_vectored(&[IoSlice::new(bytes)])
+    }
+
+    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        Ok(retry_on_intr(|| sendmsg(&self.0, slices, &mut SendAncillaryBuffer::default(), SendFlags::NOSIGNAL))?)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

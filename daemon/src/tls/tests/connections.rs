@@ -1,0 +1,132 @@
+//! Tests of a relay that is connected to a session.
+
+use super::{inline, issue, new_ca, node, params};
+use crate::disk::RealDisk;
+use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool};
+use crate::net::inbound::{Inbound, NextFrame, READ_BYTES_MAX, ReadEnd};
+use crate::net::outbound::{FilePart, Outbound, Part, Transport, WriteEnd};
+use crate::tls::{Contexts, Relays, Session, Target};
+use kq::event::Peer;
+use kq::log::{Disk, DiskFile};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+
+/// The event loop's side of an accepted connection.
+struct Server {
+    inbound: Inbound,
+    out: Outbound,
+}
+
+/// Returns the event loop's end of an outgoing connection to `host`, and the accepted connection.
+fn connected(host: &str) -> (UnixStream, Server) {
+    let ca = new_ca("ca");
+    let settings = inline(Some(&issue(params("node", &["a"]), Some(&ca))), &ca);
+    let relays = Relays::new(Contexts::load(&node(settings.clone(), Some(settings))).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let outgoing = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let incoming = listener.accept().unwrap().0;
+    for tcp in [&outgoing, &incoming] {
+        tcp.set_nonblocking(true).unwrap();
+    }
+    let client = UnixStream::from(relays.connect(outgoing.into(), host, Target::InterBroker).unwrap());
+    client.set_nonblocking(false).unwrap();
+    let mut out = Outbound::new(incoming.into());
+    out.transport = Transport::Tls(Box::new(relays.accept(Arc::clone(&out.socket), "client".into(), 0).unwrap()));
+    (client, Server { inbound: Inbound::new(Peer { listener: 0, host: "client".into() }), out })
+}
+
+fn frame(body: &[u8]) -> Vec<u8> {
+    [&(body.len() as u32).to_be_bytes(), body].concat()
+}
+
+impl Server {
+    fn wait_until(&self, flags: PollFlags) {
+        let timeout = Timespec { tv_sec: 60, tv_nsec: 0 };
+        assert_eq!(poll(&mut [PollFd::new(&self.out.socket, flags)], Some(&timeout)), Ok(1));
+    }
+
+    fn session(&self) -> &Session {
+        let Transport::Tls(session) = &self.out.transport else { panic!("the session is lent") };
+        session
+    }
+
+    fn read(&mut self, buffers: &mut BufferPool) -> ReadEnd {
+        self.wait_until(PollFlags::IN);
+        let Transport::Tls(session) = &mut self.out.transport else { panic!("the session is lent") };
+        self.inbound.read_tls(session, buffers, READ_BYTES_MAX).1
+    }
+
+    /// The next request, or `None` if the connection ends before it.
+    fn request(&mut self) -> Option<Vec<u8>> {
+        let (mut buffers, mut end) = (BufferPool::default(), ReadEnd::More);
+        loop {
+            if let NextFrame::Frame(_, range) = self.inbound.next(i32::MAX) {
+                let request = self.inbound.bytes(range).to_vec();
+                self.inbound.consume(&mut buffers);
+                return Some(request);
+            }
+            if end == ReadEnd::Closed {
+                return None;
+            }
+            end = self.read(&mut buffers);
+        }
+    }
+}
+
+#[test]
+fn a_session_carries_files_and_sends_everything_before_it_closes() {
+    let (mut client, mut server) = connected("a");
+    client.write_all(&frame(b"request")).unwrap();
+    assert_eq!(server.request().unwrap(), b"request");
+    assert_eq!(server.session().client_subject(), Ok(Some("CN=node".into())));
+
+    // The response is larger than the socket buffers, and the client starts reading only when they are full.
+    let (dir, bytes) = (tempfile::tempdir().unwrap(), (0..=250).collect::<Vec<u8>>().repeat(32 * 1024));
+    let file = RealDisk::open_root(dir.path()).unwrap().create("segment").unwrap();
+    file.write_at(&[&bytes], 0).unwrap();
+    let file = Part::File(FilePart { file, position: 1, left: bytes.len() as u64 - 1, warm_to: u64::MAX - 1 });
+    server.out.reserve_slot(0, 1, 0);
+    server.out.fill(0, vec![Part::Bytes(bytes.clone()), file, Part::Bytes(b"end".to_vec())], 0);
+    server.out.advance();
+    while matches!(server.out.write(), (1.., WriteEnd::Blocked)) {}
+    assert!(server.out.has_unsent());
+    let reader = std::thread::spawn(move || {
+        let mut received = Vec::new();
+        client.read_to_end(&mut received).unwrap();
+        received
+    });
+    while server.out.has_unsent() {
+        server.wait_until(PollFlags::OUT);
+        let mut lent = server.out.lend();
+        assert!(matches!(lent.write().1, WriteEnd::Blocked | WriteEnd::Done));
+        server.out.restore(lent);
+    }
+    assert_eq!(server.out.unsent_bytes(), 0);
+    drop(server);
+    assert!(reader.join().unwrap() == frame(&[&bytes[..], &bytes[1..], b"end"].concat()));
+}
+
+#[test]
+fn a_large_request_waits_for_memory_and_all_requests_arrive_before_the_close() {
+    let (mut client, mut server) = connected("a");
+    let requests = [3_000_000, 0, 16_380, 70_000, 1].map(|length| (0..length).map(|n| n as u8).collect::<Vec<u8>>());
+    let bytes: Vec<u8> = requests.iter().flat_map(|request| frame(request)).collect();
+    let writer = std::thread::spawn(move || client.write_all(&bytes).unwrap());
+    while server.read(&mut BufferPool::exhausted()) != ReadEnd::MemoryThrottled {}
+    assert!(server.inbound.unread() < 3 * BUFFER_BYTES);
+    assert!(std::iter::from_fn(|| server.request()).eq(requests));
+    writer.join().unwrap();
+}
+
+#[test]
+fn a_failed_handshake_delivers_nothing_and_closes_both_ends() {
+    let (mut client, mut server) = connected("wrong-host");
+    // The relay may have closed its end already.
+    let _ = client.write_all(&frame(b"password"));
+    assert_eq!(server.request(), None);
+    assert!(server.session().is_handshaking());
+    assert_eq!(std::io::read_to_string(client).unwrap_or_default(), "");
+}
