@@ -5,7 +5,6 @@ use super::crc::crc32c;
 use super::error::RecordError;
 use super::records::RECORD_BYTES_MIN;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
-use crate::wire::Reader;
 
 /// Bytes before the first record.
 pub const HEADER_BYTES: usize = 61;
@@ -81,6 +80,14 @@ pub struct BatchHeader {
     pub count: i32,
 }
 
+/// The `N` bytes at a fixed position of a header.
+#[inline(always)]
+fn field<const N: usize>(head: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {
+    let mut bytes = [0; N];
+    bytes.copy_from_slice(&head[at..at + N]);
+    bytes
+}
+
 impl BatchHeader {
     /// Parses the header at the start of `bytes`, without checking the records or the checksum.
     ///
@@ -88,24 +95,23 @@ impl BatchHeader {
     /// Fails if there are fewer than 61 bytes, or if the length or the format version is invalid.
     #[inline]
     pub fn peek(bytes: &[u8]) -> Result<BatchHeader, RecordError> {
-        let Some(head) = bytes.get(..HEADER_BYTES) else {
+        let Some(head) = bytes.first_chunk::<HEADER_BYTES>() else {
             return Err(RecordError::Truncated { need: HEADER_BYTES, have: bytes.len() });
         };
-        let mut r = Reader::new(head);
         let header = BatchHeader {
-            base_offset: r.i64()?,
-            length: r.i32()?,
-            leader_epoch: r.i32()?,
-            magic: r.i8()?,
-            crc: r.u32()?,
-            attributes: r.i16()?,
-            last_offset_delta: r.i32()?,
-            base_timestamp: r.i64()?,
-            max_timestamp: r.i64()?,
-            producer_id: r.i64()?,
-            producer_epoch: r.i16()?,
-            base_sequence: r.i32()?,
-            count: r.i32()?,
+            base_offset: i64::from_be_bytes(field(head, 0)),
+            length: i32::from_be_bytes(field(head, 8)),
+            leader_epoch: i32::from_be_bytes(field(head, 12)),
+            magic: i8::from_be_bytes(field(head, 16)),
+            crc: u32::from_be_bytes(field(head, 17)),
+            attributes: i16::from_be_bytes(field(head, 21)),
+            last_offset_delta: i32::from_be_bytes(field(head, 23)),
+            base_timestamp: i64::from_be_bytes(field(head, 27)),
+            max_timestamp: i64::from_be_bytes(field(head, 35)),
+            producer_id: i64::from_be_bytes(field(head, 43)),
+            producer_epoch: i16::from_be_bytes(field(head, 51)),
+            base_sequence: i32::from_be_bytes(field(head, 53)),
+            count: i32::from_be_bytes(field(head, 57)),
         };
         if header.magic != MAGIC {
             return Err(RecordError::BadMagic(header.magic));

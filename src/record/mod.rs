@@ -23,6 +23,7 @@ mod marker;
 pub mod producer;
 pub mod records;
 mod scan;
+mod small_batch;
 mod stream;
 pub(crate) mod summary;
 pub(crate) mod transactions;

@@ -1,9 +1,10 @@
-//! Walks the records of a produced batch without keeping them. Compressed records are streamed and their keys, values
-//! and headers skipped, so memory use does not depend on the batch's decompressed size.
+//! Walks the records of a produced batch without keeping them. Large compressed batches are streamed and their keys,
+//! values and headers skipped, so memory use does not depend on the batch's decompressed size.
 
 use super::batch::{BatchHeader, HEADER_BYTES};
 use super::compress::Codec;
 use super::error::RecordError;
+use super::small_batch::with_decompressed;
 use super::stream::Decompressor;
 use crate::types::Millis;
 use std::io::BufRead;
@@ -28,12 +29,19 @@ pub(super) fn scan(
     batch: &[u8],
     header: &BatchHeader,
     budget: &mut usize,
-    visit: impl FnMut(i32, RecordSummary),
+    mut visit: impl FnMut(i32, RecordSummary),
 ) -> Result<(), RecordError> {
     let payload = &batch[HEADER_BYTES..];
     match header.codec()? {
-        Codec::None => scan_records(&mut { payload }, header, visit),
+        Codec::None => scan_records(&mut { payload }, header, &mut visit),
         codec => {
+            let scanned = with_decompressed(codec, payload, *budget, |mut records| {
+                (records.len(), scan_records(&mut records, header, &mut visit))
+            });
+            if let Some((bytes, scanned)) = scanned {
+                *budget -= bytes;
+                return scanned;
+            }
             let mut stream = Decompressor::new(codec, payload, budget)?;
             let scanned = scan_records(&mut stream, header, visit);
             // A codec error explains a truncated record better than the record does.
@@ -80,14 +88,15 @@ fn record(source: &mut impl BufRead, base_timestamp: Millis) -> Result<RecordSum
     }
 }
 
-/// Reads the fields of one record, which has `left` more bytes.
+/// Reads the fields of one record, which has `left` more bytes. The methods are always inlined, because most fields are
+/// one byte long and a call costs more than reading them.
 struct Fields<'a, R> {
     source: &'a mut R,
     left: usize,
 }
 
 impl<R: BufRead> Fields<'_, R> {
-    #[inline]
+    #[inline(always)]
     fn byte(&mut self) -> Result<u8, &'static str> {
         self.left = self.left.checked_sub(1).ok_or(TRUNCATED)?;
         let byte = *self.source.fill_buf().map_err(|_| TRUNCATED)?.first().ok_or(TRUNCATED)?;
@@ -95,13 +104,13 @@ impl<R: BufRead> Fields<'_, R> {
         Ok(byte)
     }
 
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self) -> Result<i32, &'static str> {
         self.zigzag(32).map(|value| value as i32)
     }
 
     /// A zigzag-encoded integer of at most `bits` bits.
-    #[inline]
+    #[inline(always)]
     fn zigzag(&mut self, bits: u32) -> Result<i64, &'static str> {
         let (mut raw, mut shift) = (0u64, 0);
         loop {
@@ -118,7 +127,7 @@ impl<R: BufRead> Fields<'_, R> {
     }
 
     /// Skips a nullable byte string. Returns false for null.
-    #[inline]
+    #[inline(always)]
     fn skip_bytes(&mut self) -> Result<bool, &'static str> {
         let mut length = match self.varint()? {
             -1 => return Ok(false),

@@ -7,7 +7,7 @@ use std::io::{self, BufRead, Read};
 
 /// Bytes decompressed at a time, for codecs without blocks of their own.
 const CHUNK_BYTES: usize = 16 << 10;
-const LZ4_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
+pub(super) const LZ4_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 /// The bit of an LZ4 frame's flags that says that its blocks are independent.
 const LZ4_INDEPENDENT_BLOCKS: u8 = 0x20;
 
@@ -69,6 +69,7 @@ impl<'a> Decompressor<'a> {
     }
 
     /// Replaces the chunk with the next one, which may be empty before the end.
+    #[inline(never)]
     fn refill(&mut self) -> Result<(), RecordError> {
         let codec = self.codec;
         let too_large = RecordError::TooLarge { max_bytes: self.max_bytes };
