@@ -13,7 +13,7 @@ pub use summarize::summarize;
 use super::metadata::is_internal;
 use super::{Api, Context};
 use crate::broker::{
-    AppendInfo, BatchRejection, Broker, Delayed, LiveBroker, ReplyTo, SequenceRange, TopicRef, WaitFor, cx,
+    AppendInfo, BatchRejection, Broker, Callback, Delayed, LiveBroker, ReplyTo, SequenceRange, TopicRef, WaitFor, cx,
 };
 use crate::broker::{PartitionStatus, report_errors, wait_ms};
 use crate::error::ErrorCode;
@@ -147,14 +147,17 @@ fn append_and_respond<'a>(
     let (now, to, acks) = (broker.state.now, sender.to, request.acks);
     let (mixed_producers, has_transactional_id) =
         (verify::mixed_producers(&request), request.transactional_id.is_some());
+    // A request with one batch waits as a `DelayedBatch`, which needs none of these vectors.
+    let is_single = acks != 0 && matches!(&request.topic_data[..], [topic] if topic.partition_data.len() == 1);
+    let capacity = |length: usize| if is_single { 0 } else { length };
     let mut response =
-        ProduceResponse { responses: Vec::with_capacity(request.topic_data.len()), ..Default::default() };
+        ProduceResponse { responses: Vec::with_capacity(capacity(request.topic_data.len())), ..Default::default() };
     let mut waits = Vec::new();
     for (t, topic) in request.topic_data.into_iter().enumerate() {
         let known = checks.topic_of(broker, to.version, t, &topic);
         let name = known.ok().and_then(|id| broker.state.image.topic_by_id(id)).map(|known| known.name.as_str());
         let is_refused = name.is_some_and(is_internal) && !sender.is_admin;
-        let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
+        let mut partition_responses = Vec::with_capacity(capacity(topic.partition_data.len()));
         for (p, data) in topic.partition_data.into_iter().enumerate() {
             let log = known.and_then(|id| broker.cache().log_of(id, data.index));
             if let (Err(_), Some(Records::Bytes(bytes))) = (log, &data.records) {
@@ -194,11 +197,19 @@ fn append_and_respond<'a>(
                             None => broker.replicas.append_produced(cx, log, acks, bytes, validation),
                         }
                     });
-                    appended.inspect(|info| waits.push(Wait { log, until: info.end, place: (t, p), batch }))
+                    appended.map(|info| (info, Wait { log, until: info.end, place: (t, p), batch }))
                 }
             };
             let partition = match result {
-                Ok(info) => accepted(info),
+                Ok((info, wait)) if is_single => {
+                    let (name, topic_id, index) = (topic.name.into_owned(), topic.topic_id, data.index);
+                    let delayed = Box::new(DelayedBatch { sender, acks, name, topic_id, index, info, wait });
+                    return delay(broker, acks, request.timeout_ms, &[(wait.log, wait.until)], delayed, out);
+                }
+                Ok((info, wait)) => {
+                    waits.push(wait);
+                    accepted(info)
+                }
                 Err(rejection) => rejected(broker.replicas.track_sequence_gap(batch, rejection)),
             };
             partition_responses.push(PartitionProduceResponse { index: data.index, ..partition });
@@ -216,17 +227,27 @@ fn append_and_respond<'a>(
             to.send(&response, out);
         }
         _ => {
-            let is_local = acks == 1 || waits.iter().any(|wait| broker.replicas.is_only_in_sync_replica(wait.log));
-            let deadline = now.saturating_add(wait_ms(request.timeout_ms, is_local));
-            let wait_for = if acks == 1 { WaitFor::Appended } else { WaitFor::Committed };
-            // Most requests have one partition, and then the empty rest needs no allocation.
-            let offset = |wait: &Wait| (wait.log, wait_for(wait.until));
-            let (first, rest): (_, Vec<_>) = (offset(&waits[0]), waits[1..].iter().map(offset).collect());
-            let offsets = (0..waits.len()).map(|index| if index == 0 { first } else { rest[index - 1] });
+            let offsets: Vec<_> = waits.iter().map(|wait| (wait.log, wait.until)).collect();
             let delayed = Box::new(DelayedProduce { sender, acks, response, waits });
-            broker.replicas.delay_until_all(cx!(broker, out), offsets, deadline, delayed);
+            delay(broker, acks, request.timeout_ms, &offsets, delayed, out);
         }
     }
+}
+
+/// Delays a request until each log has reached its offset.
+fn delay(
+    broker: &mut Broker,
+    acks: i16,
+    timeout_ms: i32,
+    offsets: &[(LogId, Offset)],
+    operation: Callback<Vec<PartitionStatus>>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let is_local = acks == 1 || offsets.iter().any(|&(log, _)| broker.replicas.is_only_in_sync_replica(log));
+    let deadline = broker.state.now.saturating_add(wait_ms(timeout_ms, is_local));
+    let wait_for = if acks == 1 { WaitFor::Appended } else { WaitFor::Committed };
+    let waits = offsets.iter().map(|&(log, until)| (log, wait_for(until)));
+    broker.replicas.delay_until_all(cx!(broker, out), waits, deadline, operation);
 }
 
 /// acks=0 has no response. The only way to signal an error is to close the connection.
@@ -277,25 +298,60 @@ struct DelayedProduce {
 
 impl Delayed<Vec<PartitionStatus>> for DelayedProduce {
     fn complete(self: Box<Self>, broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
-        let DelayedProduce { sender: Sender { to, listener, .. }, acks, mut response, waits } = *self;
-        for (part, Wait { log, place: (t, p), batch, .. }) in parts.into_iter().zip(waits) {
-            let code = match part {
-                PartitionStatus::Done => continue,
-                // The batch is in the log and may still be committed once the ISR recovers.
-                PartitionStatus::Open if acks == -1 && is_under_min_isr(broker, log) => {
-                    ErrorCode::NotEnoughReplicasAfterAppend
-                }
-                PartitionStatus::Open => ErrorCode::RequestTimedOut,
-                PartitionStatus::Failed(code) => code,
-            };
-            let answer = &mut response.responses[t].partition_responses[p];
-            answer.error_code = broker.replicas.track_sequence_gap(batch, code.into()).code.code();
-            answer.base_offset = -1;
-            answer.log_append_time_ms = -1;
-        }
-        add_leader_hints(broker, listener, &mut response);
-        to.send(&response, out);
+        let DelayedProduce { sender, acks, response, waits } = *self;
+        respond_after_wait(broker, sender, acks, response, &waits, parts, out);
     }
+}
+
+/// A [`DelayedProduce`] with one batch. Its response is built last, because allocations that many waiting requests hold
+/// at once cost far more than those that are freed right away.
+struct DelayedBatch {
+    sender: Sender,
+    acks: i16,
+    name: String,
+    topic_id: Uuid,
+    index: i32,
+    info: AppendInfo,
+    wait: Wait,
+}
+
+impl Delayed<Vec<PartitionStatus>> for DelayedBatch {
+    fn complete(self: Box<Self>, broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
+        let DelayedBatch { sender, acks, name, topic_id, index, info, wait } = *self;
+        let partition_responses = vec![PartitionProduceResponse { index, ..accepted(info) }];
+        let responses = vec![TopicProduceResponse { name: name.into(), topic_id, partition_responses }];
+        let response = ProduceResponse { responses, ..Default::default() };
+        respond_after_wait(broker, sender, acks, response, &[wait], parts, out);
+    }
+}
+
+/// Sends the response of a delayed request, with an error for each batch that failed or timed out.
+fn respond_after_wait(
+    broker: &mut Broker,
+    sender: Sender,
+    acks: i16,
+    mut response: ProduceResponse<'_>,
+    waits: &[Wait],
+    parts: Vec<PartitionStatus>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    for (part, &Wait { log, place: (t, p), batch, .. }) in parts.into_iter().zip(waits) {
+        let code = match part {
+            PartitionStatus::Done => continue,
+            // The batch is in the log and may still be committed once the ISR recovers.
+            PartitionStatus::Open if acks == -1 && is_under_min_isr(broker, log) => {
+                ErrorCode::NotEnoughReplicasAfterAppend
+            }
+            PartitionStatus::Open => ErrorCode::RequestTimedOut,
+            PartitionStatus::Failed(code) => code,
+        };
+        let answer = &mut response.responses[t].partition_responses[p];
+        answer.error_code = broker.replicas.track_sequence_gap(batch, code.into()).code.code();
+        answer.base_offset = -1;
+        answer.log_append_time_ms = -1;
+    }
+    add_leader_hints(broker, sender.listener, &mut response);
+    sender.to.send(&response, out);
 }
 
 /// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).

@@ -7,7 +7,7 @@ use crate::event::{Effect, QueryResult};
 use crate::meta;
 use crate::share::StateResult;
 use crate::types::{LogId, Millis};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -18,6 +18,9 @@ pub const PARKED_REQUESTS_MAX: usize = 1_000_000;
 
 /// A request waits at least this long for the broker's own disk, in milliseconds.
 const LOCAL_WAIT_MS_MIN: Millis = 5_000;
+
+/// Maximum length of the purgatory's queue. Further requests go to its maps.
+const QUEUED_REQUESTS_MAX: usize = 1024;
 
 /// How long a request with `timeout_ms` waits. Kafka writes to its own log before the timeout starts to run, so even a
 /// timeout of zero succeeds where no other replica is needed (`is_local`).
@@ -152,21 +155,42 @@ pub struct Purgatory {
     next: Token,
     waiting: BTreeMap<Token, (Waiting, Option<Millis>)>,
     deadlines: BTreeSet<(Millis, Token)>,
+    /// Produce requests mostly arrive and complete in the order of their deadlines, so a queue can replace both maps
+    /// for them. It ascends by token and by deadline, and its first request is still waiting.
+    queue: VecDeque<Queued>,
+    /// Number of requests in the queue that are still waiting.
+    queued: usize,
+}
+
+struct Queued {
+    token: Token,
+    deadline: Millis,
+    /// `None` if the request was removed before an earlier one.
+    waiting: Option<Waiting>,
 }
 
 impl Purgatory {
     /// Number of delayed requests.
     pub fn len(&self) -> usize {
-        self.waiting.len()
+        self.waiting.len() + self.queued
     }
 
     pub fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.len() == 0
     }
 
     /// Adds a delayed request.
     pub fn put(&mut self, waiting: Waiting, deadline: Option<Millis>) -> Token {
         self.next += 1;
+        if let Some(deadline) = deadline
+            && matches!(waiting, Waiting::Partitions { .. })
+            && self.queue.len() < QUEUED_REQUESTS_MAX
+            && self.queue.back().is_none_or(|last| last.deadline <= deadline)
+        {
+            self.queue.push_back(Queued { token: self.next, deadline, waiting: Some(waiting) });
+            self.queued += 1;
+            return self.next;
+        }
         self.waiting.insert(self.next, (waiting, deadline));
         if let Some(deadline) = deadline {
             self.deadlines.insert((deadline, self.next));
@@ -174,13 +198,28 @@ impl Purgatory {
         self.next
     }
 
+    fn queue_index(&self, token: Token) -> Option<usize> {
+        if self.queue.front()?.token == token {
+            return Some(0);
+        }
+        self.queue.binary_search_by_key(&token, |queued| queued.token).ok()
+    }
+
     /// Whether a request is still waiting.
     pub fn holds(&self, token: Token) -> bool {
-        self.waiting.contains_key(&token)
+        self.waiting.contains_key(&token) || self.queue_index(token).is_some_and(|at| self.queue[at].waiting.is_some())
     }
 
     /// Removes a request.
     pub fn take(&mut self, token: Token) -> Option<Waiting> {
+        if let Some(at) = self.queue_index(token) {
+            let waiting = self.queue[at].waiting.take()?;
+            self.queued -= 1;
+            while self.queue.front().is_some_and(|first| first.waiting.is_none()) {
+                self.queue.pop_front();
+            }
+            return Some(waiting);
+        }
         let (waiting, deadline) = self.waiting.remove(&token)?;
         if let Some(deadline) = deadline {
             self.deadlines.remove(&(deadline, token));
@@ -195,7 +234,11 @@ impl Purgatory {
         index: usize,
         part: PartitionStatus,
     ) -> Option<(Callback<Vec<PartitionStatus>>, Vec<PartitionStatus>)> {
-        let (Waiting::Partitions { parts, open, .. }, _) = self.waiting.get_mut(&token)? else { return None };
+        let waiting = match self.queue_index(token) {
+            Some(at) => self.queue[at].waiting.as_mut()?,
+            None => &mut self.waiting.get_mut(&token)?.0,
+        };
+        let Waiting::Partitions { parts, open, .. } = waiting else { return None };
         if parts[index] != PartitionStatus::Open {
             return None;
         }
@@ -212,12 +255,17 @@ impl Purgatory {
 
     /// The next deadline.
     pub fn deadline(&self) -> Option<Millis> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+        self.next_due().map(|(deadline, _)| deadline)
+    }
+
+    fn next_due(&self) -> Option<(Millis, Token)> {
+        let queued = self.queue.front().map(|first| (first.deadline, first.token));
+        queued.into_iter().chain(self.deadlines.first().copied()).min()
     }
 
     /// Removes and returns a request whose deadline has passed.
     pub fn take_due(&mut self, now: Millis) -> Option<(Token, Waiting)> {
-        let &(deadline, token) = self.deadlines.first()?;
+        let (deadline, token) = self.next_due()?;
         if deadline > now {
             return None;
         }
@@ -226,7 +274,10 @@ impl Purgatory {
 
     /// All delayed requests, oldest first.
     pub fn all(&self) -> Vec<Token> {
-        self.waiting.keys().copied().collect()
+        let queued = self.queue.iter().filter(|queued| queued.waiting.is_some()).map(|queued| queued.token);
+        let mut tokens: Vec<Token> = self.waiting.keys().copied().chain(queued).collect();
+        tokens.sort_unstable();
+        tokens
     }
 
     /// Delayed fetches, oldest first.
@@ -238,6 +289,28 @@ impl Purgatory {
 
 impl fmt::Debug for Purgatory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Purgatory({} waiting)", self.waiting.len())
+        write!(f, "Purgatory({} waiting)", self.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put(purgatory: &mut Purgatory, deadline: Millis) -> Token {
+        let operation = respond::<Vec<PartitionStatus>>(|_, _, _| {});
+        purgatory.put(Waiting::Partitions { parts: vec![PartitionStatus::Open], open: 1, operation }, Some(deadline))
+    }
+
+    #[test]
+    fn requests_complete_in_any_order_and_expire_by_deadline() {
+        let mut purgatory = Purgatory::default();
+        let [a, b, c, d, e] = [10, 20, 5, 30, 10].map(|deadline| put(&mut purgatory, deadline));
+        assert!(purgatory.complete_part(b, 0, PartitionStatus::Done).is_some());
+        assert!(!purgatory.holds(b) && purgatory.holds(d) && purgatory.take(b).is_none());
+        assert_eq!((purgatory.len(), purgatory.all()), (4, vec![a, c, d, e]));
+        let due: Vec<Token> = std::iter::from_fn(|| purgatory.take_due(25)).map(|(token, _)| token).collect();
+        assert_eq!((due, purgatory.deadline()), (vec![c, a, e], Some(30)));
+        assert!(purgatory.take(d).is_some() && purgatory.is_empty());
     }
 }
