@@ -25,6 +25,7 @@ mod swap;
 
 pub(crate) use round::Round;
 pub(crate) use swap::PendingSwap;
+pub(super) use swap::UnfinishedSwap;
 
 use super::config::LogConfig;
 use super::disk::{Disk, DiskResult};
@@ -100,6 +101,7 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn compaction_plan(&mut self, now: Millis, upto: Offset) -> DiskResult<Option<CompactionPlan<D>>> {
+        self.complete_swap()?;
         let last = self.segments_to_compact(now, upto)?;
         if last == 0 {
             return Ok(None);

@@ -2,6 +2,7 @@
 //! from the start by retention, by compaction, or from the end by truncation and crash recovery.
 
 use super::aside::move_away;
+use super::compact::UnfinishedSwap;
 use super::config::LogConfig;
 use super::deferred::DeferredWrite;
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
@@ -10,7 +11,7 @@ use super::names::{INDEX, LOG, METADATA_FILE, TIME_INDEX, metadata_text, segment
 use super::read_positions::ReadPositionCache;
 use super::roll::PendingRoll;
 use super::scanner::{BatchSummary, HEADER_BYTES};
-use super::segment::{Pending, Segment, open_or_create};
+use super::segment::{Pending, Segment, open_or_create, open_segment_file};
 use crate::event::{Appended, LogName};
 use crate::record::transactions::Transactions;
 use crate::types::{Epoch, FileRange, Millis, Offset};
@@ -58,6 +59,8 @@ pub struct Log<D: Disk> {
     pub(super) is_snapshot: bool,
     /// All lower offsets are compacted.
     pub(super) cleaned_to: Offset,
+    /// The compaction whose files are not all in place yet.
+    pub(super) swap: Option<Box<UnfinishedSwap>>,
     pub(super) epochs: SavedEpochs,
     /// `None` until the log has seen a transaction.
     pub(super) transactions: Option<Box<Transactions>>,
@@ -178,6 +181,7 @@ impl<D: Disk> Log<D> {
             read_positions: ReadPositionCache::default(),
             is_snapshot: false,
             cleaned_to: 0,
+            swap: None,
             epochs: SavedEpochs::default(),
             transactions: None,
             dirty_txn_index: None,
@@ -387,7 +391,7 @@ impl<D: Disk> Log<D> {
             self.open_files.push(entry);
             return Ok(file);
         }
-        let file = self.disk.open(&segment_path(&self.dir, base, LOG))?;
+        let file = open_segment_file(&self.disk, &segment_path(&self.dir, base, LOG), self.is_staged(base))?;
         self.keep_open(base, file.clone());
         Ok(file)
     }

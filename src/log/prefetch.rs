@@ -6,7 +6,7 @@
 
 use super::disk::{Disk, DiskFile, DiskResult};
 use super::index::read_offset_entry;
-use super::names::{INDEX, LOG, segment_path};
+use super::names::{INDEX, LOG};
 use super::partition::Log;
 use super::read::WALKED_BYTES_MAX;
 use crate::event::Read;
@@ -136,7 +136,7 @@ impl<D: Disk> Log<D> {
         if self.read_positions.cached.end(now, (base, INDEX), 0).is_some() {
             return true;
         }
-        let index = self.disk.open(&segment_path(&self.dir, base, INDEX));
+        let index = self.segments[i].open_file(&self.disk, &self.dir, INDEX);
         let is_cached = index.is_ok_and(|index| index.is_cached(0, bytes));
         if is_cached {
             self.read_positions.cached.insert(now, (base, INDEX), 0..u64::MAX);
@@ -150,7 +150,7 @@ impl<D: Disk> Log<D> {
         let segment = &self.segments[i];
         let (base, size, index_bytes) = (segment.base, u64::from(segment.size), segment.offsets.stored_bytes());
         if index_bytes > 0 {
-            self.disk.open(&segment_path(&self.dir, base, INDEX))?.prefetch(0, index_bytes);
+            segment.open_file(&self.disk, &self.dir, INDEX)?.prefetch(0, index_bytes);
         }
         let position = self.start_position(i, read.offset)?;
         let left = size - position;

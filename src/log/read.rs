@@ -237,8 +237,6 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn read_all(&mut self) -> DiskResult<Vec<u8>> {
-        // Compacted segments may not have their final names yet.
-        self.run_deferred()?;
         let mut content = Vec::with_capacity(self.sizes_bytes as usize);
         for i in self.segment_floor(self.start)..self.segments.len() {
             let (base, size) = (self.segments[i].base, self.segments[i].size as usize);

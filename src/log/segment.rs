@@ -3,7 +3,7 @@
 use super::config::LogConfig;
 use super::disk::{Disk, DiskFile, DiskResult};
 use super::index::{OffsetIndex, TimeIndex, offset_entry, read_offset_entry, read_time_entry, time_entry};
-use super::names::{INDEX, LOG, TIME_INDEX, segment_path};
+use super::names::{CLEANED, INDEX, LOG, SWAP, TIME_INDEX, segment_path};
 use super::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES};
 use crate::types::{Millis, Offset};
 
@@ -38,6 +38,8 @@ pub(super) struct Segment {
     pub last_write: Option<Millis>,
     /// Whether a batch has no timestamp. For an existing segment, only batches after the max timestamp are checked.
     pub has_untimed: bool,
+    /// The segment is the output of a compaction, and its files may still have temporary names.
+    pub is_staged: bool,
 }
 
 impl Segment {
@@ -56,6 +58,7 @@ impl Segment {
             created: now,
             last_write: None,
             has_untimed: false,
+            is_staged: false,
         }
     }
 
@@ -147,10 +150,15 @@ impl Segment {
         }
     }
 
+    /// Opens the segment's file with the extension `ext`.
+    pub(super) fn open_file<D: Disk>(&self, disk: &D, dir: &str, ext: &str) -> DiskResult<D::File> {
+        open_segment_file(disk, &segment_path(dir, self.base, ext), self.is_staged)
+    }
+
     /// The position from which to scan for `offset`: at or before the batch that contains it.
     pub(super) fn position_of<D: Disk>(&self, disk: &D, dir: &str, offset: Offset) -> DiskResult<u32> {
         let relative = (offset - self.base).clamp(0, i64::from(u32::MAX)) as u32;
-        let open = || disk.open(&segment_path(dir, self.base, INDEX));
+        let open = || self.open_file(disk, dir, INDEX);
         let entry = self.offsets.last_where(open, |e| read_offset_entry(e).0 <= relative)?;
         Ok(entry.map_or(0, |e| read_offset_entry(&e).1))
     }
@@ -158,7 +166,7 @@ impl Segment {
     /// The last indexed batch that begins at or before `position` and ends below `upto`.
     pub(super) fn indexed_before<D: Disk>(&self, disk: &D, dir: &str, position: u32, upto: Offset) -> DiskResult<u32> {
         let relative = (upto - self.base).clamp(0, i64::from(u32::MAX)) as u32;
-        let open = || disk.open(&segment_path(dir, self.base, INDEX));
+        let open = || self.open_file(disk, dir, INDEX);
         let entry = self.offsets.last_where(open, |e| {
             let (last_offset, at) = read_offset_entry(e);
             at <= position && last_offset < relative
@@ -173,7 +181,7 @@ impl Segment {
         dir: &str,
         holds: impl Fn(Millis, Offset) -> bool,
     ) -> DiskResult<Option<(Millis, Offset)>> {
-        let open = || disk.open(&segment_path(dir, self.base, TIME_INDEX));
+        let open = || self.open_file(disk, dir, TIME_INDEX);
         let entry = self.times.last_where(open, |e| {
             let (timestamp, relative) = read_time_entry(e);
             holds(timestamp, self.base + relative)
@@ -295,6 +303,19 @@ impl Segment {
 pub(super) struct Pending {
     pub batches: u32,
     pub bytes: u32,
+}
+
+/// Opens a file of a segment. The names of a staged file are tried in the order in which it gets them, so a concurrent
+/// rename cannot hide it.
+pub(super) fn open_segment_file<D: Disk>(disk: &D, path: &str, is_staged: bool) -> DiskResult<D::File> {
+    if is_staged {
+        for suffix in [CLEANED, SWAP] {
+            if let Some(file) = open_optional(disk, &format!("{path}{suffix}"))? {
+                return Ok(file);
+            }
+        }
+    }
+    disk.open(path)
 }
 
 /// Opens a file, creating it if it does not exist.

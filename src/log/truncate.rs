@@ -29,6 +29,8 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error, including no space for the leader epoch checkpoint. The log must then be reopened.
     pub fn apply_truncation(&mut self, cut: Truncation, now: Millis) -> DiskResult<()> {
+        // A swap that was completed later would bring back truncated records.
+        self.complete_swap()?;
         match cut {
             // Retention has moved the log start past `to`, so nothing remains.
             Truncation::From(to) if to < self.start => self.truncate_fully_and_start_at(to, now)?,

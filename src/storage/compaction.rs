@@ -2,7 +2,8 @@
 //!
 //! Logs with work take turns, one round each. A round runs as a series of short jobs. Between two of them it waits here
 //! for the throttle, or is cancelled, so no thread sleeps and nothing has to wait for a throttled round. The
-//! flusher then swaps the files, while lookups in the replaced segments are held back.
+//! flusher then swaps the files, while lookups in the replaced segments are held back. A swap that finds no space or
+//! file descriptor is resumed at the log's next check.
 
 use super::flush::Task;
 use super::job::{Outcome, Work, Worker};
@@ -43,7 +44,7 @@ pub(super) struct Cleaner<D: Disk> {
     running: BTreeMap<LogId, RunningRound>,
     /// The running rounds that are between two jobs, in order.
     paused: VecDeque<(LogId, Box<Round<D>>)>,
-    /// The running rounds whose files the flusher is swapping.
+    /// The logs whose files the flusher is swapping.
     swapping: BTreeMap<LogId, Swap<D>>,
     /// When a check last synced each compacted log.
     synced_at: BTreeMap<LogId, Millis>,
@@ -53,7 +54,7 @@ pub(super) struct Cleaner<D: Disk> {
 struct Swap<D: Disk> {
     pending: PendingSwap,
     generation: u32,
-    made_progress: bool,
+    freed_bytes: u64,
     /// The line for `server.log`.
     summary: String,
     /// Lookups that wait for the swap.
@@ -224,7 +225,7 @@ impl<D: Disk> CompactJob<D> {
 impl<D: Disk> LogManager<D> {
     /// Queues a log for compaction if it has work. [`LogManager::run_cleaner`] starts the round.
     pub(super) fn queue_compaction(&mut self, now: Millis, log: LogId, request: CleanRequest) -> DiskResult<()> {
-        if !self.cleaner.is_enabled() || self.busy.contains(&log) {
+        if self.busy.contains(&log) || self.resume_swap(log, request.generation) || !self.cleaner.is_enabled() {
             return Ok(());
         }
         if let Some((queued, _)) = self.cleaner.queued.get_mut(&log) {
@@ -346,7 +347,7 @@ impl<D: Disk> LogManager<D> {
     fn compacted(&mut self, now: Millis, log: LogId, generation: u32, result: DiskResult<Compacted>) {
         // The result is useless if the log was deleted or reopened meanwhile.
         let Ok((dir, open)) = self.open_log(log, generation) else { return self.end_round(now, log, true) };
-        let (name, was_cleaned_to) = (open.name().dir_name(), open.cleaned_to());
+        let name = open.name().dir_name();
         let mut compacted = match result {
             Ok(compacted) => compacted,
             Err(error) => {
@@ -362,45 +363,77 @@ impl<D: Disk> LogManager<D> {
         let markers = compacted.removed_aborts().to_vec();
         let warnings = std::mem::take(&mut compacted.notes);
         let (kept, dropped) = (compacted.records_kept, compacted.records_dropped);
-        let (pending, io) = open.start_swap(compacted);
-        let (key, cleaned_to, freed) = (checkpoint_key(open.name()), open.cleaned_to(), pending.freed_bytes);
-        // The flusher writes the checkpoint only after the swap.
-        let state = &mut self.dirs[dir];
-        state.tasks.push(Task::Deferred(io));
-        state.cleaner_offsets.insert(key, cleaned_to);
-        state.due.cleaner_offsets = true;
+        let freed = open.start_swap(compacted);
         if !markers.is_empty() {
             self.out.inputs.push(Input::AbortsRemoved { log, generation, markers });
         }
         warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning));
         let summary = format!("{name}: compaction dropped {dropped} records, kept {kept}, freed {freed} bytes");
-        let made_progress = cleaned_to > was_cleaned_to || freed > 0;
-        self.cleaner.swapping.insert(log, Swap { pending, generation, made_progress, summary, held: Vec::new() });
+        self.queue_swap(log, generation, freed, summary);
     }
 
-    /// Ends the rounds whose swap is done. One whose log was closed ends at once: its swap precedes the next open.
+    /// Has the flusher continue a swap that stopped earlier. Returns false if the log has no unfinished swap.
+    fn resume_swap(&mut self, log: LogId, generation: u32) -> bool {
+        let Ok((_, open)) = self.open_log(log, generation) else { return false };
+        if !open.has_unfinished_swap() {
+            return false;
+        }
+        let summary = format!("{}: completed the interrupted swap of compacted segments", open.name().dir_name());
+        if !self.cleaner.swapping.contains_key(&log) {
+            self.queue_swap(log, generation, 0, summary);
+        }
+        true
+    }
+
+    fn queue_swap(&mut self, log: LogId, generation: u32, freed_bytes: u64, summary: String) {
+        let Ok((dir, open)) = self.open_log(log, generation) else { return };
+        let Some((pending, io)) = open.defer_swap() else { return };
+        self.dirs[dir].tasks.push(Task::Deferred(io));
+        self.cleaner.swapping.insert(log, Swap { pending, generation, freed_bytes, summary, held: Vec::new() });
+    }
+
+    /// Ends the rounds whose swap is done or has stopped. One whose log was closed ends at once: its swap precedes the
+    /// next open.
     fn finish_swaps(&mut self, now: Millis) {
-        let swapping: Vec<(LogId, u32, bool)> =
-            self.cleaner.swapping.iter().map(|(log, swap)| (*log, swap.generation, swap.pending.is_done())).collect();
-        for (log, generation, is_done) in swapping {
-            if !is_done && self.open_log(log, generation).is_ok() {
+        let swapping: Vec<(LogId, u32, Option<DiskResult<()>>)> =
+            self.cleaner.swapping.iter().map(|(log, swap)| (*log, swap.generation, swap.pending.outcome())).collect();
+        for (log, generation, outcome) in swapping {
+            if outcome.is_none() && self.open_log(log, generation).is_ok() {
                 continue;
             }
             let Some(swap) = self.cleaner.swapping.remove(&log) else { continue };
-            if let Ok((dir, open)) = self.open_log(log, generation) {
-                let has_transactions = open.has_transactions();
-                match open.finish_swap(&swap.pending) {
-                    Ok(()) => self.report(Level::Info, swap.summary),
-                    Err(error) => self.disk_failed(dir, &error),
-                }
-                if has_transactions {
-                    // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
-                    self.sync_if_dirty(log, generation);
-                }
-            }
+            let may_continue = outcome.is_none_or(|outcome| self.swap_ended(log, &swap, outcome));
             swap.held.into_iter().for_each(|lookup| self.start_lookup(lookup));
-            self.end_round(now, log, swap.made_progress);
+            if self.cleaner.running.contains_key(&log) {
+                self.end_round(now, log, may_continue);
+            } else {
+                self.start_deferred_move(log);
+            }
         }
+    }
+
+    /// Applies the outcome of an attempt to swap. Returns whether the log may be queued again at once.
+    fn swap_ended(&mut self, log: LogId, swap: &Swap<D>, outcome: DiskResult<()>) -> bool {
+        let Ok((dir, open)) = self.open_log(log, swap.generation) else { return true };
+        let (was_cleaned_to, has_transactions) = (open.cleaned_to(), open.has_transactions());
+        if let Err(error) = outcome.and_then(|()| open.finish_swap()) {
+            if error.kind == DiskErrorKind::Full {
+                let message = format!("{}: compaction continues at the next check: {error}", open.name().dir_name());
+                self.report(Level::Warn, message);
+            } else {
+                self.disk_failed(dir, &error);
+            }
+            return false;
+        }
+        let (key, cleaned_to) = (checkpoint_key(open.name()), open.cleaned_to());
+        self.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
+        self.dirs[dir].due.cleaner_offsets = true;
+        self.report(Level::Info, swap.summary.clone());
+        if has_transactions {
+            // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
+            self.sync_if_dirty(log, swap.generation);
+        }
+        cleaned_to > was_cleaned_to || swap.freed_bytes > 0
     }
 
     /// Frees a round's thread. With `may_continue`, the log is queued again at once if it has more work. A log whose

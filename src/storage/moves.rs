@@ -79,13 +79,15 @@ impl<D: Disk> PromoteJob<D> {
     pub fn run(self) -> OpenResult<D> {
         let PromoteJob { log, generation, mut old, copy, source: (from, source), target: (to, target), now, .. } = self;
         let name = old.name().clone();
-        if let Err(error) = sync_source(&mut old, &source) {
+        let swapped = old.complete_swap();
+        let fatal = swapped.clone().err().filter(|error| error.kind != DiskErrorKind::Full);
+        if let Err(error) = fatal.map_or_else(|| sync_source(&mut old, &source), Err) {
             // Writes through the old handle may be lost, so the log must not be opened as if they were there.
             let _ = copy.abandon();
             return OpenResult::new(log, generation, name, from, Err(error.unsynced()));
         }
         // A sync error is reported only once. If the flusher got it, this job's sync of the same directory proves nothing.
-        let finished = self.checkpoint_error.map_or_else(|| copy.finish(), Err);
+        let finished = self.checkpoint_error.or(swapped.err()).map_or_else(|| copy.finish(), Err);
         let finished = finished.and_then(|()| Flusher::failure(&self.target_flusher).map_or(Ok(()), Err));
         match finished.and_then(|()| old.move_folder_away()) {
             Ok(old_copy) => {
@@ -137,7 +139,7 @@ impl<D: Disk> LogManager<D> {
             let message = format!("cannot move {}: the target log directory is offline", name.dir_name());
             return self.report(Level::Warn, message);
         }
-        if is_busy || entry.log.is_none() {
+        if is_busy || entry.log.as_ref().is_none_or(Log::has_unfinished_swap) {
             entry.deferred_move = Some(dir);
             return;
         }

@@ -1,108 +1,131 @@
-//! Replaces source segments with the output of a round, in memory and on disk.
+//! Replaces source segments with the output of a round, first in memory and then on disk.
+//!
+//! A swap that runs out of space or file descriptors stops, and the next attempt resumes at the same step. Meanwhile
+//! the new segments are read under their temporary names, and the directory is as a crash at that step would leave it.
 
 use super::{Compacted, Output};
 use crate::log::DeferredIo;
-use crate::log::disk::{Disk, DiskError, DiskFile, DiskResult};
+use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::log::names::{
     CLEANED, INDEX, LOG, SNAPSHOT, SWAP, TIME_INDEX, TXN_CHECKPOINT_FILE, parse_file_name, remove_optional,
     segment_path,
 };
-use crate::log::partition::Log;
+use crate::log::partition::{Log, PendingDelete};
 use crate::log::segment::open_optional;
 use crate::types::Offset;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-/// An installation whose segments are switched in memory, while their files may still have the old names.
+/// An installation whose segments are switched in memory, while their files may still have temporary names.
+pub(in crate::log) struct UnfinishedSwap {
+    /// The remaining steps, or the error after which none may run.
+    steps: Arc<Mutex<DiskResult<VecDeque<Step>>>>,
+    /// The ascending base offsets of the new segments.
+    bases: Vec<Offset>,
+    /// The end offset of the last new segment.
+    end: Offset,
+    /// Takes effect only when the swap is finished, because reopening the log may undo it.
+    cleaned_to: Offset,
+}
+
+/// One attempt by the flusher to run the remaining steps of a swap.
 pub(crate) struct PendingSwap {
-    /// No segment below this offset may be read until the swap is done.
+    /// Reads below this offset wait until the attempt has ended.
     pub end: Offset,
-    pub freed_bytes: u64,
-    is_done: Arc<AtomicBool>,
+    outcome: Arc<OnceLock<DiskResult<()>>>,
 }
 
 impl PendingSwap {
-    pub(crate) fn is_done(&self) -> bool {
-        self.is_done.load(Ordering::Acquire)
+    /// `None` until the attempt has ended. The flusher reports any error other than a lack of space or descriptors.
+    pub(crate) fn outcome(&self) -> Option<DiskResult<()>> {
+        self.outcome.get().cloned()
     }
 }
 
-/// The file operations of an installation.
-struct FileSwap {
-    /// For each output, the base offsets of the segments that it replaces. The first is also its own.
-    groups: Vec<Vec<Offset>>,
-    /// A source has left the log. No output is used then: if some old values remain, their tombstones must not count
-    /// as processed.
-    is_stale: bool,
-    last_removed_marker: Option<Offset>,
-    removes_aborts: bool,
+/// A file operation that can be repeated after it has failed for lack of space or descriptors.
+enum Step {
+    /// Removes the producer snapshots up to a removed marker. A replay from one would never end its open transactions.
+    RemoveSnapshots(Offset),
+    /// Keeps the old transaction indexes from coming back with a checkpoint that matches them.
+    EmptyTxnCheckpoint,
+    Rename(String, String),
+    Remove(String),
+    SyncDir,
 }
 
-impl FileSwap {
+impl Step {
     fn run<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<()> {
-        if self.is_stale {
-            return self.discard(disk, dir, CLEANED);
+        match self {
+            Step::RemoveSnapshots(marker) => {
+                for name in disk.list(dir)? {
+                    if let Some((offset, SNAPSHOT)) = parse_file_name(&name)
+                        && offset <= *marker
+                    {
+                        remove_optional(disk, &segment_path(dir, offset, SNAPSHOT))?;
+                    }
+                }
+                Ok(())
+            }
+            Step::EmptyTxnCheckpoint => {
+                let Some(file) = open_optional(disk, &format!("{dir}/{TXN_CHECKPOINT_FILE}"))? else { return Ok(()) };
+                file.set_len(0)?;
+                file.sync().map_err(DiskError::unsynced)
+            }
+            Step::Rename(from, to) => disk.rename(from, to),
+            Step::Remove(path) => remove_optional(disk, path),
+            Step::SyncDir => disk.sync_dir(dir).map_err(DiskError::unsynced),
         }
-        if let Err(error) = self.forget_transactions(disk, dir).and_then(|()| self.commit(disk, dir)) {
-            // Leftover `.swap` files would overwrite newer data at the next startup.
-            self.discard(disk, dir, SWAP).and_then(|()| self.discard(disk, dir, CLEANED))?;
+    }
+}
+
+/// Runs the remaining steps, up to the first that fails. Only [`DiskErrorKind::Full`] allows another attempt.
+fn run_steps<D: Disk>(steps: &Mutex<DiskResult<VecDeque<Step>>>, disk: &D, dir: &str) -> DiskResult<()> {
+    let mut state = steps.lock().unwrap_or_else(PoisonError::into_inner);
+    let remaining = state.as_mut().map_err(|error| error.clone())?;
+    while let Some(step) = remaining.front() {
+        if let Err(error) = step.run(disk, dir) {
+            if error.kind == DiskErrorKind::Full {
+                return Err(error);
+            }
+            let error = error.unsynced();
+            *state = Err(error.clone());
             return Err(error);
         }
-        if self.groups.is_empty() {
-            return Ok(());
-        }
-        for base in self.groups.iter().flat_map(|group| &group[1..]) {
-            segment_paths(dir, *base).try_for_each(|path| remove_optional(disk, &path))?;
-        }
-        disk.sync_dir(dir)?;
-        self.output_paths(dir).try_for_each(|path| disk.rename(&format!("{path}{SWAP}"), &path))?;
-        disk.sync_dir(dir)
+        remaining.pop_front();
     }
+    Ok(())
+}
 
-    /// Durably discards the state that would bring back removed transactions after a crash.
-    fn forget_transactions<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<()> {
-        if let Some(marker) = self.last_removed_marker {
-            // A replay from such a snapshot would never end the transactions that are open in it.
-            for name in disk.list(dir)? {
-                if let Some((offset, SNAPSHOT)) = parse_file_name(&name)
-                    && offset <= marker
-                {
-                    remove_optional(disk, &segment_path(dir, offset, SNAPSHOT))?;
-                }
-            }
-            disk.sync_dir(dir)?;
-        }
-        // The old transaction indexes must not come back with a checkpoint that matches them.
-        if self.removes_aborts
-            && let Some(checkpoint) = open_optional(disk, &format!("{dir}/{TXN_CHECKPOINT_FILE}"))?
-        {
-            checkpoint.set_len(0)?;
-            checkpoint.sync().map_err(DiskError::unsynced)?;
-        }
-        Ok(())
+/// The steps that install a result.
+fn plan_steps(dir: &str, compacted: &Compacted) -> VecDeque<Step> {
+    let mut steps = VecDeque::new();
+    if let Some(marker) = compacted.last_removed_marker {
+        steps.extend([Step::RemoveSnapshots(marker), Step::SyncDir]);
     }
+    if !compacted.removed_aborts.is_empty() {
+        steps.push_back(Step::EmptyTxnCheckpoint);
+    }
+    if compacted.outputs.is_empty() {
+        return steps;
+    }
+    let paths = output_paths(dir, compacted);
+    steps.extend(paths.iter().map(|path| Step::Rename(format!("{path}{CLEANED}"), format!("{path}{SWAP}"))));
+    steps.push_back(Step::SyncDir);
+    let merged = compacted.outputs.iter().flat_map(|output| &output.covers[1..]);
+    steps.extend(merged.flat_map(|base| segment_paths(dir, *base)).map(Step::Remove));
+    steps.push_back(Step::SyncDir);
+    steps.extend(paths.into_iter().map(|path| Step::Rename(format!("{path}{SWAP}"), path)));
+    steps.push_back(Step::SyncDir);
+    steps
+}
 
-    fn commit<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<()> {
-        if self.groups.is_empty() {
-            return Ok(());
-        }
-        self.output_paths(dir)
-            .try_for_each(|path| disk.rename(&format!("{path}{CLEANED}"), &format!("{path}{SWAP}")))?;
-        disk.sync_dir(dir)
-    }
-
-    fn discard<D: Disk>(&self, disk: &D, dir: &str, suffix: &str) -> DiskResult<()> {
-        self.output_paths(dir).try_for_each(|path| remove_optional(disk, &format!("{path}{suffix}")))
-    }
-
-    fn output_paths(&self, dir: &str) -> impl Iterator<Item = String> {
-        self.groups.iter().flat_map(move |group| segment_paths(dir, group[0]))
-    }
+fn output_paths(dir: &str, compacted: &Compacted) -> Vec<String> {
+    compacted.outputs.iter().flat_map(|output| segment_paths(dir, output.segment.base)).collect()
 }
 
 /// The files of a segment, with the `.log` file last.
-fn segment_paths(dir: &str, base: Offset) -> impl Iterator<Item = String> {
-    [INDEX, TIME_INDEX, LOG].map(|ext| segment_path(dir, base, ext)).into_iter()
+fn segment_paths(dir: &str, base: Offset) -> [String; 3] {
+    [INDEX, TIME_INDEX, LOG].map(|ext| segment_path(dir, base, ext))
 }
 
 impl<D: Disk> Log<D> {
@@ -110,64 +133,99 @@ impl<D: Disk> Log<D> {
     /// in the meantime. Returns the number of bytes freed. Blocks.
     ///
     /// # Errors
-    /// Any disk error. The log must then be closed and reopened.
+    /// Any disk error. After [`DiskErrorKind::Full`] the log remains usable, and the next [`Log::compaction_plan`]
+    /// completes the installation. After any other, the log must be closed and reopened.
     pub fn install(&mut self, compacted: Compacted) -> DiskResult<u64> {
-        let files = self.plan_swap(&compacted);
-        files.run(&self.disk, &self.dir)?;
-        if files.is_stale {
-            return Ok(0);
-        }
-        let (_, freed_bytes) = self.switch_segments(compacted);
-        self.rewrite_txn_indexes()?;
-        Ok(freed_bytes)
+        let freed_bytes = self.start_swap(compacted);
+        self.complete_swap().map(|()| freed_bytes)
     }
 
-    /// Like [`Log::install`], but leaves the file operations to the flusher. Call [`Log::finish_swap`] after them.
-    pub(crate) fn start_swap(&mut self, compacted: Compacted) -> (PendingSwap, DeferredIo<D>) {
-        let files = self.plan_swap(&compacted);
-        let (end, freed_bytes) = if files.is_stale { (0, 0) } else { self.switch_segments(compacted) };
-        let is_done = Arc::new(AtomicBool::new(false));
-        let pending = PendingSwap { end, freed_bytes, is_done: Arc::clone(&is_done) };
+    /// Applies a result in memory, and returns the number of bytes freed. [`Log::defer_swap`] changes the files.
+    pub(crate) fn start_swap(&mut self, compacted: Compacted) -> u64 {
+        // If a source has left the log, no output is used: if some old values remain, their tombstones must not count
+        // as processed.
+        let is_stale = compacted.outputs.iter().any(|output| self.position_of_run(&output.covers).is_none());
+        let steps: VecDeque<Step> = if is_stale {
+            output_paths(&self.dir, &compacted).iter().map(|path| Step::Remove(format!("{path}{CLEANED}"))).collect()
+        } else {
+            plan_steps(&self.dir, &compacted)
+        };
+        let mut swap =
+            UnfinishedSwap { steps: Arc::new(Mutex::new(Ok(steps))), bases: Vec::new(), end: 0, cleaned_to: 0 };
+        let before = self.sizes_bytes;
+        if !is_stale {
+            self.switch_segments(compacted, &mut swap);
+        }
+        self.swap = Some(Box::new(swap));
+        before.saturating_sub(self.sizes_bytes)
+    }
+
+    pub(crate) fn has_unfinished_swap(&self) -> bool {
+        self.swap.is_some()
+    }
+
+    /// Leaves the remaining steps of the unfinished swap, if there is one, to the flusher. Call [`Log::finish_swap`]
+    /// once they have succeeded.
+    pub(crate) fn defer_swap(&mut self) -> Option<(PendingSwap, DeferredIo<D>)> {
+        let swap = self.swap.as_ref()?;
+        let (steps, outcome) = (Arc::clone(&swap.steps), Arc::new(OnceLock::new()));
+        let pending = PendingSwap { end: swap.end, outcome: Arc::clone(&outcome) };
         let io = self.defer(move |disk: &D, dir: &str| {
-            // The log cannot go back to its old segments, so any failure takes the directory offline.
-            files.run(disk, dir).map_err(DiskError::unsynced)?;
-            is_done.store(true, Ordering::Release);
+            match run_steps(&steps, disk, dir) {
+                Err(error) if error.kind != DiskErrorKind::Full => return Err(error),
+                result => _ = outcome.set(result),
+            }
             Ok(Vec::new())
         });
-        (pending, io)
+        Some((pending, io))
     }
 
-    pub(crate) fn finish_swap(&mut self, swap: &PendingSwap) -> DiskResult<()> {
+    /// Runs the remaining steps of the unfinished swap, if there is one, and finishes it. Blocks.
+    pub(crate) fn complete_swap(&mut self) -> DiskResult<()> {
+        let Some(steps) = self.swap.as_ref().map(|swap| Arc::clone(&swap.steps)) else { return Ok(()) };
+        self.run_deferred()?;
+        run_steps(&steps, &self.disk, &self.dir)?;
+        self.finish_swap()
+    }
+
+    /// Ends a swap whose steps have all run. After an error it remains unfinished.
+    pub(crate) fn finish_swap(&mut self) -> DiskResult<()> {
+        self.rewrite_txn_indexes()?;
+        let Some(swap) = self.swap.take() else { return Ok(()) };
+        self.segments.iter_mut().for_each(|segment| segment.is_staged = false);
         self.forget_files_below(swap.end);
-        self.rewrite_txn_indexes()
+        self.cleaned_to = self.cleaned_to.max(swap.cleaned_to);
+        // The renames bring back any new segment that retention has deleted in the meantime.
+        let first = self.pending_deletes.first().map_or(self.segments[0].base, |pending| pending.base);
+        let deleted = swap.bases.iter().filter(|base| **base < first);
+        self.pending_deletes.splice(..0, deleted.map(|&base| PendingDelete { base, since: 0 }));
+        Ok(())
     }
 
-    fn plan_swap(&self, compacted: &Compacted) -> FileSwap {
-        let groups: Vec<Vec<Offset>> = compacted.outputs.iter().map(|output| output.covers.clone()).collect();
-        FileSwap {
-            is_stale: groups.iter().any(|group| self.position_of_run(group).is_none()),
-            groups,
-            last_removed_marker: compacted.last_removed_marker,
-            removes_aborts: !compacted.removed_aborts.is_empty(),
+    /// Whether the files of a segment, which may await deletion, can have temporary names.
+    pub(in crate::log) fn is_staged(&self, base: Offset) -> bool {
+        match &self.swap {
+            Some(swap) => swap.bases.binary_search(&base).is_ok(),
+            // A snapshot of the log has only the segments.
+            None => self.segments[self.segment_floor(base)].is_staged,
         }
     }
 
-    /// Applies a result in memory. Returns the end offset of the last new segment, and the number of bytes freed.
-    fn switch_segments(&mut self, compacted: Compacted) -> (Offset, u64) {
+    fn switch_segments(&mut self, compacted: Compacted, swap: &mut UnfinishedSwap) {
         if let Some(transactions) = &mut self.transactions {
             transactions.forget_aborts(&compacted.removed_aborts);
         }
-        self.cleaned_to = self.cleaned_to.max(compacted.cleaned_to);
-        let (before, mut end) = (self.sizes_bytes, 0);
-        for Output { covers, segment } in compacted.outputs {
+        swap.cleaned_to = compacted.cleaned_to;
+        for Output { covers, mut segment } in compacted.outputs {
             let Some(at) = self.position_of_run(&covers) else { continue };
+            segment.is_staged = true;
+            swap.bases.push(segment.base);
             let replaced = self.segments.splice(at..at + covers.len(), [segment]);
             let gone: u64 = replaced.map(|s| u64::from(s.size)).sum();
             self.sizes_bytes = self.sizes_bytes - gone + u64::from(self.segments[at].size);
-            end = self.segment_end(at);
+            swap.end = self.segment_end(at);
         }
-        self.forget_files_below(end);
-        (end, before.saturating_sub(self.sizes_bytes))
+        self.forget_files_below(swap.end);
     }
 
     /// Drops what is cached about the files of the segments below `end`.

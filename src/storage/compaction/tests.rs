@@ -2,10 +2,10 @@
 
 use crate::config::{BrokerSettings, parse_properties};
 use crate::event::{Effect, Input, LogName, QueryResult, Read, StorageQuery, Tombstones};
-use crate::log::LogConfig;
 use crate::log::memory::MemoryDisk;
+use crate::log::{DiskErrorKind, DiskFile, Log, LogConfig, Opening};
 use crate::record::{Builder, Codec, batches, decode};
-use crate::storage::{LogDir, LogManager, Pass};
+use crate::storage::{Job, LogDir, LogManager, Pass};
 use crate::types::{LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -31,6 +31,7 @@ fn settings(text: &str) -> BrokerSettings {
 fn config() -> LogConfig {
     LogConfig {
         segment_bytes: 1000,
+        index_interval_bytes: 200,
         compact: true,
         delete: false,
         min_cleanable_dirty_ratio: 0.0,
@@ -107,6 +108,32 @@ impl Harness {
     fn is_compacted(&mut self, log: LogId) -> bool {
         let content = self.manager.log_mut(log).unwrap().read_all().unwrap();
         offsets(&content).into_iter().eq(KEYS..=CLOSED_END)
+    }
+
+    /// Compacts `A` up to the swap, and returns the jobs that would run next.
+    fn run_until_swap(&mut self) -> Vec<Job<MemoryDisk>> {
+        self.retain(A);
+        while self.manager.cleaner.swapping.is_empty() {
+            assert!(self.run_job());
+        }
+        self.manager.out.inputs.clear();
+        std::mem::take(&mut self.manager.out.jobs)
+    }
+
+    /// Makes the `step`-th change of `A`'s swap fail for lack of space. Returns false if the swap has fewer.
+    fn fail_swap_at(&mut self, step: u64) -> bool {
+        self.manager.out.jobs = self.run_until_swap();
+        self.disk.fail_change(step, DiskErrorKind::Full);
+        assert!(self.run_job());
+        self.manager.log_mut(A).unwrap().has_unfinished_swap()
+    }
+
+    fn has_logged(&self, text: &str) -> bool {
+        self.manager.out.log_events.iter().any(|(_, line)| line.contains(text))
+    }
+
+    fn has_temporary_files(&self) -> bool {
+        self.has_cleaned_files() || self.disk.image().keys().any(|name| name.ends_with(".swap"))
     }
 
     fn has_cleaned_files(&self) -> bool {
@@ -208,12 +235,7 @@ fn retention_runs_between_rounds() {
 #[test]
 fn a_read_waits_for_the_swap() {
     let mut harness = Harness::new("");
-    harness.retain(A);
-    while harness.manager.cleaner.swapping.is_empty() {
-        assert!(harness.run_job());
-    }
-    let flushes = std::mem::take(&mut harness.manager.out.jobs);
-    harness.manager.out.inputs.clear();
+    let flushes = harness.run_until_swap();
     let read = Read { log: A, offset: 0, upto: CLOSED_END, max_bytes: 1, at_least_one: true, skip_empty: true };
     harness.submit(Effect::Ask { token: 7, question: StorageQuery::Content(read) });
     harness.run_jobs();
@@ -225,4 +247,89 @@ fn a_read_waits_for_the_swap() {
         _ => None,
     });
     assert_eq!(offsets(content.expect("an answer")), [KEYS]);
+}
+
+#[test]
+fn a_fetch_waits_for_the_swap_even_if_earlier_reads_seem_to_fill_it() {
+    for is_second in [false, true] {
+        let mut harness = Harness::new("");
+        let flushes = harness.run_until_swap();
+        let read =
+            Read { log: A, offset: KEYS, upto: CLOSED_END, max_bytes: 100, at_least_one: false, skip_empty: true };
+        // This read counts as the whole response, but finds nothing, because its first batch is too large.
+        let first = is_second.then_some(Read { log: B, offset: CLOSED_END, upto: CLOSED_END + 1, ..read });
+        let reads = first.into_iter().chain([read]).collect();
+        harness.submit(Effect::Ask { token: 7, question: StorageQuery::Locate { reads, max_bytes: 100 } });
+        harness.run_jobs();
+        assert!(harness.manager.out.inputs.is_empty());
+        harness.manager.out.jobs = flushes;
+        harness.run_jobs();
+        let range = harness.manager.out.inputs.iter().find_map(|input| match input {
+            Input::Answer { token: 7, answer: QueryResult::Located(located) } => located.last()?.clone().unwrap(),
+            _ => None,
+        });
+        let range = range.expect("a range");
+        let mut content = vec![0; range.len as usize];
+        harness.manager.file_of(&range).unwrap().read_at(&mut content, range.position).unwrap();
+        assert_eq!(offsets(&content), [KEYS]);
+    }
+}
+
+#[test]
+fn a_swap_survives_a_lack_of_space_at_any_step() {
+    let mut failed_syncs = 0;
+    for step in 1.. {
+        let mut harness = Harness::new("");
+        if !harness.fail_swap_at(step) {
+            // The swap syncs the directory three times, and the flusher once more.
+            assert!(step > 10 && failed_syncs == 4, "{step} steps, {failed_syncs} syncs");
+            break;
+        }
+        harness.run_jobs();
+        if harness.has_logged("sync a-0: injected") {
+            // A failed sync may have lost changes, whatever its cause.
+            assert!(harness.manager.all_dirs_offline());
+            failed_syncs += 1;
+            continue;
+        }
+        assert!(!harness.manager.all_dirs_offline() && harness.has_logged("continues at the next check"));
+        assert!(harness.is_compacted(A) && harness.manager.cleaner.running.is_empty(), "step {step}");
+        let open = harness.manager.log_mut(A).unwrap();
+        assert_eq!(open.cleaned_to(), 0);
+        let mut snapshot = open.read_snapshot(0);
+        for offset in KEYS..CLOSED_END {
+            let read = Read { log: A, offset, upto: CLOSED_END, max_bytes: 1, at_least_one: true, skip_empty: true };
+            assert_eq!(offsets(&snapshot.content(&read).unwrap()), [offset], "step {step}");
+        }
+        harness.retain(A);
+        harness.run_jobs();
+        assert!(harness.is_compacted(A) && !harness.has_temporary_files(), "step {step}");
+        assert_eq!(harness.manager.log_mut(A).unwrap().cleaned_to(), CLOSED_END);
+    }
+}
+
+#[test]
+fn a_power_failure_after_a_stopped_swap_loses_nothing() {
+    for step in 1.. {
+        let mut harness = Harness::new("");
+        if !harness.fail_swap_at(step) {
+            break;
+        }
+        let name = harness.manager.log_mut(A).unwrap().name().clone();
+        let (disk, opening) = (harness.disk.power_cut_all_lost(), Opening { recovery_point: 1, ..Opening::default() });
+        let (mut log, _) = Log::open(disk, &name, Arc::new(config()), opening, harness.now).unwrap();
+        let kept = offsets(&log.read_all().unwrap());
+        assert!(kept.into_iter().filter(|offset| *offset >= KEYS).eq(KEYS..=CLOSED_END), "step {step}");
+    }
+}
+
+#[test]
+fn truncation_first_completes_a_stopped_swap() {
+    let mut harness = Harness::new("");
+    assert!(harness.fail_swap_at(4));
+    harness.submit(Effect::Truncate { log: A, generation: 1, to: KEYS + 5 });
+    harness.run_jobs();
+    assert!(!harness.has_temporary_files());
+    let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();
+    assert!(offsets(&content).into_iter().eq(KEYS..KEYS + 5));
 }
