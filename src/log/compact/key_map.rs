@@ -1,14 +1,17 @@
 //! `KeyMap`: the last offset of each key, for one round of compaction.
 //!
 //! The map stores and compares whole keys, so a hash collision costs time but never a record. It is an open-addressing
-//! table that points into blocks of entries. Both grow with the number of keys.
+//! table that points into a buffer of entries. Both grow with the number of keys.
 
 use crate::types::Offset;
 
 /// The upper bound on the map's memory, which keeps the address of an entry within 32 bits.
 const BYTES_MAX: usize = (1 << 31) - 1;
-/// The size of a block of entries. A larger entry has its own block.
-const BLOCK_BYTES: usize = 1 << 16;
+/// The largest buffer that is allocated at its own size.
+const SMALL_BYTES_MAX: usize = 64 << 10;
+/// The least capacity of a larger buffer. glibc maps an allocation above 32 MiB separately, grows it without copying
+/// and unmaps it when it is freed, whereas it may keep smaller ones in a thread's arena. Unused pages take no memory.
+const MAPPED_BYTES_MIN: usize = 33 << 20;
 /// An entry is an offset (8 bytes), the key's length (4 bytes) and the key.
 const ENTRY_HEADER_BYTES: usize = 12;
 const SLOT_BYTES: usize = size_of::<Slot>();
@@ -18,17 +21,15 @@ const SLOTS_MIN: usize = 16;
 struct Slot {
     /// The key's hash, which is never 0, or 0 in a free slot.
     hash: u32,
-    /// The entry's block index times [`BLOCK_BYTES`], plus its position in the block.
+    /// The entry's position in `entries`.
     address: u32,
 }
 
 pub(super) struct KeyMap {
     slots: Vec<Slot>,
-    blocks: Vec<Vec<u8>>,
+    entries: Vec<u8>,
     keys: usize,
     bytes_max: usize,
-    /// The size of all blocks but the last.
-    full_blocks_bytes: usize,
     seed: u64,
 }
 
@@ -37,10 +38,9 @@ impl KeyMap {
     pub(super) fn new(bytes_max: usize, seed: u64) -> KeyMap {
         KeyMap {
             slots: vec![Slot::default(); SLOTS_MIN],
-            blocks: Vec::new(),
+            entries: Vec::new(),
             keys: 0,
             bytes_max: bytes_max.min(BYTES_MAX),
-            full_blocks_bytes: 0,
             seed: mix(seed),
         }
     }
@@ -51,7 +51,7 @@ impl KeyMap {
         let needed = slots_for(self.keys + keys);
         // Both tables exist while the slots are moved.
         let slots = self.slots.len() + if needed > self.slots.len() { needed } else { 0 };
-        self.full_blocks_bytes + self.blocks.last().map_or(0, Vec::len) + slots * SLOT_BYTES < self.bytes_max
+        self.entries.len() + slots * SLOT_BYTES < self.bytes_max
     }
 
     /// Loads the memory that lookups of these keys will need. The cache misses of this short loop overlap, whereas
@@ -61,24 +61,21 @@ impl KeyMap {
         for key in keys {
             let hash = self.hash(key);
             let slot = self.slots[self.first_slot(hash)];
-            let (block, position) = split(std::hint::select_unpredictable(slot.hash == hash, slot.address, 0));
-            sum ^= self.blocks.get(block).map_or(0, |block| block[position]);
+            let address = std::hint::select_unpredictable(slot.hash == hash, slot.address, 0);
+            sum ^= self.entries.get(address as usize).copied().unwrap_or(0);
         }
         std::hint::black_box(sum);
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
-        let (block, position) = split(self.find(self.hash(key), key).ok()?);
-        self.blocks[block][position..].first_chunk().map(|bytes| Offset::from_be_bytes(*bytes))
+        let address = self.find(self.hash(key), key).ok()?;
+        self.entries[address as usize..].first_chunk().map(|bytes| Offset::from_be_bytes(*bytes))
     }
 
     pub(super) fn insert(&mut self, key: &[u8], offset: Offset) {
         let hash = self.hash(key);
         match self.find(hash, key) {
-            Ok(address) => {
-                let (block, position) = split(address);
-                self.blocks[block][position..position + 8].copy_from_slice(&offset.to_be_bytes());
-            }
+            Ok(address) => self.entries[address as usize..][..8].copy_from_slice(&offset.to_be_bytes()),
             Err(free) => {
                 let address = self.push_entry(key, offset);
                 self.slots[free] = Slot { hash, address };
@@ -107,29 +104,27 @@ impl KeyMap {
     }
 
     fn has_key(&self, address: u32, key: &[u8]) -> bool {
-        let (block, position) = split(address);
-        let (header, rest) = self.blocks[block][position..].split_at(ENTRY_HEADER_BYTES);
+        let (header, rest) = self.entries[address as usize..].split_at(ENTRY_HEADER_BYTES);
         header[8..] == (key.len() as u32).to_be_bytes() && rest.starts_with(key)
     }
 
     fn push_entry(&mut self, key: &[u8], offset: Offset) -> u32 {
-        let size = ENTRY_HEADER_BYTES + key.len();
-        if self.blocks.last().is_none_or(|block| block.len() + size > BLOCK_BYTES) {
-            self.full_blocks_bytes += self.blocks.last().map_or(0, Vec::capacity);
-            self.blocks.push(Vec::with_capacity(size.max(BLOCK_BYTES)));
+        let used = self.entries.len();
+        let needed = used + ENTRY_HEADER_BYTES + key.len();
+        if needed > self.entries.capacity() {
+            self.entries.reserve_exact(capacity_for(needed) - used);
         }
-        let index = self.blocks.len() - 1;
-        let block = &mut self.blocks[index];
-        let address = u32::try_from(index * BLOCK_BYTES + block.len()).expect("one batch adds less than 2 GiB");
-        block.extend_from_slice(&offset.to_be_bytes());
-        block.extend_from_slice(&(key.len() as u32).to_be_bytes());
-        block.extend_from_slice(key);
+        let address = u32::try_from(used).expect("one batch adds less than 2 GiB");
+        self.entries.extend_from_slice(&offset.to_be_bytes());
+        self.entries.extend_from_slice(&(key.len() as u32).to_be_bytes());
+        self.entries.extend_from_slice(key);
         address
     }
 
     fn grow(&mut self) {
         let slots = 2 * self.slots.len();
-        let old = std::mem::replace(&mut self.slots, vec![Slot::default(); slots]);
+        let old = std::mem::replace(&mut self.slots, Vec::with_capacity(capacity_for(slots * SLOT_BYTES) / SLOT_BYTES));
+        self.slots.resize(slots, Slot::default());
         for slot in old.into_iter().filter(|slot| slot.hash != 0) {
             let mut index = self.first_slot(slot.hash);
             while self.slots[index].hash != 0 {
@@ -159,9 +154,10 @@ fn slots_for(keys: usize) -> usize {
     (keys + keys / 4 + 1).next_power_of_two()
 }
 
-/// The block index and the position of an entry.
-fn split(address: u32) -> (usize, usize) {
-    (address as usize / BLOCK_BYTES, address as usize % BLOCK_BYTES)
+/// The size to allocate for a buffer that needs `bytes`.
+fn capacity_for(bytes: usize) -> usize {
+    let rounded = bytes.next_power_of_two();
+    if rounded <= SMALL_BYTES_MAX { rounded } else { rounded.max(MAPPED_BYTES_MIN) }
 }
 
 /// Multiplies by an odd constant and folds the two halves of the product together.
@@ -192,7 +188,7 @@ mod tests {
     #[test]
     fn keys_of_any_size_survive_growth() {
         let mut keys: Vec<Vec<u8>> = (0..10_000).map(|i| format!("key-{i}").into_bytes()).collect();
-        keys.splice(50..50, [0, 1, 8, BLOCK_BYTES - ENTRY_HEADER_BYTES, 3 * BLOCK_BYTES].map(|size| vec![0; size]));
+        keys.splice(50..50, [0, 1, 8, SMALL_BYTES_MAX, 3 * SMALL_BYTES_MAX].map(|size| vec![0; size]));
         let mut map = KeyMap::new(BYTES_MAX, 1);
         for (offset, key) in (0..).zip(keys.iter().chain(&keys)) {
             map.insert(key, offset);
@@ -205,6 +201,17 @@ mod tests {
     }
 
     #[test]
+    fn no_buffer_has_a_size_that_the_allocator_would_keep() {
+        let mut map = KeyMap::new(BYTES_MAX, 1);
+        for offset in 0..20_000_i64 {
+            map.insert(&offset.to_be_bytes(), offset);
+            for bytes in [map.entries.capacity(), map.slots.capacity() * SLOT_BYTES] {
+                assert!(bytes <= SMALL_BYTES_MAX || (offset > 1000 && bytes >= MAPPED_BYTES_MIN), "{bytes} bytes");
+            }
+        }
+    }
+
+    #[test]
     fn memory_stays_within_the_limit() {
         let (limit, mut offset): (usize, Offset) = (1 << 20, 0);
         let mut map = KeyMap::new(limit, 1);
@@ -212,7 +219,7 @@ mod tests {
             map.insert(&offset.to_be_bytes(), offset);
             offset += 1;
         }
-        let bytes = map.slots.len() * SLOT_BYTES + map.blocks.iter().map(Vec::len).sum::<usize>();
+        let bytes = map.slots.len() * SLOT_BYTES + map.entries.len();
         assert!((limit / 2..limit + 20).contains(&bytes), "{bytes} bytes for {offset} keys");
     }
 }
