@@ -60,7 +60,7 @@ pub fn properties(kind: Kind, seats: &[NodePorts], at: usize, data: &Path, promi
         format!("share.coordinator.state.topic.replication.factor={replicas}"),
         format!("share.coordinator.state.topic.min.isr={in_sync}"),
         // Delete the warm-up data before the next run, so that it is never written back to disk.
-        "log.segment.delete.delay.ms=1000".into(),
+        "log.segment.delete.delay.ms=250".into(),
     ];
     match kind {
         Kind::Kqd if seats.len() == 1 => lines.extend([

@@ -6,7 +6,6 @@ use super::events;
 use super::measure::Measure::*;
 use super::plan::Produce;
 use super::target::Sample;
-use super::warm_up::WARM_UP_TIME_MAX;
 use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use kq::record::Codec;
@@ -39,9 +38,9 @@ pub trait LoadTarget {
     fn state_thread_seconds(&self) -> Option<f64> {
         None
     }
-    /// The time limit for a warm-up that starts now.
-    fn warm_up_time_max(&self) -> Duration {
-        WARM_UP_TIME_MAX
+    /// The number of broker processes.
+    fn broker_count(&self) -> u16 {
+        1
     }
     /// Waits until the work that earlier workloads left behind cannot disturb the next one.
     fn settle(&self, _bench: &Bench<'_>) -> Result<(), Failure> {

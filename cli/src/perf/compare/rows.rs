@@ -246,12 +246,15 @@ pub const ROWS: &[Row] = &[
             ],
         )
     },
-    row(
-        "compaction",
-        "compaction of ten million 8 B keys, each written twice, in one partition",
-        Workload::Compaction(10_000_000),
-        &[(Compacted, AtMost(1.0))],
-    ),
+    Row {
+        kafka_rounds_max: 1,
+        ..row(
+            "compaction",
+            "compaction of ten million 8 B keys, each written twice, in one partition",
+            Workload::Compaction(10_000_000),
+            &[(Compacted, AtMost(1.0))],
+        )
+    },
     Row {
         kafka_rounds_max: 1,
         ..row(
@@ -279,7 +282,10 @@ pub const ROWS: &[Row] = &[
             &[(StartKilled, Within(1000.0))],
         )
     },
-    row("topic-list", "`kq topic list`, whole process", Workload::TopicList, &[(WholeProcess, Within(15.0))]),
+    Row {
+        kafka_rounds_max: 1,
+        ..row("topic-list", "`kq topic list`, whole process", Workload::TopicList, &[(WholeProcess, Within(15.0))])
+    },
     row(
         "group-join",
         "100 members join one group (classic protocol), until all have their assignment",
@@ -293,7 +299,7 @@ pub const ROWS: &[Row] = &[
         &[(CpuPerRequest, AtMost(0.3))],
     ),
     Row {
-        kafka_rounds_max: 3,
+        kafka_rounds_max: 1,
         ..row(
             "group-load",
             "start to the last of 1,000,000 committed offsets in 1,000 groups",

@@ -5,13 +5,12 @@
 use super::bench::Bench;
 use super::broker::{Broker, BrokerSetup, Kind, PROBE, cannot_write};
 use super::broker_config::allocate_ports;
-use super::disk::{sync_filesystem, warm_page_cache};
 use super::load::{Length, LoadTarget, produce};
 use super::measure::Measure::{AclOverhead, CpuPerRequest, PeakMemory};
 use super::plan::{Durability, Produce};
 use super::readiness::{client, make_topic};
 use super::target::{Sample, median};
-use super::warm_up::warm_up_producing;
+use super::throughput::{prepare_page_cache, prepare_produce};
 use crate::client::profile::write_private;
 use crate::client::{Kafka, To};
 use crate::output::failure::Failure;
@@ -112,9 +111,8 @@ pub fn measure_acls(bench: &Bench<'_>, kind: Kind, plan: &Produce, count: u32) -
 
 fn warm_and_produce(bench: &Bench<'_>, target: &SecureBroker, plan: &Produce) -> Result<Sample, Failure> {
     make_topic(&mut client(target.bootstrap())?, TOPIC, plan.partitions)?;
-    warm_up_producing(bench, target, plan)?;
-    sync_filesystem(&bench.work);
-    warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
+    // The short turns that follow write about four times as much as this run.
+    prepare_page_cache(bench, prepare_produce(bench, target, plan, None)?.saturating_mul(5))?;
     let mut sample = produce(bench, target, TOPIC, plan, Length::Time(bench.seconds))?;
     sample.insert(PeakMemory, target.broker.memory_mib().1);
     Ok(sample)

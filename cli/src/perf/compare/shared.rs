@@ -11,7 +11,6 @@ use super::plan::{Durability, Preset, Produce};
 use super::readiness::{TEMPORARY_PREFIX, client, end_offsets, make_topic};
 use super::secure;
 use super::target::Sample;
-use super::warm_up::WARM_UP_TIME_MAX;
 use crate::output::failure::Failure;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -20,13 +19,9 @@ use std::time::{Duration, Instant};
 
 /// By default Kafka removes no deleted topic in its first 30 seconds, and syncs a no-op metadata record twice a second,
 /// which would disturb kqd's turn.
-const KAFKA_SETTINGS: &str = "log.initial.task.delay.ms=1000\nmetadata.max.idle.interval.ms=0\n";
+pub const KAFKA_SETTINGS: &str = "log.initial.task.delay.ms=1000\nmetadata.max.idle.interval.ms=0\n";
 /// Keeps the cleaner's sleep out of the measured time.
 const CLEANER_SETTINGS: &str = "log.cleaner.backoff.ms=100\n";
-/// A JVM that has used this much CPU time has compiled the code that all workloads have in common.
-const WARM_CPU_SECONDS: f64 = 60.0;
-/// Maximum warm-up time for each further workload of such a JVM.
-const FURTHER_WARM_UP_TIME_MAX: Duration = Duration::from_secs(60);
 /// Time allowed for removing the files of a deleted topic.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -76,29 +71,41 @@ impl LoadTarget for SharedBroker {
         (self.kind() == Kind::Kqd).then(|| self.process.main_thread_seconds())
     }
 
-    fn warm_up_time_max(&self) -> Duration {
-        if self.cpu_seconds() < WARM_CPU_SECONDS { WARM_UP_TIME_MAX } else { FURTHER_WARM_UP_TIME_MAX }
-    }
-
     fn settle(&self, bench: &Bench<'_>) -> Result<(), Failure> {
-        let began = Instant::now();
-        while self.has_temporary_files() {
-            if began.elapsed() > REMOVAL_TIMEOUT {
-                let message = format!("{} did not remove a deleted topic within {REMOVAL_TIMEOUT:?}", self.kind());
-                return Err(Failure::timed_out(message));
-            }
-            pause(POLL_INTERVAL, &bench.stop)?;
-        }
-        // JIT compilation and garbage collection continue after the load has ended.
-        let began = Instant::now();
-        let mut is_busy = self.kind() == Kind::Kafka;
-        while is_busy && began.elapsed() < IDLE_WAIT_MAX {
-            let before = self.cpu_seconds();
-            pause(IDLE_PERIOD, &bench.stop)?;
-            is_busy = self.cpu_seconds() - before >= IDLE_CPU_SECONDS;
-        }
-        Ok(())
+        await_idle(bench, self, std::slice::from_ref(&self.setup))
     }
+}
+
+/// Waits until the brokers have removed their temporary topics and, for Kafka, until their CPU is idle.
+///
+/// # Errors
+/// Fails if a topic is not removed in time, or the user interrupts.
+pub fn await_idle(bench: &Bench<'_>, brokers: &dyn LoadTarget, setups: &[BrokerSetup]) -> Result<(), Failure> {
+    let began = Instant::now();
+    while setups.iter().any(has_temporary_files) {
+        if began.elapsed() > REMOVAL_TIMEOUT {
+            let message = format!("{} did not remove a deleted topic within {REMOVAL_TIMEOUT:?}", brokers.kind());
+            return Err(Failure::timed_out(message));
+        }
+        pause(POLL_INTERVAL, &bench.stop)?;
+    }
+    // JIT compilation and garbage collection continue after the load has ended.
+    let began = Instant::now();
+    let mut is_busy = brokers.kind() == Kind::Kafka;
+    while is_busy && began.elapsed() < IDLE_WAIT_MAX {
+        let before = brokers.cpu_seconds();
+        pause(IDLE_PERIOD, &bench.stop)?;
+        is_busy = brokers.cpu_seconds() - before >= IDLE_CPU_SECONDS * f64::from(brokers.broker_count());
+    }
+    Ok(())
+}
+
+/// Both brokers keep a partition's name at the start of its directory name until they have removed its files.
+fn has_temporary_files(setup: &BrokerSetup) -> bool {
+    let entries = std::fs::read_dir(setup.data()).into_iter().flatten().flatten();
+    entries
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with(TEMPORARY_PREFIX))
+        .any(|entry| std::fs::read_dir(entry.path()).is_ok_and(|mut files| files.next().is_some()))
 }
 
 impl SharedBroker {
@@ -130,14 +137,6 @@ impl SharedBroker {
             produce(bench, &self.process, topic, plan, Length::Records(records))?;
         }
         Ok(())
-    }
-
-    /// Both brokers keep a partition's name at the start of its directory name until they have removed its files.
-    fn has_temporary_files(&self) -> bool {
-        let entries = std::fs::read_dir(self.setup.data()).into_iter().flatten().flatten();
-        entries
-            .filter(|entry| entry.file_name().to_string_lossy().starts_with(TEMPORARY_PREFIX))
-            .any(|entry| std::fs::read_dir(entry.path()).is_ok_and(|mut files| files.next().is_some()))
     }
 }
 

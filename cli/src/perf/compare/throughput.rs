@@ -2,7 +2,7 @@
 
 use super::bench::Bench;
 use super::disk::{evict_from_page_cache, sync_filesystem, warm_page_cache};
-use super::load::{Length, MB, consume, consume_once, produce};
+use super::load::{Length, LoadTarget, MB, consume, consume_once, produce};
 use super::measure::Measure::*;
 use super::plan::Produce;
 use super::readiness::{has_groups, with_new_topic};
@@ -12,6 +12,7 @@ use super::target::Sample;
 use super::tools::{consumer_tool, producer_tool};
 use super::warm_up::{measure_warm, warm_up, warm_up_producing};
 use crate::output::failure::Failure;
+use kq::record::Codec;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
@@ -24,6 +25,11 @@ const CONSUMER_TOOL_TOPIC: &str = "consumer-tool";
 const FETCH_BYTES: u32 = 1 << 20;
 /// Upper bound on the bytes that the log adds to the value of a record.
 const RECORD_OVERHEAD_BYTES: u32 = 80;
+/// The multiple of a previous run's bytes that is pre-faulted. A warm-up runs without pre-faulting, so it is slower.
+const MARGIN_AFTER_RUN: f64 = 1.5;
+const MARGIN_AFTER_WARM_UP: f64 = 2.0;
+/// Lower bound on the compression ratio of the JSON events.
+const COMPRESSION_RATIO_MIN: f64 = 2.0;
 /// Four of these batches nearly fill a 64 KB fetch.
 pub const FOUR_IN_64K: Produce = Produce { records_per_batch: 15, ..ONE };
 
@@ -32,20 +38,34 @@ pub const FOUR_IN_64K: Produce = Produce { records_per_batch: 15, ..ONE };
 /// # Errors
 /// Fails if the broker or the workload fails.
 pub fn measure_produce(bench: &Bench<'_>, broker: &SharedBroker, plan: &Produce) -> Result<Sample, Failure> {
-    let previous = match &broker.previous {
-        Some(sample) => sample.clone(),
-        None => warm_up_producing(bench, broker, plan)?,
-    };
-    // Pre-faulting takes seconds, so it is limited to twice the bytes that the run is expected to write.
-    let batch_bytes = f64::from(plan.records_per_batch) * f64::from(plan.record_bytes + RECORD_OVERHEAD_BYTES);
-    let needed =
-        previous.get(&RequestsPerSec).map_or(u64::MAX, |rate| (2.0 * rate * bench.seconds * batch_bytes) as u64);
+    let needed = prepare_produce(bench, broker, plan, broker.previous.as_ref())?;
     measure_warm(bench, || {
         with_new_topic(bench, broker, plan.partitions, |topic| {
             prepare_page_cache(bench, needed)?;
             produce(bench, broker, topic, plan, Length::Time(bench.seconds))
         })
     })
+}
+
+/// Warms the brokers up, unless they have a `previous` result for this workload. Returns the bytes to pre-fault for a
+/// run. Pre-faulting takes seconds, so it is limited to what the run is expected to write, with a margin.
+///
+/// # Errors
+/// Fails if the warm-up fails.
+pub fn prepare_produce(
+    bench: &Bench<'_>,
+    brokers: &dyn LoadTarget,
+    plan: &Produce,
+    previous: Option<&Sample>,
+) -> Result<u64, Failure> {
+    let (rate, margin) = match previous {
+        Some(sample) => (sample.get(&RequestsPerSec).copied(), MARGIN_AFTER_RUN),
+        None => (warm_up_producing(bench, brokers, plan)?.get(&RequestsPerSec).copied(), MARGIN_AFTER_WARM_UP),
+    };
+    let batch_bytes = f64::from(plan.records_per_batch) * f64::from(plan.record_bytes + RECORD_OVERHEAD_BYTES);
+    let ratio = if plan.codec == Codec::None { 1.0 } else { COMPRESSION_RATIO_MIN };
+    let stored_bytes = batch_bytes / ratio * f64::from(brokers.broker_count());
+    Ok(rate.map_or(u64::MAX, |rate| (margin * rate * bench.seconds * stored_bytes) as u64))
 }
 
 /// Writes all dirty pages, and pre-faults memory for a run that writes up to `bytes`.

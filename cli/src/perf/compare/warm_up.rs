@@ -14,7 +14,11 @@ use std::time::{Duration, Instant};
 /// Brokers are warm when JIT compilation takes less than this percentage of their CPU time.
 pub const COMPILING_MAX: f64 = 5.0;
 /// Maximum warm-up time. After it the brokers are measured anyway, and the sample shows the remaining compilation.
-pub const WARM_UP_TIME_MAX: Duration = Duration::from_secs(300);
+const WARM_UP_TIME_MAX: Duration = Duration::from_secs(300);
+/// A JVM that has used this much CPU time has compiled the code that all workloads have in common.
+const WARM_CPU_SECONDS: f64 = 60.0;
+/// Maximum warm-up time for each further workload of such a JVM.
+const FURTHER_WARM_UP_TIME_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of runs for one sample.
 const ATTEMPTS_MAX: u32 = 3;
 
@@ -23,7 +27,8 @@ fn is_cold(sample: &Sample) -> bool {
 }
 
 /// Calls `load` with a duration in seconds until the brokers are warm, and returns its last result. Does nothing with
-/// `--warm-seconds 0`.
+/// `--warm-seconds 0`. A JVM that is warm from other workloads has little left to compile, so it is checked twice as
+/// often.
 ///
 /// # Errors
 /// Fails if the workload fails.
@@ -32,7 +37,13 @@ pub fn warm_up(
     brokers: &dyn LoadTarget,
     mut load: impl FnMut(f64) -> Result<Sample, Failure>,
 ) -> Result<Sample, Failure> {
-    let (seconds, deadline) = (bench.warm_seconds(brokers.kind()), Instant::now() + brokers.warm_up_time_max());
+    let cpu_seconds_each = brokers.cpu_seconds() / f64::from(brokers.broker_count());
+    let (seconds, time_max) = if brokers.kind() == Kind::Kafka && cpu_seconds_each >= WARM_CPU_SECONDS {
+        (bench.warm_seconds(Kind::Kafka) / 2.0, FURTHER_WARM_UP_TIME_MAX)
+    } else {
+        (bench.warm_seconds(brokers.kind()), WARM_UP_TIME_MAX)
+    };
+    let deadline = Instant::now() + time_max;
     if seconds <= 0.0 {
         return Ok(Sample::new());
     }

@@ -21,7 +21,7 @@ use super::throughput::{
 };
 use super::tools::whole_process;
 use super::transactions;
-use super::trio::{self, LocalCluster};
+use super::trio::{self, WarmCluster};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
@@ -49,7 +49,7 @@ pub type ReusedSetups = BTreeMap<(&'static str, Kind), BrokerSetup>;
 pub struct RunningBrokers {
     pub shared: SharedBrokers,
     /// The Kafka cluster of the three-broker produce rows.
-    cluster: Option<LocalCluster>,
+    cluster: Option<WarmCluster>,
 }
 
 /// Runs the row once. Returns `None` if the broker does not support its workload.
@@ -202,8 +202,10 @@ fn measure_crash_recovery(
     let site = reused_setup(bench, row, kind, partitions, sites, kill)?;
     let broker = site.start(bench, TOPIC, last(partitions))?;
     let time = broker.started;
-    // Write new data for the next round to recover.
-    fill(bench, &broker, partitions)?;
+    if kind == Kind::Kqd || row.kafka_rounds_max > 1 {
+        // Write new data for the next round to recover.
+        fill(bench, &broker, partitions)?;
+    }
     Ok(Sample::from([(StartKilled, ms(time))]))
 }
 

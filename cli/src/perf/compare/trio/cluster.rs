@@ -9,6 +9,7 @@ use crate::perf::compare::child::pause;
 use crate::perf::compare::load::LoadTarget;
 use crate::perf::compare::plan::Durability;
 use crate::perf::compare::readiness::{ReadinessCheck, client};
+use crate::perf::compare::shared::{KAFKA_SETTINGS, await_idle};
 use kq::client::Partition;
 use kq::types::NodeId;
 use std::time::{Duration, Instant};
@@ -23,8 +24,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A cluster under test. Stopped brokers are `None` in `brokers`.
 pub struct LocalCluster {
     pub kind: Kind,
-    setups: Vec<BrokerSetup>,
     brokers: Vec<Option<Broker>>,
+    /// Deletes the files, after `brokers` has been dropped.
+    setups: Vec<BrokerSetup>,
     /// Time from the start of the first process until all brokers were ready.
     pub started: Duration,
 }
@@ -46,6 +48,15 @@ impl LoadTarget for LocalCluster {
     fn compiler_seconds(&self) -> f64 {
         self.up().map(Broker::compiler_seconds).sum()
     }
+
+    fn broker_count(&self) -> u16 {
+        BROKERS
+    }
+
+    /// Only Kafka's cluster outlives a run.
+    fn settle(&self, bench: &Bench<'_>) -> Result<(), Failure> {
+        if self.kind == Kind::Kafka { await_idle(bench, self, &self.setups) } else { Ok(()) }
+    }
 }
 
 impl LocalCluster {
@@ -57,6 +68,9 @@ impl LocalCluster {
         let seats = allocate_ports(BROKERS)?;
         let site = |at| BrokerSetup::in_cluster(bench, kind, promise, "fleet", (&seats, at));
         let sites = (0..seats.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
+        if kind == Kind::Kafka {
+            sites.iter().try_for_each(|setup| setup.add_settings(KAFKA_SETTINGS))?;
+        }
         let began = Instant::now();
         let mut brokers = sites.iter().map(|site| site.launch(bench)).collect::<Result<Vec<Broker>, Failure>>()?;
         for (site, broker) in sites.iter().zip(&mut brokers) {

@@ -39,6 +39,8 @@ impl Member {
     fn start(bench: &Bench<'_>, bootstrap: &str) -> Result<Member, Failure> {
         let mut command = bench.jars()?.tool("org.apache.kafka.tools.VerifiableConsumer");
         command.args(["--bootstrap-server", bootstrap, "--topic", TOPIC, "--group-id", GROUP]);
+        // Without the optimizing compiler, many JVMs start much sooner on few cores.
+        command.env("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1");
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
         let spawned = command.spawn();
         let mut child = spawned.map_err(|error| Failure::new("CHILD", "cannot start a consumer").because(error))?;

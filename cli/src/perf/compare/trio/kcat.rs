@@ -22,7 +22,7 @@ pub struct KcatProducer {
     acknowledged: Arc<Mutex<Vec<Instant>>>,
     stop: Arc<AtomicBool>,
     feeder: Option<JoinHandle<()>>,
-    _child: KillOnDrop,
+    child: KillOnDrop,
 }
 
 impl KcatProducer {
@@ -56,7 +56,7 @@ impl KcatProducer {
             let ends = Arc::clone(&ends);
             std::thread::spawn(move || feed(stdin, &ends))
         });
-        Ok(KcatProducer { acknowledged, stop: ends, feeder, _child: KillOnDrop(child) })
+        Ok(KcatProducer { acknowledged, stop: ends, feeder, child: KillOnDrop(child) })
     }
 
     /// The acknowledgement times, oldest first.
@@ -68,6 +68,8 @@ impl KcatProducer {
 impl Drop for KcatProducer {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
+        // The feeder may be blocked on a full pipe.
+        let _ = self.child.0.kill();
         if let Some(feeder) = self.feeder.take() {
             let _ = feeder.join();
         }

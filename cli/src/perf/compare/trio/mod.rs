@@ -11,13 +11,13 @@ pub use cluster::{BROKERS, LocalCluster};
 
 use super::broker::{Broker, Kind};
 use super::child::pause;
-use super::disk::{sync_filesystem, warm_page_cache};
 use super::load::{Length, produce};
 use super::measure::Measure::*;
 use super::plan::{ClusterWorkload, Durability, Produce};
 use super::readiness::{make_topic, with_new_topic};
 use super::target::Sample;
-use super::warm_up::warm_up_producing;
+use super::throughput::{prepare_page_cache, prepare_produce};
+use super::warm_up::measure_warm;
 use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use kcat::{KcatProducer, longest_gap};
@@ -33,6 +33,14 @@ const ACK_GAP_MAX: Duration = Duration::from_millis(250);
 /// Time allowed for acknowledgements to resume.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A Kafka cluster that has run a produce workload.
+pub struct WarmCluster {
+    cluster: LocalCluster,
+    /// The latest workload and its result.
+    plan: Produce,
+    sample: Sample,
+}
+
 /// Runs the row once. `jvms` holds the Kafka cluster that is reused between produce runs.
 ///
 /// # Errors
@@ -41,25 +49,29 @@ pub fn sample(
     bench: &Bench<'_>,
     kind: Kind,
     work: ClusterWorkload,
-    jvms: &mut Option<LocalCluster>,
+    jvms: &mut Option<WarmCluster>,
 ) -> Result<Sample, Failure> {
     let cached = || LocalCluster::start(bench, kind, Durability::PageCache);
-    if !matches!(work, ClusterWorkload::Produce(..)) {
+    if !matches!(work, ClusterWorkload::Produce(..) | ClusterWorkload::LeaderFailover) {
         *jvms = None;
     }
     match work {
         ClusterWorkload::Produce(plan, promise) if kind == Kind::Kqd => {
-            measure_produce(bench, &LocalCluster::start(bench, kind, promise)?, &plan)
+            measure_produce(bench, &LocalCluster::start(bench, kind, promise)?, &plan, None)
         }
         // Kafka always runs with its default durability.
         ClusterWorkload::Produce(plan, _) => {
-            let fleet = jvms.take().map_or_else(cached, Ok)?;
-            let sample = measure_produce(bench, &fleet, &plan)?;
-            *jvms = Some(fleet);
+            let (cluster, previous) = match jvms.take() {
+                Some(warm) => (warm.cluster, (warm.plan == plan).then_some(warm.sample)),
+                None => (cached()?, None),
+            };
+            let sample = measure_produce(bench, &cluster, &plan, previous.as_ref())?;
+            *jvms = Some(WarmCluster { cluster, plan, sample: sample.clone() });
             Ok(sample)
         }
         ClusterWorkload::LeaderFailover => {
-            let killed = gap(bench, &mut cached()?, Fault::Kill)?;
+            let warm = jvms.take_if(|_| kind == Kind::Kafka).map(|warm| warm.cluster);
+            let killed = gap(bench, &mut warm.map_or_else(cached, Ok)?, Fault::Kill)?;
             let stopped = gap(bench, &mut cached()?, Fault::Stop)?;
             Ok(Sample::from([(GapKilled, killed), (GapStopped, stopped)]))
         }
@@ -73,13 +85,19 @@ pub fn sample(
     }
 }
 
-fn measure_produce(bench: &Bench<'_>, fleet: &LocalCluster, plan: &Produce) -> Result<Sample, Failure> {
-    warm_up_producing(bench, fleet, plan)?;
-    let mut sample = with_new_topic(bench, fleet, plan.partitions, |topic| {
-        fleet.await_in_sync(bench, topic)?;
-        sync_filesystem(&bench.work);
-        warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
-        produce(bench, fleet, topic, plan, Length::Time(bench.seconds))
+fn measure_produce(
+    bench: &Bench<'_>,
+    fleet: &LocalCluster,
+    plan: &Produce,
+    previous: Option<&Sample>,
+) -> Result<Sample, Failure> {
+    let needed = prepare_produce(bench, fleet, plan, previous)?;
+    let mut sample = measure_warm(bench, || {
+        with_new_topic(bench, fleet, plan.partitions, |topic| {
+            fleet.await_in_sync(bench, topic)?;
+            prepare_page_cache(bench, needed)?;
+            produce(bench, fleet, topic, plan, Length::Time(bench.seconds))
+        })
     })?;
     sample.insert(PeakMemory, fleet.up().map(|broker: &Broker| broker.memory_mib().1).fold(0.0, f64::max));
     Ok(sample)

@@ -22,6 +22,13 @@ pub const ROWS: &[Row] = &[
         Workload::Cluster(ClusterWorkload::Produce(SIXTEEN, Durability::PageCache)),
         &[(MbPerSec, AtLeast(2.0)), (CpuPerGb, AtMost(0.3))],
     ),
+    // Kafka's load is the same as in the previous row, so it needs no further warm-up.
+    row(
+        "16k-16-synced",
+        "3 replicas: 16 KB batches, 16 connections × 5 in flight, kqd on disk, Kafka in its page cache",
+        Workload::Cluster(ClusterWorkload::Produce(SIXTEEN, Durability::Synced)),
+        &[(MbPerSec, AtLeast(1.0))],
+    ),
     row(
         "1m-2",
         "3 replicas: 1 MB batches, 2 connections × 2 in flight, page cache",
@@ -32,51 +39,63 @@ pub const ROWS: &[Row] = &[
         &[(MbPerSec, AtLeast(1.5)), (CpuPerGb, AtMost(0.5))],
     ),
     row(
-        "16k-16-synced",
-        "3 replicas: 16 KB batches, 16 connections × 5 in flight, kqd on disk, Kafka in its page cache",
-        Workload::Cluster(ClusterWorkload::Produce(SIXTEEN, Durability::Synced)),
-        &[(MbPerSec, AtLeast(1.0))],
-    ),
-    row(
         "open-loop",
         "3 replicas: 1,000 requests/s of 1 KB over 16 connections, page cache",
         Workload::Cluster(ClusterWorkload::Produce(Produce { rate: Some(1_000), ..PACED }, Durability::PageCache)),
         &[(P99, AtMost(0.4))],
     ),
-    row(
-        "leader",
-        "an unmodified librdkafka producer during leader failover",
-        Workload::Cluster(ClusterWorkload::LeaderFailover),
-        &[(GapKilled, Within(1100.0)), (GapStopped, Within(300.0))],
-    ),
-    row(
-        "coordinator",
-        "10 of Kafka's consumers in a group whose coordinator is killed",
-        Workload::Cluster(ClusterWorkload::Coordinator(10)),
-        &[(Pause, Within(3000.0))],
-    ),
-    row(
-        "start",
-        "3 empty brokers, start to serving",
-        Workload::Cluster(ClusterWorkload::Start),
-        &[(StartEmpty, Within(1000.0))],
-    ),
-    row(
-        "create",
-        "creating a topic of 1,000 partitions with 3 replicas",
-        Workload::Cluster(ClusterWorkload::CreateTopic(MANY)),
-        &[(LeadersElected, Within(1000.0))],
-    ),
-    row(
-        "kill",
-        "3,000 partitions with 3 replicas, kill -9 of a broker",
-        Workload::Cluster(ClusterWorkload::KillBroker(VERY_MANY)),
-        &[(LeadersReelected, Within(3000.0))],
-    ),
-    row(
-        "idle",
-        "each of 3 brokers: memory when empty, CPU with 1,000 idle partitions",
-        Workload::Cluster(ClusterWorkload::Idle(MANY)),
-        &[(IdleMemory, Within(24.0)), (IdleCpu, Within(0.5))],
-    ),
+    Row {
+        kafka_rounds_max: 1,
+        ..row(
+            "leader",
+            "an unmodified librdkafka producer during leader failover",
+            Workload::Cluster(ClusterWorkload::LeaderFailover),
+            &[(GapKilled, Within(1100.0)), (GapStopped, Within(300.0))],
+        )
+    },
+    Row {
+        kafka_rounds_max: 0,
+        ..row(
+            "coordinator",
+            "10 of Kafka's consumers in a group whose coordinator is killed",
+            Workload::Cluster(ClusterWorkload::Coordinator(10)),
+            &[(Pause, Within(3000.0))],
+        )
+    },
+    Row {
+        kafka_rounds_max: 1,
+        ..row(
+            "start",
+            "3 empty brokers, start to serving",
+            Workload::Cluster(ClusterWorkload::Start),
+            &[(StartEmpty, Within(1000.0))],
+        )
+    },
+    Row {
+        kafka_rounds_max: 0,
+        ..row(
+            "create",
+            "creating a topic of 1,000 partitions with 3 replicas",
+            Workload::Cluster(ClusterWorkload::CreateTopic(MANY)),
+            &[(LeadersElected, Within(1000.0))],
+        )
+    },
+    Row {
+        kafka_rounds_max: 0,
+        ..row(
+            "kill",
+            "3,000 partitions with 3 replicas, kill -9 of a broker",
+            Workload::Cluster(ClusterWorkload::KillBroker(VERY_MANY)),
+            &[(LeadersReelected, Within(3000.0))],
+        )
+    },
+    Row {
+        kafka_rounds_max: 0,
+        ..row(
+            "idle",
+            "each of 3 brokers: memory when empty, CPU with 1,000 idle partitions",
+            Workload::Cluster(ClusterWorkload::Idle(MANY)),
+            &[(IdleMemory, Within(24.0)), (IdleCpu, Within(0.5))],
+        )
+    },
 ];
