@@ -64,6 +64,16 @@ impl<const W: usize> Index<W> {
         Ok(())
     }
 
+    /// Makes an existing file hold exactly this index. It keeps the blocks that the entries need.
+    pub(super) fn overwrite<F: DiskFile>(&mut self, file: &F) -> DiskResult<()> {
+        let bytes = u64::from(self.len()) * W as u64;
+        // This comes first, so that a later flush replaces all of the old entries if the write fails.
+        if file.len()? > bytes {
+            file.set_len(bytes)?;
+        }
+        self.flush(file)
+    }
+
     /// Whether no entries are buffered.
     pub(super) fn is_flushed(&self) -> bool {
         self.tail.is_empty()

@@ -179,7 +179,7 @@ impl<D: Disk> Log<D> {
         let last = self.segments.len() - 1;
         for i in first..self.segments.len() {
             let renewed = match i == last {
-                true => self.segments[i].renew_indexes(&self.disk, &self.dir),
+                true => self.segments[i].overwrite_indexes(&self.disk, &self.dir),
                 false => self.segments[i].rewrite_indexes(&self.disk, &self.dir),
             };
             match renewed {

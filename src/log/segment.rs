@@ -200,6 +200,16 @@ impl Segment {
         self.write_indexes(disk, dir, "")
     }
 
+    /// Like [`Segment::renew_indexes`], but in place, because freeing a file's blocks may wait for the disk. A crash
+    /// may leave a mix of old and new entries, so this is only for a segment that recovery would scan again.
+    pub(super) fn overwrite_indexes<D: Disk>(&mut self, disk: &D, dir: &str) -> DiskResult<[D::File; 2]> {
+        let offsets = open_or_create(disk, &segment_path(dir, self.base, INDEX))?;
+        self.offsets.overwrite(&offsets)?;
+        let times = open_or_create(disk, &segment_path(dir, self.base, TIME_INDEX))?;
+        self.times.overwrite(&times)?;
+        Ok([offsets, times])
+    }
+
     /// Seals the segment and writes both index files with `suffix` appended to their names.
     pub(super) fn create_indexes<D: Disk>(&mut self, disk: &D, dir: &str, suffix: &str) -> DiskResult<[D::File; 2]> {
         self.seal();

@@ -191,6 +191,20 @@ fn an_index_that_a_snapshot_rebuilds_is_written_only_if_the_segment_is_unchanged
 }
 
 #[test]
+fn recovery_leaves_no_stale_entries_in_the_active_indexes() {
+    let mut model = four_segments();
+    model.reopen(model.disk.kill(), scan());
+    let expected = model.disk.image();
+    for path in index_files(&model, 3) {
+        assert!(model.disk.tamper(&path, |file| *file = vec![0xff; file.len() + 24]));
+    }
+    model.reopen(model.disk.kill(), scan());
+    for path in index_files(&model, 3) {
+        assert_eq!(model.disk.image()[&path], expected[&path], "{path}");
+    }
+}
+
+#[test]
 fn a_clean_start_that_finds_a_torn_file_scans_after_all() {
     let mut model = four_segments();
     let end = model.log.end();
