@@ -10,8 +10,15 @@ use super::plan::{Durability, Produce};
 use super::readiness::{client, create, end_offsets};
 use super::rows::TINY;
 use super::target::Sample;
+use crate::client::offsets::LATEST;
+use crate::client::{Kafka, To};
 use crate::output::failure::Failure;
-use std::time::Instant;
+use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use kq::error::ErrorCode;
+use std::time::{Duration, Instant};
+
+/// Delay between two checks of whether a topic's last partition is open.
+const POLL_PAUSE: Duration = Duration::from_millis(5);
 
 /// Each cost, and the metric for its growth.
 const GROWTH: [(Measure, Measure); 4] = [
@@ -51,7 +58,7 @@ fn measure(bench: &Bench<'_>, kind: Kind, topics: u32, partitions: u32) -> Resul
     for name in &names {
         kafka.reset_deadline();
         create(&mut kafka, name, partitions)?;
-        end_offsets(&mut kafka, name)?;
+        await_end_offsets(&mut kafka, name, partitions)?;
     }
     let created = ms_since(began);
 
@@ -69,7 +76,7 @@ fn measure(bench: &Bench<'_>, kind: Kind, topics: u32, partitions: u32) -> Resul
     let broker = setup.start(bench, PROBE, 0)?;
     let mut kafka = client(broker.address)?;
     for name in &names {
-        if let Some(index) = end_offsets(&mut kafka, name)?.iter().position(|end| *end != 1) {
+        if let Some(index) = await_end_offsets(&mut kafka, name, partitions)?.iter().position(|end| *end != 1) {
             let message = format!("after kill -9 of {kind}, {name}-{index} does not contain exactly one record");
             return Err(Failure::new("LOAD", message));
         }
@@ -80,6 +87,26 @@ fn measure(bench: &Bench<'_>, kind: Kind, topics: u32, partitions: u32) -> Resul
         (StartKilled, ms_since(began)),
         (PeakMemory, memory.max(broker.memory_mib().1)),
     ]))
+}
+
+/// Like [`end_offsets`], but first polls the last partition, which is opened last, at a fixed rate. The client's
+/// exponential backoff would round each measured time up by as much as a factor of two.
+fn await_end_offsets(kafka: &mut Kafka, topic: &str, partitions: u32) -> Result<Vec<i64>, Failure> {
+    kafka.reset_deadline();
+    let partition_index = i32::try_from(partitions).unwrap_or(i32::MAX) - 1;
+    let last = ListOffsetsPartition { partition_index, timestamp: LATEST, ..Default::default() };
+    let topics = vec![ListOffsetsTopic { name: topic.into(), partitions: vec![last] }];
+    let request = ListOffsetsRequest { replica_id: -1, topics, timeout_ms: kafka.timeout_ms(), ..Default::default() };
+    while Instant::now() < kafka.deadline() {
+        let answer = kafka.call::<ListOffsets>(To::Any, &request)?;
+        let response = answer.read()?;
+        let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
+        if !results.any(|result| ErrorCode::from_code(result.error_code).is_retriable()) {
+            break;
+        }
+        std::thread::sleep(POLL_PAUSE);
+    }
+    end_offsets(kafka, topic)
 }
 
 #[cfg(test)]
