@@ -6,8 +6,8 @@ use super::login::Login;
 use super::{ConnectOptions, Host, Process, ProcessExit};
 use crate::output::failure::{Failure, Kind};
 use openssh::{Error, Session, Stdio};
+use ring::digest::{Context, SHA256};
 use rustix::process::{Pid, Signal, kill_process_group};
-use sha2::{Digest, Sha256};
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, pipe};
@@ -224,13 +224,13 @@ fn control_dir() -> Result<PathBuf, Failure> {
 /// Name of the file that stores a host's control socket path. Each combination of local user, configuration file,
 /// remote user and key gets its own connection.
 fn record_name(name: &str, login: &Login) -> String {
-    let mut hash = Sha256::new();
+    let mut hash = Context::new(&SHA256);
     let local_user = std::env::var_os("USER").unwrap_or_default();
     for part in [OsString::from(name), local_user].into_iter().chain(login.options(name)) {
         hash.update(part.as_encoded_bytes());
-        hash.update([0]);
+        hash.update(&[0]);
     }
-    hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hash.finish().as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn resume_master(record: &Path) -> Option<Session> {

@@ -3,7 +3,7 @@
 
 use super::{Manifest, Version, links, manifest};
 use crate::output::failure::Failure;
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::symlink;
@@ -158,10 +158,10 @@ pub fn damaged(dir: &Path, manifest: &Manifest) -> Option<String> {
 
 /// The SHA-256 of a file.
 pub fn sum_of(path: &Path) -> io::Result<manifest::Sum> {
-    let (mut file, mut hash, mut buffer) = (File::open(path)?, Sha256::new(), vec![0; 256 << 10]);
+    let (mut file, mut hash, mut buffer) = (File::open(path)?, Context::new(&SHA256), vec![0; 256 << 10]);
     loop {
         match file.read(&mut buffer)? {
-            0 => return Ok(super::keys::hex(&hash.finalize())),
+            0 => return Ok(super::keys::hex(hash.finish().as_ref())),
             read => hash.update(&buffer[..read]),
         }
     }

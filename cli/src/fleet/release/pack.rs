@@ -6,7 +6,7 @@ use super::{Keys, Manifest, Version, links, manifest, mirror};
 use crate::fleet::host::strip_debug_data;
 use crate::output::failure::Failure;
 use flate2::{Compression, GzBuilder};
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
@@ -72,7 +72,7 @@ pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     let archive = archive(&manifest.name(), &text, &keys.sign(text.as_bytes())?, &files);
     let archive = archive.map_err(|error| Failure::new("PACK", "cannot pack the release").because(error))?;
     let name = format!("{}.tar.gz", manifest.name());
-    let (path, sum) = (to.join(&name), hex(&Sha256::digest(&archive)));
+    let (path, sum) = (to.join(&name), hex(digest(&SHA256, &archive).as_ref()));
     let written = fs::create_dir_all(to).and_then(|()| write_atomically(&path, &archive));
     written
         .and_then(|()| mirror::add_to_list(to, &name, &sum))
@@ -82,7 +82,7 @@ pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
 
 /// Builds the manifest for `files`.
 pub fn manifest_of(version: Version, target: String, files: &Files) -> Manifest {
-    let sums = files.iter().map(|(path, content)| (path.clone(), hex(&Sha256::digest(content)))).collect();
+    let sums = files.iter().map(|(path, content)| (path.clone(), hex(digest(&SHA256, content).as_ref()))).collect();
     Manifest { version, target, bytes: files.values().map(|content| content.len() as u64).sum(), files: sums }
 }
 

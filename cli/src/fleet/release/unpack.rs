@@ -8,7 +8,7 @@ use super::keys::hex;
 use super::{Home, Keys, Manifest, Version, links, manifest};
 use crate::output::failure::Failure;
 use flate2::read::GzDecoder;
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
@@ -240,7 +240,7 @@ fn write<R: Read>(entry: &mut Input<'_, R>, path: &Path, at: &impl Fn(u64)) -> R
     let failed = |error: io::Error| cannot("write", path, &error);
     let mode = if path.parent().is_some_and(|dir| dir.ends_with("bin")) { 0o755 } else { 0o644 };
     let mut file = File::create_new(path).map_err(failed)?;
-    let (mut hash, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
+    let (mut hash, mut buffer) = (Context::new(&SHA256), vec![0; 256 << 10]);
     loop {
         let read = entry.read(&mut buffer).map_err(|error| truncated_archive(&error))?;
         if read == 0 {
@@ -251,7 +251,7 @@ fn write<R: Read>(entry: &mut Input<'_, R>, path: &Path, at: &impl Fn(u64)) -> R
         at(read as u64);
     }
     file.set_permissions(Permissions::from_mode(mode)).and_then(|()| file.sync_all()).map_err(failed)?;
-    Ok(hex(&hash.finalize()))
+    Ok(hex(hash.finish().as_ref()))
 }
 
 /// Checks that the extracted kqd runs on this machine and reports the manifest's version.

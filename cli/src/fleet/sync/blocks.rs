@@ -2,7 +2,7 @@
 
 use kq::record::crc::crc32c;
 use kq::wire::{Reader, WireError, Writer};
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
 use std::io::{self, Read};
 
 /// Files smaller than this are sent in full.
@@ -30,7 +30,7 @@ impl Block {
 /// The first 16 bytes of the SHA-256 of `bytes`.
 pub fn strong_checksum(bytes: &[u8]) -> [u8; 16] {
     let mut out = [0; 16];
-    out.copy_from_slice(&Sha256::digest(bytes)[..16]);
+    out.copy_from_slice(&digest(&SHA256, bytes).as_ref()[..16]);
     out
 }
 

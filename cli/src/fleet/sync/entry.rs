@@ -1,7 +1,7 @@
 //! Entries of a file tree and their wire format. Each path is prefix-compressed against the previous one.
 
 use kq::wire::{Reader, WireError, Writer};
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 use std::ffi::OsStr;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
@@ -149,10 +149,10 @@ fn take<'a>(from: &mut Reader<'a>) -> Result<&'a [u8], WireError> {
 
 /// The SHA-256 of a file.
 pub fn sum(path: &Path) -> io::Result<Sum> {
-    let (mut file, mut hash, mut buffer) = (File::open(path)?, Sha256::new(), vec![0; 256 << 10]);
+    let (mut file, mut hash, mut buffer) = (File::open(path)?, Context::new(&SHA256), vec![0; 256 << 10]);
     loop {
         match file.read(&mut buffer)? {
-            0 => return Ok(hash.finalize().into()),
+            0 => return Sum::try_from(hash.finish().as_ref()).map_err(io::Error::other),
             read => hash.update(&buffer[..read]),
         }
     }
