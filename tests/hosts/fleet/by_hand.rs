@@ -38,7 +38,8 @@ fn wait_for_log(stage: &Stage, index: usize, text: &str) {
 fn install(stage: &Stage) {
     let first = &stage.machines[0];
     fs::copy(stage.home.join("key"), first.path("/root/.ssh/id_ed25519")).expect("a key");
-    fs::write(first.path("/root/.ssh/config"), "KexAlgorithms curve25519-sha256\n").expect("an ssh configuration");
+    let config = "KexAlgorithms curve25519-sha256\nCiphers aes128-gcm@openssh.com\n";
+    fs::write(first.path("/root/.ssh/config"), config).expect("an ssh configuration");
     fs::copy(pack(stage), first.path("/root/kq.tar.gz")).expect("the archive");
     let unpack = "mkdir -p /opt/module && cd /opt/module && tar -zxf /root/kq.tar.gz && mv kq-* kafka && cd kafka \
                   && sha256sum --quiet -c MANIFEST && test -f config/zookeeper.properties";

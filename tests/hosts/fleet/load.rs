@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// Records per second for each producer.
-const RATE: &str = "500";
+const RATE: &str = "200";
 
 /// A running producer.
 pub struct Load {

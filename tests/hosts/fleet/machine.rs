@@ -4,7 +4,7 @@ use crate::net::{address, netns, wire};
 use crate::private::run;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -51,9 +51,11 @@ impl Machine {
         let hosts: String = (1..=count).map(|id| format!("{} kq{id}\n", address(id))).collect();
         fs::write(root.join("etc/hosts"), format!("127.0.0.1 localhost\n{hosts}")).expect("names");
         fs::write(root.join("etc/hostname"), &name).expect("a name");
-        // Give root a clean home directory, without the files of the user who runs the tests.
+        // Remove the agent, shell settings and ssh files of the user who runs the tests from root's home.
         let ssh = root.join("root/.ssh");
-        let _ = fs::remove_dir_all(root.join("root/.cache"));
+        // If `.cache` is a link, it may lead out of the overlay.
+        let _ = fs::remove_file(root.join("root/.cache"));
+        let _ = fs::remove_dir_all(root.join("root/.cache/kq"));
         for file in [".bashrc", ".bash_profile", ".bash_login", ".profile"] {
             let _ = fs::remove_file(root.join("root").join(file));
         }
@@ -67,6 +69,17 @@ impl Machine {
         let log = fs::File::create(home.join(format!("{name}.sshd.log"))).expect("a log");
         let sshd = spawn_init(id, &name, &root, &log);
         Machine { id, name, root, dir, log, sshd }
+    }
+
+    /// Links kq into root's cache under the name of its agent, which saves the upload. If the machine cannot see the
+    /// build directory, kq uploads the agent as usual.
+    pub fn link_agent(&self) {
+        let (kq, cache) = (env!("CARGO_BIN_EXE_kq"), self.path("/root/.cache/kq"));
+        let metadata = fs::metadata(kq).expect("kq");
+        let modified_ns = metadata.mtime() * 1_000_000_000 + metadata.mtime_nsec();
+        let name = format!("agent-{}-{:x}-{modified_ns:x}", env!("CARGO_PKG_VERSION"), metadata.size());
+        fs::create_dir_all(&cache).expect("a cache");
+        symlink(kq, cache.join(name)).expect("a link");
     }
 
     /// Simulates a power cycle: kills all processes, keeps the files and boots again.

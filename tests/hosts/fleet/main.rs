@@ -108,6 +108,9 @@ const ALONE: &[&str] = &[
     "xcall_outcomes",
 ];
 
+/// Stories that test or measure the upload of kq's agent. The hosts of the other stories have it from the start.
+const WITHOUT_AGENT: &[&str] = &["bench_dist", "bench_xcall", "cluster_life", "cluster_unfit_hosts", "reach_ps"];
+
 /// Long stories that the gate has no time for.
 const SOAK_ONLY: &[&str] =
     &["cluster_hangs", "release_download", "upgrade_killed", "upgrade_stops", "zookeeper_cluster"];
@@ -140,6 +143,7 @@ fn outside(words: &str) -> Result<(), String> {
     });
     let ended = beside.and(enter("alone"));
     all().for_each(|(name, ..)| drop(std::fs::remove_file(dir.join(format!("{name}.begun")))));
+    let _ = std::fs::remove_dir_all(dir.join(release::SHARED_DIR));
     if ended.is_ok() || interrupted.load(Ordering::Relaxed) {
         let _ = std::fs::remove_dir_all(&dir);
     } else {
@@ -163,6 +167,9 @@ fn perform(dir: &Path, words: &[&str]) -> ExitCode {
         let began = Instant::now();
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             let mut stage = Stage::up(&dir.join(name), *hosts);
+            if !WITHOUT_AGENT.contains(name) {
+                stage.machines.iter().for_each(machine::Machine::link_agent);
+            }
             story(&mut stage);
         }));
         let word = if outcome.is_ok() { "ok" } else { "FAILED" };

@@ -2,7 +2,7 @@
 
 use crate::Story;
 use crate::server::{Server, certificate};
-use crate::stage::Stage;
+use crate::stage::{CommandOutput, Stage};
 use ed25519_dalek::{Signer, SigningKey};
 use std::fs;
 use std::io::Read;
@@ -22,10 +22,41 @@ pub fn next() -> String {
     OWN.replacen(&format!(".{minor}."), &format!(".{}.", minor + 1), 1)
 }
 
-/// Packs this kq with its kqd into `mirror`.
+/// The directory, next to the stories' homes, with the releases that they share and the key that signed them.
+pub const SHARED_DIR: &str = "shared-releases";
+
+/// Puts a release of this kq and its kqd into `mirror`, and returns the archive's path.
 pub fn pack(stage: &Stage) -> PathBuf {
-    stage.kq(&["release", "pack", "--to", "mirror"]).exits_with(0);
-    stage.home.join("mirror").join(archive(OWN))
+    copy_shared(stage, OWN, || env!("CARGO_BIN_EXE_kq").into())
+}
+
+/// Puts a second release into `mirror`.
+pub fn pack_next(stage: &Stage) {
+    copy_shared(stage, &next(), || next_programs(stage));
+}
+
+/// Copies a release into `mirror` and gives the user its signing key. Packing is slow, so only the first story that
+/// needs the release packs it, with the kq that `packer` returns.
+fn copy_shared(stage: &Stage, version: &str, packer: impl FnOnce() -> PathBuf) -> PathBuf {
+    let (shared, name) = (stage.home.with_file_name(SHARED_DIR), archive(version));
+    let (mirror, config) = (stage.home.join("mirror"), stage.home.join("config"));
+    for dir in [&shared, &mirror, &config] {
+        fs::create_dir_all(dir).expect("a directory");
+    }
+    let lock = fs::File::create(shared.join("lock")).expect("a lock file");
+    lock.lock().expect("the lock");
+    if !shared.join(&name).exists() {
+        let mut kq = stage.command(packer().to_str().expect("a path"));
+        kq.env("KQ_CONFIG_HOME", &shared).args(["release", "pack", "--to"]).arg(&shared);
+        CommandOutput::run(&mut kq).exits_with(0);
+    }
+    for (file, to) in [(name.as_str(), &mirror), ("release.key", &config), ("trusted-keys", &config)] {
+        fs::copy(shared.join(file), to.join(file)).expect("a copy");
+    }
+    let list = fs::read_to_string(shared.join("SHA256SUMS")).expect("the list of archives");
+    let is_copied = |line: &&str| line.split_once("  ").is_some_and(|(_, file)| mirror.join(file.trim_end()).exists());
+    stage.write("mirror/SHA256SUMS", &list.split_inclusive('\n').filter(is_copied).collect::<String>());
+    mirror.join(name)
 }
 
 /// The file name of a release archive.
@@ -33,8 +64,8 @@ fn archive(version: &str) -> String {
     format!("kq-{version}-{}-{}.tar.gz", std::env::consts::ARCH, std::env::consts::OS)
 }
 
-/// Packs a second release, by patching the version string in copies of the same binaries.
-pub fn pack_next(stage: &Stage) {
+/// Makes the programs of the second release by patching the version string in copies, and returns the path of kq.
+fn next_programs(stage: &Stage) -> PathBuf {
     let (dir, next) = (stage.home.join("next"), next());
     fs::create_dir_all(&dir).expect("a directory");
     let own = Path::new(env!("CARGO_BIN_EXE_kq"));
@@ -51,9 +82,7 @@ pub fn pack_next(stage: &Stage) {
     }
     let said = stage.command(dir.join("kqd").to_str().expect("a path")).arg("--version").output().expect("kqd");
     assert_eq!(String::from_utf8_lossy(&said.stdout).trim(), format!("kqd {next}"));
-    let mut packer = stage.command(dir.join("kq").to_str().expect("a path"));
-    let packed = packer.args(["release", "pack", "--to", "mirror"]).output().expect("kq");
-    assert!(packed.status.success(), "{}", String::from_utf8_lossy(&packed.stderr));
+    dir.join("kq")
 }
 
 fn run(program: &str, args: &[&str]) {
@@ -75,7 +104,8 @@ fn partial(stage: &Stage) -> Vec<String> {
 fn install(stage: &mut Stage) {
     let path = pack(stage);
     let first = fs::read(&path).expect("an archive");
-    pack(stage);
+    fs::remove_file(&path).expect("remove the archive");
+    stage.kq(&["release", "pack", "--to", "mirror"]).exits_with(0);
     assert!(first == fs::read(&path).expect("an archive"), "packing is reproducible");
     let file = path.to_str().expect("a path");
     let said = stage.kq(&["install", "--from-file", file]).exits_with(0).prints("installed");
@@ -190,7 +220,7 @@ fn over_tls(stage: &Stage, third: usize) {
 fn altered(stage: &Stage, from: &str, to: &str, sign: bool) -> String {
     let path = stage.home.join("mirror").join(archive(OWN));
     let mut old = tar::Archive::new(flate2::read::GzDecoder::new(fs::File::open(path).expect("an archive")));
-    let mut new = tar::Builder::new(flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast()));
+    let mut new = tar::Builder::new(flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none()));
     let mut manifest = String::new();
     for entry in old.entries().expect("entries") {
         let mut entry = entry.expect("an entry");

@@ -74,11 +74,12 @@ impl Stage {
         for machine in &machines {
             let _ = writeln!(config, "Host {}\n  HostName {}", machine.name, address(machine.id));
         }
-        // Avoid the post-quantum key exchange, which takes 150 ms in older versions of ssh.
+        // Avoid the post-quantum key exchange, which takes 150 ms in older versions of ssh. AES-GCM takes less
+        // CPU time than the default cipher.
         let _ = writeln!(
             config,
             "Host *\n  User root\n  IdentityFile {0}/key\n  IdentitiesOnly yes\n  UserKnownHostsFile {0}/known_hosts\n  \
-             KexAlgorithms curve25519-sha256",
+             KexAlgorithms curve25519-sha256\n  Ciphers aes128-gcm@openssh.com",
             home.display()
         );
         fs::write(home.join("ssh_config"), config).expect("an ssh configuration");

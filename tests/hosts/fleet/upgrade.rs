@@ -6,7 +6,7 @@ use crate::load::Load;
 use crate::net::address;
 use crate::release::{OWN, next, pack, pack_next};
 use crate::stage::Stage;
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
@@ -97,16 +97,15 @@ fn transactions(stage: &Stage) {
 /// Replaces text in the kqd of an installed release, and updates the manifest so that the release stays intact.
 fn patch_kqd(release: &Path, from: &str, to: &str) {
     let (program, manifest) = (release.join("bin/kqd"), release.join("MANIFEST"));
-    let checksum = || {
-        let digest = Sha256::digest(fs::read(&program).expect("a program"));
-        digest.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
-    };
-    let (before, script) = (checksum(), format!("s/{}/{to}/g", from.replace('.', "\\.")));
+    let script = format!("s/{}/{to}/g", from.replace('.', "\\."));
     assert!(
         Command::new("sed").env("LC_ALL", "C").args(["-i", &script]).arg(&program).status().expect("sed").success()
     );
     let text = fs::read_to_string(&manifest).expect("a manifest");
-    fs::write(&manifest, text.replace(&before, &checksum())).expect("a manifest");
+    let before = text.lines().find_map(|line| line.strip_suffix("  bin/kqd")).expect("kqd's checksum");
+    let after = digest(&SHA256, &fs::read(&program).expect("a program"));
+    let after = after.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+    fs::write(&manifest, text.replace(before, &after)).expect("a manifest");
 }
 
 /// The upgrade stops at the first host that does not come back.
