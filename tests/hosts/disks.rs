@@ -10,7 +10,7 @@ use crate::writer::TOPIC;
 use std::fs::File;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -59,6 +59,22 @@ pub fn power_cuts_of_all(stage: &mut Stage, chance: &mut Rng, time: Duration) {
         lose_power(stage, &[1, 2, 3]);
         stage.heal(15 * SECOND);
     });
+}
+
+/// Cuts the power of all brokers until a client sees that offsets have gone back (I6), or `time` has passed.
+pub fn power_cuts_until_loss(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+    let end = Instant::now() + time;
+    for generation in 1.. {
+        stage.wait(Duration::from_millis(1000 + chance.below(3000)));
+        lose_power(stage, &[1, 2, 3]);
+        // A new leader delays the producers whose state was lost for 30 s. New producers can write at once.
+        stage.start_writers(generation);
+        stage.heal(15 * SECOND);
+        let is_lost = || stage.history.violations().iter().any(|what| what.contains("I6:"));
+        if until(SECOND, is_lost) || Instant::now() > end {
+            return;
+        }
+    }
 }
 
 /// With two replicas, one is isolated and leaves the ISR. The last ISR member then loses power, and its unflushed data.

@@ -1,7 +1,7 @@
 //! The rows of the fault matrix and their scripts.
 
 use crate::disks::{
-    bad_directory, full_disks, last_standing, one_full_disk, power_cuts, power_cuts_of_all, power_cuts_of_one,
+    bad_directory, full_disks, last_standing, one_full_disk, power_cuts, power_cuts_of_one, power_cuts_until_loss,
 };
 use crate::fault::{self, Fault, Role};
 use crate::quorum::quorum;
@@ -113,7 +113,7 @@ pub const ROWS: &[Row] = &[
         name: "the same of all three, acknowledged in the page cache: loses, and the oracle must see it",
         settings: &[PAGE_CACHE],
         hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
-        script: power_cuts_of_all,
+        script: power_cuts_until_loss,
     },
     Row {
         number: "8t",

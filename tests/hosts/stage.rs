@@ -181,10 +181,12 @@ impl Stage {
         Ok(stage)
     }
 
-    fn start_clients(&mut self) {
+    /// Starts new producers on every partition. Each call needs its own `generation`, and the initial producers have 0.
+    pub fn start_writers(&mut self, generation: u32) {
+        let first = generation * WRITERS;
         for partition in 0..PARTITIONS {
-            for writer in 0..WRITERS {
-                let patience = if writer == 0 { Duration::from_millis(2500) } else { Duration::from_secs(20) };
+            for writer in first..first + WRITERS {
+                let patience = if writer == first { Duration::from_millis(2500) } else { Duration::from_secs(20) };
                 let style = WriterConfig {
                     writer,
                     partition,
@@ -194,6 +196,12 @@ impl Stage {
                 };
                 self.spawn_client(move |history| writer::write(style, history));
             }
+        }
+    }
+
+    fn start_clients(&mut self) {
+        self.start_writers(0);
+        for partition in 0..PARTITIONS {
             self.spawn_client(move |history| reader::follow(partition, BROKERS, history));
         }
         for index in 0..MEMBERS {
