@@ -5,6 +5,7 @@
 use crate::world::Verbosity;
 use crate::{CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, SHARES, TRANSACTIONS, attempt, number};
 use kq::flaw::{Flaw, Planted};
+use std::io::{self, Write};
 
 /// Number of seeds within which each flaw must be detected.
 const SEEDS_MAX: u64 = 1_000;
@@ -34,11 +35,14 @@ pub fn from_env() -> Option<Planted> {
     Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {FLAWS:?}")).plant())
 }
 
-fn assert_detected(flaw: Flaw, kind: Kind) {
+/// Tries the `recorded` seed first. A change to the core or the simulator can outdate it, so the other seeds follow.
+fn assert_detected(flaw: Flaw, kind: Kind, recorded: u64) {
     let mut noticed = 0;
     let wanted = number("KQ_FLAW_SEEDS");
     let first = number("KQ_FIRST_SEED").unwrap_or(0);
-    for seed in first..first + wanted.unwrap_or(SEEDS_MAX) {
+    let mut seeds: Vec<u64> = (first..first + wanted.unwrap_or(SEEDS_MAX)).collect();
+    seeds.sort_by_key(|seed| *seed != recorded);
+    for seed in seeds {
         let planted = flaw.plant();
         let Err(what) = attempt(kind, seed, Verbosity::Quiet) else { continue };
         drop(planted);
@@ -47,6 +51,11 @@ fn assert_detected(flaw: Flaw, kind: Kind) {
         assert!(kept.is_ok(), "seed {seed} fails without the flaw, too: {kept:?}");
         noticed += 1;
         if wanted.is_none() {
+            if seed != recorded {
+                // Unlike `eprintln!`, this is also shown when the test passes.
+                let note = format!("{flaw:?}: detected by seed {seed}; replace {recorded} with it in {}\n", file!());
+                let _ = io::stderr().write_all(note.as_bytes());
+            }
             return;
         }
     }
@@ -56,75 +65,75 @@ fn assert_detected(flaw: Flaw, kind: Kind) {
 
 #[test]
 fn flaw_old_epoch_resumed() {
-    assert_detected(Flaw::OldEpochResumed, CLUSTER);
+    assert_detected(Flaw::OldEpochResumed, CLUSTER, 6);
 }
 
 #[test]
 fn flaw_earlier_fetch_counted() {
-    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH);
+    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH, 19);
 }
 
 #[test]
 fn flaw_joining_not_counted() {
-    assert_detected(Flaw::JoiningNotCounted, CLUSTER);
+    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 30);
 }
 
 #[test]
 fn flaw_late_answer_taken() {
-    assert_detected(Flaw::LateAnswerTaken, LATE_ANSWER);
+    assert_detected(Flaw::LateAnswerTaken, LATE_ANSWER, 0);
 }
 
 #[test]
 fn flaw_cut_at_high_watermark() {
-    assert_detected(Flaw::CutAtHighWatermark, CLUSTER);
+    assert_detected(Flaw::CutAtHighWatermark, CLUSTER, 269);
 }
 
 #[test]
 fn flaw_too_few_commit() {
-    assert_detected(Flaw::TooFewCommit, CLUSTER);
+    assert_detected(Flaw::TooFewCommit, CLUSTER, 1);
 }
 
 #[test]
 fn flaw_damage_untold() {
-    assert_detected(Flaw::DamageUntold, CLUSTER);
+    assert_detected(Flaw::DamageUntold, CLUSTER, 326);
 }
 
 #[test]
 fn flaw_unclean_stop_trusted() {
-    assert_detected(Flaw::UncleanStopTrusted, CLUSTER);
+    assert_detected(Flaw::UncleanStopTrusted, CLUSTER, 616);
 }
 
 #[test]
 fn flaw_checkpoint_before_sync() {
-    assert_detected(Flaw::CheckpointBeforeSync, DATA);
+    assert_detected(Flaw::CheckpointBeforeSync, DATA, 26);
 }
 
 #[test]
 fn flaw_future_log_not_synced() {
-    assert_detected(Flaw::FutureLogNotSynced, DATA);
+    assert_detected(Flaw::FutureLogNotSynced, DATA, 17);
 }
 
 #[test]
 fn flaw_verification_skipped() {
-    assert_detected(Flaw::VerificationSkipped, TRANSACTIONS);
+    assert_detected(Flaw::VerificationSkipped, TRANSACTIONS, 0);
 }
 
 #[test]
 fn flaw_markers_not_resent() {
-    assert_detected(Flaw::MarkersNotResent, TRANSACTIONS);
+    assert_detected(Flaw::MarkersNotResent, TRANSACTIONS, 0);
 }
 
 #[test]
 fn flaw_marker_not_retried() {
-    assert_detected(Flaw::MarkerNotRetried, TRANSACTIONS);
+    assert_detected(Flaw::MarkerNotRetried, TRANSACTIONS, 7);
 }
 
 #[test]
 fn flaw_accept_answered_before_write() {
-    assert_detected(Flaw::AcceptAnsweredBeforeWrite, SHARES);
+    assert_detected(Flaw::AcceptAnsweredBeforeWrite, SHARES, 2);
 }
 
 #[test]
 fn flaw_unstored_offsets_skipped() {
-    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES);
+    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 21);
 }
