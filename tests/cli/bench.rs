@@ -200,7 +200,7 @@ fn a_comparison_says_what_it_lacks() {
             exit 2
             $ kq bench compare --brokers 3 --row fetch-1m
             ! error: there is no row fetch-1m for --brokers 3
-            !   hint:  available rows: tiny, 16k-16, 1m-2, 16k-16-synced, open-loop, leader, coordinator, start, create, kill, idle
+            !   hint:  available rows: tiny, 16k-16, 16k-16-synced, 1m-2, open-loop, leader, coordinator, start, create, kill, idle
             exit 2
             $ kq bench compare --rounds 0
             ! error: invalid value '0' for '--rounds <N>': 0 is not in 1..=100

@@ -14,12 +14,12 @@ use crate::output::failure::{Failure, Kind as FailureKind};
 use crate::output::{Format, Ui};
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Kind;
+use crate::perf::compare::child::check_interrupt;
 use crate::perf::compare::plan::Workload;
 use crate::perf::compare::report::Outcome;
 use crate::perf::compare::rows::{ROWS, Row, execution_order};
 use crate::perf::compare::target::{Sample, findings};
 use crate::perf::compare::work::{ReusedSetups, RunningBrokers};
-use std::collections::BTreeMap;
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
@@ -36,21 +36,21 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         .map(|name| format!("TCP congestion control: {} on both ends (the system default)", name.trim()))
         .collect();
     notes.iter().for_each(|note| ui.note(note));
-    let mut outcomes: BTreeMap<usize, Outcome> = BTreeMap::new();
+    let mut outcomes: Vec<Outcome> = Vec::new();
     let mut failures: Vec<Failure> = Vec::new();
     let mut running = RunningBrokers::default();
     for index in execution_order(&rows) {
         let (outcome, failed) = run_row(ui, &bench, args, rows[index], &mut running);
-        let interrupted = failed.as_ref().is_some_and(|failure| failure.kind == FailureKind::Interrupted);
-        outcomes.insert(index, outcome);
+        outcomes.push(outcome);
+        outcomes.sort_by_key(|outcome| rows.iter().position(|row| row.name == outcome.row.name));
         failures.extend(failed);
-        if interrupted {
+        // The files keep the finished rows even if this process is killed. The last call reports an error.
+        let _ = write(args, &outcomes);
+        if let Err(interrupted) = check_interrupt(&bench.stop) {
+            failures.push(interrupted);
             break;
         }
     }
-    drop(running);
-    let outcomes: Vec<Outcome> = outcomes.into_values().collect();
-    write(args, &outcomes)?;
     match ui.format() {
         Format::Json | Format::Yaml => {
             ui.document(report::document(&outcomes, args.site.seconds, args.rounds, &notes))?;
@@ -62,6 +62,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         }
     }
     report::remarks(&outcomes).iter().for_each(|remark| ui.note(remark));
+    write(args, &outcomes)?;
     match failures.iter().position(|failure| failure.kind == FailureKind::Interrupted) {
         Some(index) => Err(failures.remove(index)),
         None => Failure::of_many(failures, outcomes.len()),
@@ -89,7 +90,8 @@ fn write(args: &Args, outcomes: &[Outcome]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Runs all rounds of one row, alternating between the brokers. A failure ends the row but keeps the earlier samples.
+/// Runs all rounds of one row, alternating between the brokers. A broker that fails leaves the row, and its earlier
+/// samples are kept.
 fn run_row(
     ui: &Ui,
     bench: &Bench<'_>,
@@ -103,10 +105,12 @@ fn run_row(
     let mut failed = None;
     let mut kept = ReusedSetups::new();
     let kinds = [Kind::Kqd, Kind::Kafka].into_iter().filter(|kind| args.only.is_none_or(|only| only == *kind));
-    let kinds: Vec<Kind> = kinds.collect();
+    let mut kinds: Vec<Kind> = kinds.collect();
+    // Kafka can run every three-broker row. Those that leave it out only save time.
+    let kafka_rounds = row.kafka_rounds_max.max(u32::from(args.brokers > 1 && args.only == Some(Kind::Kafka)));
     'rounds: for round in 0..args.rounds {
-        for &kind in &kinds {
-            if kind == Kind::Kafka && round >= row.kafka_rounds_max {
+        for kind in [Kind::Kqd, Kind::Kafka] {
+            if !kinds.contains(&kind) || (kind == Kind::Kafka && round >= kafka_rounds) {
                 continue;
             }
             match work::sample(ui, bench, row, kind, &mut kept, running) {
@@ -129,7 +133,10 @@ fn run_row(
                     notes.push(format!("failed on {kind}: {failure}"));
                     ui.error(&failure);
                     failed = Some(Failure { message: format!("{}: {failure}", row.name), ..failure });
-                    break 'rounds;
+                    if check_interrupt(&bench.stop).is_err() {
+                        break 'rounds;
+                    }
+                    kinds.retain(|other| *other != kind);
                 }
             }
         }
