@@ -15,13 +15,22 @@ KAFKA_LIB = os.environ["KAFKA_JARS"]
 BIN = pathlib.Path(os.environ.get("KQ_BIN", pathlib.Path(__file__).parents[2] / "target/ci"))
 HERE = pathlib.Path(__file__).parent
 READY_SECONDS = 180
+# These processes are short-lived, so start-up dominates: no optimizing compiler, no bytecode verification, and no full
+# collections while classes load.
+JVM_FLAGS = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-XX:MetaspaceSize=128m",
+             "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"]
+# Log4j's built-in logger writes to stderr, and starts much faster than log4j-core.
+LOG_FLAGS = ["-Dlog4j.provider=org.apache.logging.log4j.simple.internal.SimpleProvider",
+             "-Dlog4j2.simplelogLevel=WARN", "-Dlog4j2.simplelogShowdatetime=true"]
 
 
 def java(heap, main, *args, classes=None):
     """The command for a Java process that is at work soon and leaves the processors to others; `heap` as in -Xmx."""
     path = [str(classes)] if classes else []
-    return ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", os.pathsep.join([*path, KAFKA_LIB + "/*"]),
-            f"-Dlog4j2.configurationFile={HERE}/log4j2.properties", main, *map(str, args)]
+    # A broker needs log4j-core for its broker-logger configs, and tests compare what the tools in Jvm write to stderr.
+    logging = [f"-Dlog4j2.configurationFile={HERE}/log4j2.properties"] if main in ("kafka.Kafka", "Jvm") else LOG_FLAGS
+    return ["java", f"-Xmx{heap}", *JVM_FLAGS, *logging, "-cp", os.pathsep.join([*path, KAFKA_LIB + "/*"]),
+            main, *map(str, args)]
 
 
 _given = set()
@@ -100,8 +109,8 @@ class Broker:
         with open(self.output, "ab") as out:
             if self.kind == "kafka":
                 if not self.data.exists():
-                    subprocess.run(java("256m", "kafka.tools.StorageTool", "format", "-t", self.cluster_id, "-c", self.config),
-                                   check=True, stdout=out, stderr=out, cwd=self.dir)
+                    from scripts import shared_jvm  # It imports this module.
+                    shared_jvm().run("kafka.tools.StorageTool", "format", "-t", self.cluster_id, "-c", self.config).ok()
                 command = java(self.heap, "kafka.Kafka", self.config)
             else:
                 command = [str(BIN / "kqd"), "--config", str(self.config)]

@@ -7,6 +7,9 @@ import records
 from broker import BIN
 from records import COUNT
 
+# A consumer waits for one empty fetch before it reports the end of a partition or closes.
+FETCH_WAIT_MS = 20
+
 
 class Client:
     """`shape` is what its records can carry (records.py), `partitions` how many it can address when writing."""
@@ -36,6 +39,8 @@ class Librdkafka(Client):
         import confluent_kafka
         p = confluent_kafka.Producer({"bootstrap.servers": broker.bootstrap, "enable.idempotence": True, "linger.ms": 5,
                                       "compression.type": codec, "queue.buffering.max.messages": 2 * self.count})
+        # Otherwise librdkafka looks up the topic only on its next one-second timer.
+        p.list_topics(topic, 120)
         acked, failed = [0] * self.partitions, []
 
         def delivered(error, message):
@@ -54,13 +59,13 @@ class Librdkafka(Client):
         import confluent_kafka
         c = confluent_kafka.Consumer({"bootstrap.servers": broker.bootstrap, "group.id": "assigns-itself",
                                       "enable.auto.commit": False, "check.crcs": True, "enable.partition.eof": True,
-                                      "auto.offset.reset": "error"})
+                                      "auto.offset.reset": "error", "fetch.wait.max.ms": FETCH_WAIT_MS})
         try:
             c.assign([confluent_kafka.TopicPartition(topic, p, 0) for p in range(check.partitions)])
             ended, deadline = set(), time.monotonic() + 120
             while len(ended) < check.partitions:
                 assert time.monotonic() < deadline, f"{check.seen} records after 120 s"
-                for m in c.consume(10_000, 0.5):
+                for m in c.consume(10_000, 0.05):
                     if m.error() and m.error().code() == confluent_kafka.KafkaError._PARTITION_EOF:
                         ended.add(m.partition())
                         continue
@@ -90,7 +95,7 @@ class KafkaPython(Client):
     def read(self, broker, topic, check):
         import kafka
         c = kafka.KafkaConsumer(bootstrap_servers=broker.bootstrap, group_id=None, enable_auto_commit=False,
-                                check_crcs=True, max_poll_records=20_000)
+                                check_crcs=True, max_poll_records=20_000, fetch_max_wait_ms=FETCH_WAIT_MS)
         mine = [kafka.TopicPartition(topic, p) for p in range(check.partitions)]
         c.assign(mine)
         c.seek_to_beginning(*mine)
@@ -118,7 +123,8 @@ class Kcat(Client):
     def read(self, broker, topic, check):
         for p in range(check.partitions):
             out = subprocess.run(["kcat", "-C", "-q", "-b", broker.bootstrap, "-t", topic, "-p", str(p), "-o", "beginning", "-e",
-                                  "-X", "check.crcs=true", "-f", "%o\t%T\t%K\t%k\t%S\t%s\t%h\n"],
+                                  "-X", "check.crcs=true", "-X", f"fetch.wait.max.ms={FETCH_WAIT_MS}",
+                                  "-f", "%o\t%T\t%K\t%k\t%S\t%s\t%h\n"],
                                  stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=True, timeout=120).stdout
             for line in out.splitlines():
                 offset, stamp, key_size, key, size, value, headers = line.split(b"\t")
@@ -147,6 +153,7 @@ class Console(Client):
             count = (self.count - p + check.partitions - 1) // check.partitions
             out = self.jvm.run("org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", broker.bootstrap,
                                "--topic", topic, "--partition", p, "--offset", "0", "--max-messages", count, "--timeout-ms", 60000,
+                               "--command-property", f"fetch.max.wait.ms={FETCH_WAIT_MS}",
                                *[a for f in properties for a in ("--formatter-property", f)]).ok()
             for line in out.splitlines():
                 stamp, offset, headers, key, value = line.split("\t")

@@ -25,6 +25,9 @@ class Seat(Broker):
             # Leaders stay where elections put them.
             "auto.leader.rebalance.enable": "false",
         }
+        if cluster.kind == "kafka":
+            # By default, each start allocates and clears 128 MiB.
+            settings["log.cleaner.dedupe.buffer.size"] = str(2 << 20)
         settings.update({name: value(number) if callable(value) else value for name, value in cluster.settings.items()})
         super().__init__(cluster.kind, cluster.dir / f"broker-{number}", settings, port=port, cluster_id=cluster.id)
 

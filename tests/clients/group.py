@@ -135,7 +135,8 @@ class Group:
             command = java("256m", "Member", *common, classes=self.jvm.classes)
         elif self.client == "kcat":
             settings = {"auto.offset.reset": "earliest", "session.timeout.ms": session, "heartbeat.interval.ms": 300, "check.crcs": "true",
-                        "auto.commit.interval.ms": 200, "fetch.wait.max.ms": 100, **({"group.instance.id": instance} if instance else {})}
+                        "auto.commit.interval.ms": 200, "fetch.wait.max.ms": 100, "reconnect.backoff.max.ms": 200,
+                        **({"group.instance.id": instance} if instance else {})}
             # -E: it goes on when it has lost its connections to all brokers.
             command = ["kcat", "-b", self.broker.bootstrap, "-E", "-u", "-f", "%p %o %s\\n",
                        *[a for k, v in settings.items() for a in ("-X", f"{k}={v}")], "-G", self.id, self.topic]
@@ -169,13 +170,17 @@ class Group:
         failed = []
         p = confluent_kafka.Producer({"bootstrap.servers": self.broker.bootstrap, "acks": "all", "linger.ms": 5,
                                       "enable.idempotence": True, "queue.buffering.max.messages": 2 * count})
+        # Otherwise librdkafka looks up the topic only on its next one-second timer.
+        p.list_topics(self.topic, WAIT_SECONDS)
         for i in range(count):
             partition = i % self.partitions
             p.produce(self.topic, b"%d-%d" % (partition, self.ends[partition]), partition=partition,
                       on_delivery=lambda error, _: error and failed.append(str(error)))
             self.ends[partition] += 1
-            if i % 1000 == 0:
+            if i % 200 == 0:
                 p.poll(0)
+                # The records keep coming while a member leaves or dies.
+                time.sleep(0.01)
         assert p.flush(WAIT_SECONDS) == 0 and not failed, failed[:3]
 
     def until(self, holds, what):

@@ -1,9 +1,12 @@
 """One Java process for the whole session: Apache's tools and the Java clients run in it one after the other."""
 import base64
+import fcntl
+import hashlib
 import pathlib
+import shutil
 import subprocess
 
-from broker import HERE, KAFKA_LIB, java
+from broker import HERE, JVM_FLAGS, KAFKA_LIB, java
 
 
 class Result:
@@ -15,12 +18,26 @@ class Result:
         return self.out
 
 
+def compiled_classes():
+    """The classes of java/, compiled once for each version of the sources and kept beside Kafka's jars."""
+    sources = sorted((HERE / "java").glob("*.java"))
+    digest = hashlib.sha256(b"".join(source.read_bytes() for source in sources)).hexdigest()[:16]
+    cache = pathlib.Path(KAFKA_LIB).parent / "classes"
+    cache.mkdir(exist_ok=True)
+    classes, partial = cache / digest, cache / "partial"
+    with open(cache / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not classes.exists():
+            shutil.rmtree(partial, ignore_errors=True)
+            subprocess.run(["javac", *(f"-J{flag}" for flag in JVM_FLAGS), "-Xlint:all,-processing", "-Werror",
+                            "-cp", KAFKA_LIB + "/*", "-d", partial, *sources], check=True)
+            partial.rename(classes)
+    return classes
+
+
 class Jvm:
     def __init__(self, directory):
-        self.classes = classes = pathlib.Path(directory) / "classes"
-        sources = sorted(str(p) for p in (HERE / "java").glob("*.java"))
-        subprocess.run(["javac", "-J-XX:+UseSerialGC", "-J-XX:TieredStopAtLevel=1", "-Xlint:all,-processing", "-Werror",
-                        "-cp", KAFKA_LIB + "/*", "-d", classes, *sources], check=True)
+        self.classes = classes = compiled_classes()
         self.log = open(pathlib.Path(directory) / "jvm.log", "wb")
         self.process = subprocess.Popen(java("1g", "Jvm", classes=classes), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log)
 

@@ -7,8 +7,10 @@ import time
 
 import raw
 from broker import free_port, java
+from conftest import SOAK
 
 WAIT_SECONDS = 120
+LINES = 5000 if SOAK else 1000
 WORDS = ["kafka", "streams", "counts", "words", "again", "and"]
 
 
@@ -40,6 +42,8 @@ def application(directory, name, main, *args):
 def produce(broker, topic, lines):
     import confluent_kafka
     p = confluent_kafka.Producer({"bootstrap.servers": broker.bootstrap, "acks": "all"})
+    # Otherwise librdkafka looks up the topic only on its next one-second timer.
+    p.list_topics(topic, 60)
     for line in lines:
         p.produce(topic, line.encode())
     assert p.flush(60) == 0
@@ -76,8 +80,8 @@ def test_streams_word_count(own_broker, tmp_path):
     settings.write_text(f"bootstrap.servers={broker.bootstrap}\nstate.dir={tmp_path}/state\ncommit.interval.ms=200\n"
                         "processing.guarantee=at_least_once\nconsumer.session.timeout.ms=6000\nconsumer.heartbeat.interval.ms=300\n")
     reader, said = Reader(broker, "streams-wordcount-output"), []
-    for start in (0, 5000):
-        lines = lines_of(start, 5000)
+    for start in (0, LINES):
+        lines = lines_of(start, LINES)
         said += lines
         produce(broker, "streams-plaintext-input", lines)
         want = collections.Counter(w for line in said for w in line.split())

@@ -15,11 +15,12 @@ import raw
 from broker import java
 from cluster import Cluster
 from compare import plain
-from conftest import KIND
+from conftest import KIND, SOAK
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="compares kqd with the reference")
 TOOLS = "org.apache.kafka.tools."
 REASSIGN = TOOLS + "reassign.ReassignPartitionsCommand"
+RECORDS_PER_S = 2000 if SOAK else 400
 
 
 @pytest.fixture(scope="module")
@@ -307,17 +308,17 @@ def test_verifiable_producer_and_consumer_through_kills_of_leaders(whole, jvm, t
     idempotent = tmp_path / "producer.properties"
     idempotent.write_text("enable.idempotence=true\nretries=2147483647\n")
     create([kqd], jvm, topic, "1:2:3,2:3:1,3:1:2", "--config", "min.insync.replicas=2")
-    producer = Verifiable("VerifiableProducer", "--bootstrap-server", kqd.bootstrap, "--topic", topic, "--throughput", 2000,
-                          "--command-config", idempotent)
+    producer = Verifiable("VerifiableProducer", "--bootstrap-server", kqd.bootstrap, "--topic", topic,
+                          "--throughput", RECORDS_PER_S, "--command-config", idempotent)
     consumer = Verifiable("VerifiableConsumer", "--bootstrap-server", kqd.bootstrap, "--topic", topic, "--group-id", topic,
                           "--reset-policy", "earliest", "--verbose")
     try:
         for number in (1, 2, 3):
             before = len(producer.named("producer_send_success"))
-            producer.wait(lambda p: len(p.named("producer_send_success")) > before + 2000, "records are acknowledged")
+            producer.wait(lambda p: len(p.named("producer_send_success")) > before + RECORDS_PER_S, "records are acknowledged")
             kqd.seats[number].kill()
             before = len(producer.named("producer_send_success"))
-            producer.wait(lambda p: len(p.named("producer_send_success")) > before + 2000, f"without broker {number}")
+            producer.wait(lambda p: len(p.named("producer_send_success")) > before + RECORDS_PER_S, f"without broker {number}")
             kqd.seats[number].start()
             kqd.wait_isr(topic, [1, 2, 3])
         failed = producer.named("producer_send_error")

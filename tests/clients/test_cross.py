@@ -14,17 +14,17 @@ from records import CODECS, COUNT, Checker
 PAIRS = [(w, c) for i, w in enumerate(clients.ALL) for j, c in enumerate(CODECS) if KIND == "kqd" or i == j]
 
 
-def record_count(codec):
-    """40,000 uncompressed records put over 1 MiB in each partition, so every client needs several fetches to read it."""
+def record_count(codec, partitions):
+    """13,000 uncompressed records put over 1 MiB in a partition, so every client needs several fetches to read it."""
     if SOAK:
         return COUNT
-    return 40_000 if codec == "none" else 5_000
+    return 13_000 * partitions if codec == "none" else 2_000
 
 
 @pytest.mark.parametrize("writer,codec", PAIRS)
 def test_cross(broker, jvm, topic, writer, codec):
     names = list(clients.ALL)
-    count = record_count(codec)
+    count = record_count(codec, clients.ALL[writer].partitions)
     w = clients.ALL[writer](jvm, count)
     with raw.Conn(broker) as c:
         assert raw.create(c, topic, w.partitions, {"retention.ms": "-1"})[0] == 0

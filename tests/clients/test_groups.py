@@ -8,12 +8,15 @@ import pytest
 import raw
 from clients import kq
 from cluster import Cluster
+from conftest import SOAK
 from group import SESSION_MS, STATIC_SESSION_MS, Group
 
-COUNT = 200_000
+COUNT = 200_000 if SOAK else 40_000
 PARTITIONS = 6
-CLIENTS = [("java", "classic"), ("java", "consumer"), ("confluent-kafka", "classic"), ("confluent-kafka", "consumer"),
-           ("kafka-python", "classic"), ("kcat", "classic")]
+CLIENTS = [("java", "consumer"), ("confluent-kafka", "classic"), ("confluent-kafka", "consumer"), ("kafka-python", "classic")]
+if SOAK:
+    # A second cooperative and a second eager client. The gate runs both in the test of coordinator failures.
+    CLIENTS += [("java", "classic"), ("kcat", "classic")]
 
 
 @pytest.mark.parametrize("client,protocol", CLIENTS, ids=["-".join(c) for c in CLIENTS])

@@ -9,8 +9,9 @@ import pytest
 import clients
 import raw
 from broker import KAFKA_LIB, java
+from conftest import SOAK
 from jvm import Result
-from records import Checker
+from records import COUNT, Checker
 
 OLDER = sorted((pathlib.Path(KAFKA_LIB).parent / "older").glob("*.jar"))
 
@@ -33,7 +34,7 @@ def test_admin_client(broker, jvm, topic):
 
 @pytest.mark.parametrize("jar", OLDER, ids=lambda jar: jar.stem)
 def test_older_clients(broker, jvm, topic, jar):
-    client = clients.Java(OldJvm(jvm, jar))
+    client = clients.Java(OldJvm(jvm, jar), COUNT if SOAK else 20_000)
     with raw.Conn(broker) as c:
         assert raw.create(c, topic, client.partitions, {"retention.ms": "-1"})[0] == 0
     since = int(time.time() * 1000)

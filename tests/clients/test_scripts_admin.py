@@ -8,7 +8,7 @@ import raw
 from conftest import KIND
 from scripts import drop_in, kafka_tool, script_path
 
-from broker import Broker, free_port
+from broker import JVM_FLAGS, Broker, free_port
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="compares kq's scripts with Kafka's tools on kqd")
 ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
@@ -258,7 +258,7 @@ def zookeeper(tmp_path):
     config = tmp_path / "zoo.cfg"
     config.write_text(f"tickTime=250\ndataDir={tmp_path}/zookeeper\nclientPort={port}\nclientPortAddress=127.0.0.1\n"
                       "maxSessionTimeout=18000\nadmin.enableServer=false\npreAllocSize=64\nforceSync=no\n")
-    command = ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", ZOOKEEPER_JAR,
+    command = ["java", "-Xmx128m", *JVM_FLAGS, "-cp", ZOOKEEPER_JAR,
                "org.apache.zookeeper.server.quorum.QuorumPeerMain", config]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         yield f"127.0.0.1:{port}"

@@ -9,10 +9,11 @@ import raw
 from cluster import Cluster
 from confluent_kafka import AcknowledgeType, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, NewTopic
+from conftest import SOAK
 
-RECORDS = 100_000
+RECORDS = 100_000 if SOAK else 15_000
 # The producer stays at most this far ahead of confluent-kafka's consumer, so that the kill interrupts both groups.
-AHEAD_RECORDS = 10_000
+AHEAD_RECORDS = RECORDS // 10
 TIMEOUT_S = 120
 SETTINGS = {
     "share.coordinator.state.topic.replication.factor": "3",

@@ -24,6 +24,14 @@ from broker import BIN, free_port
 SCREENSHOTS = os.environ.get("KQ_UI_SCREENSHOTS")
 # Closes the elements and attributes that hold names, adds an element, and has every character that is special in a URL.
 MARKUP = """'"></title></pre><b id=injected>&amp;</b> /../?a=%2F+é#"""
+# Chromium otherwise starts renderers for its own interface, and sets up a new frame for each navigation.
+UNUSED_FEATURES = ("BackForwardCache", "RenderDocument", "ProactivelySwapBrowsingInstance", "PaintHolding",
+                   "SpareRendererForSitePerProcess", "WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "InitialWebUI",
+                   "PreloadTopChromeWebUI", "AutofillServerCommunication", "OptimizationHints", "Translate")
+CHEAPER_BROWSER = [f"--disable-features={','.join(UNUSED_FEATURES)}", "--disable-site-isolation-trials",
+                   "--disable-extensions", "--disable-component-update", "--force-prefers-reduced-motion",
+                   # No toolbar to redraw.
+                   "--kiosk"]
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -201,6 +209,7 @@ def browser(playground):
     # The browser can resolve no host name, so it reaches only the console. Chromium's sandbox does not run as root.
     flags = ["--headless", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server", "--window-size=1360,800",
              "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", *["--no-sandbox"] * (os.geteuid() == 0)]
+    flags += CHEAPER_BROWSER
     with playground.console() as (_, root), running(["chromedriver", f"--port={port}"], "(started successfully)"):
         request = {"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": flags}}}}
         status, text = fetch(f"http://127.0.0.1:{port}/session", json.dumps(request).encode())

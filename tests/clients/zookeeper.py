@@ -9,7 +9,7 @@ import raw
 import stores
 from secured import TIMEOUT_S, eventually, password, tls_context
 
-from broker import free_port
+from broker import JVM_FLAGS, free_port
 
 # The manifest of Debian's zookeeper.jar omits the parts of Netty that TLS needs, and a logger.
 JARS = ("zookeeper", "netty-codec", "netty-resolver", "netty-transport-native-unix-common", "slf4j-simple")
@@ -41,7 +41,7 @@ class ZooKeeper:
         }
         (self.dir / "zoo.cfg").write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
         (self.dir / "jaas.conf").write_text(f'Server {{ {DIGEST_MODULE} required user_kafka="{password("kafka")}"; }};')
-        command = ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+        command = ["java", "-Xmx128m", *JVM_FLAGS,
                    "-Djava.security.auth.login.config=jaas.conf", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
                    "-cp", CLASS_PATH, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"]
         with open(self.dir / "output.log", "wb") as out:

@@ -43,7 +43,8 @@ public final class Clients {
     }
 
     private static void consume(String bootstrap, String topic, String shape, int count, int partitions, long since, long until) {
-        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "auto.offset.reset", "none", "check.crcs", true);
+        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "auto.offset.reset", "none", "check.crcs", true,
+            "fetch.max.wait.ms", 20);
         List<TopicPartition> assigned = new ArrayList<>();
         for (int p = 0; p < partitions; p++) assigned.add(new TopicPartition(topic, p));
         long[] next = new long[partitions];

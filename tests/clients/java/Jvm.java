@@ -1,9 +1,11 @@
+import java.io.BufferedReader;
 import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.FileDescriptor;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
+import java.io.InputStreamReader;
 import java.io.OutputStream;
 import java.io.PrintStream;
 import java.lang.reflect.InvocationTargetException;
@@ -11,7 +13,6 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.List;
-import java.util.Scanner;
 import org.apache.kafka.common.utils.Exit;
 
 /**
@@ -69,7 +70,7 @@ public final class Jvm {
     public static void main(String[] none) throws Exception {
         PrintStream answers = new PrintStream(new FileOutputStream(FileDescriptor.out), true);
         PrintStream log = System.err;
-        Scanner requests = new Scanner(System.in, StandardCharsets.US_ASCII);
+        BufferedReader requests = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.US_ASCII));
         Out out = new Out(log);
         Out err = new Out(log);
         In in = new In();
@@ -90,8 +91,8 @@ public final class Jvm {
         Exit.setExitProcedure(exit);
         Exit.setHaltProcedure(exit);
         Exit.setShutdownHookAdder((name, hook) -> hooks.add(hook));
-        while (requests.hasNextLine()) {
-            String[] fields = requests.nextLine().split(" ");
+        for (String request; (request = requests.readLine()) != null; ) {
+            String[] fields = request.split(" ");
             byte[][] plain = new byte[fields.length][];
             for (int i = 0; i < fields.length; i++) plain[i] = Base64.getDecoder().decode(fields[i].substring(1));
             String[] args = new String[fields.length - 2];

@@ -41,7 +41,8 @@ public final class Member implements ConsumerRebalanceListener {
     public static void main(String[] args) throws IOException {
         Map<String, Object> settings = new HashMap<>(Map.of(
             "bootstrap.servers", args[0], "group.id", args[2], "group.protocol", args[3], "enable.auto.commit", false,
-            "auto.offset.reset", "earliest", "check.crcs", true, "fetch.max.wait.ms", 100));
+            "auto.offset.reset", "earliest", "check.crcs", true, "fetch.max.wait.ms", 100, "reconnect.backoff.max.ms", 200,
+            "metric.reporters", ""));
         if (args[3].equals("classic")) {
             settings.put("partition.assignment.strategy", CooperativeStickyAssignor.class.getName());
             settings.put("session.timeout.ms", Integer.parseInt(args[4]));

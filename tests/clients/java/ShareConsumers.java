@@ -51,6 +51,8 @@ public final class ShareConsumers {
             });
         }
         System.out.println(seen.cardinality());
+        // By default, it tries for 30 s to close its share session on the killed broker.
+        consumer.close(Duration.ofSeconds(1));
     }
 
     private static void decide(KafkaShareConsumer<String, String> consumer, int count) {
