@@ -324,6 +324,10 @@ impl<D: Disk> Log<D> {
             }
             (end, next) = (walk.position(), Some(head.last_offset + 1));
         }
+        if next.is_none() {
+            // The run ends at the indexed batch. Knowing its offset saves the reader's next index lookups.
+            next = BatchScanner::new(&file, end, size, HEADER_BYTES).next()?.map(|(_, head)| head.base_offset);
+        }
         Ok(((end - position) as u32, next))
     }
 

@@ -129,3 +129,18 @@ fn segments_close_by_size_time_and_index() {
     assert!(model.log.segments().count() >= 4, "by the index");
     model.check(&mut Rng(1));
 }
+
+#[test]
+fn a_large_read_leaves_the_position_of_the_next() {
+    let mut model = Model::new(LogConfig::default());
+    let value = "x".repeat(10_000);
+    for _ in 0..60 {
+        model.append(&[batch_of(&[(model.now, None, Some(&value))])]).unwrap();
+    }
+    let size = model.batches[0].1.len() as u32;
+    for offset in [0, 20] {
+        let bytes = read(&mut model.log, offset, 60, 20 * size + 100).unwrap();
+        assert_eq!(bytes.len() as u32, 20 * size);
+        assert_eq!(model.log.read_positions.peek(0, offset + 20), Some((offset as u32 + 20) * size));
+    }
+}
