@@ -177,7 +177,7 @@ fn may_create(access: &Access<'_>, name: &str) -> bool {
 fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode)]) -> MetadataResponse<'static> {
     let live_brokers = broker.cache().live_brokers(asked.listener);
     let access = Access::new(&broker.state, &asked.caller).for_request(Metadata::NAME, asked.listener);
-    let topics = match &asked.topics {
+    let topics: Vec<MetadataResponseTopic<'static>> = match &asked.topics {
         None => {
             let is_visible =
                 |topic: &&TopicImage| access.permits(Operation::Describe, ResourceKind::Topic, &topic.name);
@@ -190,7 +190,15 @@ fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode
             .collect(),
     };
     let controller_id = broker.cache().advertised_controller(&live_brokers);
-    let brokers = live_brokers.into_iter().map(|broker| MetadataResponseBroker {
+    let mut listed = live_brokers;
+    if asked.topics.is_some() {
+        // If one response moves a partition and omits its old leader, librdkafka 2.16 loses the new leader
+        // for a second. Kafka lists a failed broker for longer, until its session expires.
+        let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
+        let failed = broker.cache().just_failed_brokers(asked.listener).into_iter();
+        listed.extend(failed.filter(|failed| partitions().any(|one| one.replica_nodes.contains(&failed.id))));
+    }
+    let brokers = listed.into_iter().map(|broker| MetadataResponseBroker {
         node_id: broker.id,
         host: broker.endpoint.host.into(),
         port: i32::from(broker.endpoint.port),

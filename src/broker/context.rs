@@ -48,6 +48,8 @@ pub struct NodeState {
     pub(crate) allowed: RefCell<AllowedCache>,
     /// State changes that are yet to be logged.
     pub(crate) changes: RefCell<ChangeLog>,
+    /// When each broker was last fenced without a controlled shutdown.
+    pub(super) failed_at: BTreeMap<NodeId, Millis>,
 }
 
 impl NodeState {

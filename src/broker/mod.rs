@@ -183,6 +183,7 @@ impl Broker {
                 audit: RefCell::default(),
                 allowed: RefCell::default(),
                 changes: RefCell::default(),
+                failed_at: Default::default(),
                 file_settings: settings.clone(),
                 settings,
                 endpoints,

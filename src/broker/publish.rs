@@ -74,11 +74,21 @@ impl Broker {
             }
             if let Some(changes) = &mut changes {
                 changes.report(&self.state, &mut self.counters, record);
+                self.record_failure(record);
             }
             opening.extend(self.apply_record(record, out));
         }
         self.apply_configs(&records[configured..], out);
         self.answer_when_open(opening, replies, out);
+    }
+
+    fn record_failure(&mut self, record: &Record) {
+        if let Record::BrokerChange(r) = record
+            && r.fenced > 0
+            && self.state.image.broker(r.broker_id).is_some_and(|broker| !broker.fenced && !broker.shutting_down)
+        {
+            self.state.failed_at.insert(r.broker_id, self.state.now);
+        }
     }
 
     /// Returns the log that the record starts to open, if any.

@@ -7,8 +7,11 @@ use crate::error::ErrorCode;
 use crate::meta::Image;
 use crate::meta::{NO_LEADER, PartitionImage, TopicImage, directory};
 use crate::types::LogId;
-use crate::types::{Epoch, NodeId, Partition, TopicId};
+use crate::types::{Epoch, Millis, NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
+
+/// How long a broker counts as just failed. librdkafka asks about a lost leader once a second.
+const JUST_FAILED_MS: Millis = 2_000;
 
 /// A read-only view of the cluster for request handlers.
 #[derive(Clone, Copy, Debug)]
@@ -141,6 +144,17 @@ impl<'a> MetadataCache<'a> {
     pub fn live_brokers(self, listener: usize) -> Vec<LiveBroker> {
         let mut brokers = self.brokers_of(listener);
         brokers.retain(|broker| !broker.fenced);
+        brokers
+    }
+
+    /// The fenced brokers with this listener that have just failed, sorted by id.
+    pub(crate) fn just_failed_brokers(self, listener: usize) -> Vec<LiveBroker> {
+        let is_recent = |at: &Millis| self.state.now - at < JUST_FAILED_MS;
+        if !self.state.failed_at.values().any(is_recent) {
+            return Vec::new();
+        }
+        let mut brokers = self.brokers_of(listener);
+        brokers.retain(|broker| broker.fenced && self.state.failed_at.get(&broker.id).is_some_and(is_recent));
         brokers
     }
 

@@ -3,6 +3,7 @@
 
 mod disk;
 mod elections;
+mod failover;
 mod full;
 mod monitoring;
 mod producers;
