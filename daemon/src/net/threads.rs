@@ -75,7 +75,7 @@ impl NetworkThreads {
         decompress: bool,
         write_first: bool,
     ) {
-        let (socket, mailbox) = (Arc::clone(&out.socket), self.mailbox.clone());
+        let (socket, mailbox, pool) = (Arc::clone(&out.socket), self.mailbox.clone(), self.pool.clone());
         let responses = write_first.then(|| Box::new(out.lend()));
         let mut transport = out.transport.lend();
         self.writes += usize::from(transport.is_tls()) + usize::from(write_first);
@@ -94,7 +94,9 @@ impl NetworkThreads {
             let end = if end == ReadEnd::MemoryThrottled { ReadEnd::More } else { end };
             inbound.check_frames(if decompress { DECOMPRESSED_BYTES_MAX } else { 0 });
             let read = NetworkResult::Read { conn, inbound, transport, bytes, end };
-            mailbox.post_all(written.into_iter().chain([read]).map(Completion::Network));
+            let results = written.into_iter().chain([read]).map(Completion::Network);
+            // Without new requests, the event loop can wait for the next job's result.
+            mailbox.post_deferrable(results, || bytes == 0 && pool.has_queued());
         });
     }
 
