@@ -9,7 +9,7 @@
 //! disk                      the real disk, directory locks, and the threads that run storage jobs
 //! admin                     HTTP: health checks, probes and metrics
 //! runtime                   clock, timers, thread pool and completions
-//! tls, oauth                stores and TLS threads; OAuth tokens and keys. Both are also for the CLI
+//! tls, oauth                stores and encryption; OAuth tokens and keys. Both are also for the CLI
 //! logging, zookeeper        server.log; the ZooKeeper session
 //! input                     reads users' files, also for the CLI
 //! ```

@@ -6,7 +6,7 @@ use crate::logging::LogLimit;
 use crate::net::admission::Admission;
 use crate::net::buffer_pool::BUFFER_BYTES;
 use crate::net::connection::index_of;
-use crate::net::outbound::Transport;
+use crate::net::transport::Transport;
 use crate::runtime::timers::Timer;
 use kq::config::security::ListenerSecurity;
 use kq::event::Level;

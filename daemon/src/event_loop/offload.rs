@@ -71,7 +71,7 @@ impl EventLoop {
             executor.network.write(id, Box::new(link.out.lend()));
             return true;
         }
-        // A producer has usually sent more by now, so one hand-off serves both directions.
+        // A producer may have sent more by now, so one hand-off serves both directions.
         let may_read = link.admission == Admission::Admitted && link.may_read(executor.now) && !link.memory_throttled;
         is_tls && bytes > 0 && may_read && self.lend_for_read(id, true)
     }

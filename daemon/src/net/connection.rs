@@ -1,7 +1,8 @@
 //! The table of accepted connections, with their flow-control state and the connection limits.
 
 use crate::net::admission::Admission;
-use crate::net::outbound::{Outbound, Transport};
+use crate::net::outbound::Outbound;
+use crate::net::transport::Transport;
 use kq::config::BrokerSettings;
 use kq::types::{ConnId, Millis};
 use rustix::event::epoll::EventFlags;

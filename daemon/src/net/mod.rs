@@ -8,3 +8,4 @@ pub mod listener;
 pub mod outbound;
 pub mod peers;
 pub mod threads;
+pub mod transport;

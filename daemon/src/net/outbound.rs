@@ -2,7 +2,7 @@
 //! complete requests in any order, so only the ready prefix is sent.
 
 use crate::disk::RealFile;
-use crate::tls::Session;
+use crate::net::transport::Transport;
 use kq::log::{DiskError, DiskFile as _};
 use rustix::fd::OwnedFd;
 use rustix::io::{Errno, retry_on_intr};
@@ -79,39 +79,6 @@ pub struct Outbound {
     sent: usize,
     unsent_bytes: usize,
     lent: Option<Lent>,
-}
-
-/// Whether a connection uses TLS, and where its session is.
-#[derive(Debug)]
-pub enum Transport {
-    Plaintext,
-    Tls(Box<Session>),
-    /// Another thread has the session, so the connection can be neither read nor written.
-    TlsLent,
-}
-
-impl Transport {
-    pub fn is_tls(&self) -> bool {
-        !matches!(self, Transport::Plaintext)
-    }
-
-    pub fn is_lent(&self) -> bool {
-        matches!(self, Transport::TlsLent)
-    }
-
-    /// Takes the TLS session, if there is one, for use on another thread.
-    pub fn lend(&mut self) -> Transport {
-        let left = if self.is_tls() { Transport::TlsLent } else { Transport::Plaintext };
-        std::mem::replace(self, left)
-    }
-
-    fn has_unsent(&self) -> bool {
-        match self {
-            Transport::Plaintext => false,
-            Transport::Tls(session) => session.has_unsent(),
-            Transport::TlsLent => true,
-        }
-    }
 }
 
 /// The size of the queue that a network thread is writing. It still counts against the connection's limits.

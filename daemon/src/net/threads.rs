@@ -7,7 +7,8 @@
 
 use crate::net::buffer_pool::BufferPool;
 use crate::net::inbound::{Inbound, READ_BYTES_MAX, ReadEnd};
-use crate::net::outbound::{Outbound, Transport, WriteEnd};
+use crate::net::outbound::{Outbound, WriteEnd};
+use crate::net::transport::Transport;
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;

@@ -8,7 +8,7 @@ use super::relay::NoData;
 use super::{explain, subject};
 use rustix::fd::OwnedFd;
 use rustix::io::{Errno, retry_on_intr};
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use rustix::net::{SendAncillaryBuffer, SendFlags, Shutdown, sendmsg, shutdown};
 use rustls::ServerConnection;
 use std::cell::RefCell;
 use std::io::{self, BufRead, IoSlice, Write};
@@ -89,12 +89,17 @@ impl Session {
                 Ok(0) | Err(_) => return Received::Closed,
                 Ok(length) => length,
             };
+            let before = plaintext.len();
             let decrypted = catch_unwind(AssertUnwindSafe(|| self.decrypt(&chunk[..length], plaintext)));
             // This sends handshake messages, or the alert that gives the client the reason for a failure.
             let _ = self.flush();
             match decrypted.unwrap_or_else(|_| Err("internal error".into())) {
                 Ok(true) if length == wanted => Received::More(length),
                 Ok(true) => Received::Drained,
+                // As in plaintext, the end comes with a read of its own, once the last requests have been taken.
+                Ok(false) if plaintext.len() > before && shutdown(&self.socket.0, Shutdown::Read).is_ok() => {
+                    Received::More(length)
+                }
                 Ok(false) => Received::Closed,
                 Err(why) => {
                     self.fail(&why);

@@ -4,7 +4,8 @@ use super::{inline, issue, new_ca, node, params};
 use crate::disk::RealDisk;
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool};
 use crate::net::inbound::{Inbound, NextFrame, READ_BYTES_MAX, ReadEnd};
-use crate::net::outbound::{FilePart, Outbound, Part, Transport, WriteEnd};
+use crate::net::outbound::{FilePart, Outbound, Part, WriteEnd};
+use crate::net::transport::Transport;
 use crate::tls::{Contexts, Relays, Session, Target};
 use kq::event::Peer;
 use kq::log::{Disk, DiskFile};
@@ -56,7 +57,9 @@ impl Server {
     fn read(&mut self, buffers: &mut BufferPool) -> ReadEnd {
         self.wait_until(PollFlags::IN);
         let Transport::Tls(session) = &mut self.out.transport else { panic!("the session is lent") };
-        self.inbound.read_tls(session, buffers, READ_BYTES_MAX).1
+        let (bytes, end) = self.inbound.read_tls(session, buffers, READ_BYTES_MAX);
+        assert!(bytes == 0 || end != ReadEnd::Closed, "the event loop would drop requests that have to wait");
+        end
     }
 
     /// The next request, or `None` if the connection ends before it.
