@@ -19,6 +19,7 @@ use std::sync::Arc;
 struct Server {
     inbound: Inbound,
     out: Outbound,
+    buffers: BufferPool,
 }
 
 /// Returns the event loop's end of an outgoing connection to `host`, and the accepted connection.
@@ -36,7 +37,8 @@ fn connected(host: &str) -> (UnixStream, Server) {
     client.set_nonblocking(false).unwrap();
     let mut out = Outbound::new(incoming.into());
     out.transport = Transport::Tls(Box::new(relays.accept(Arc::clone(&out.socket), "client".into(), 0).unwrap()));
-    (client, Server { inbound: Inbound::new(Peer { listener: 0, host: "client".into() }), out })
+    let inbound = Inbound::new(Peer { listener: 0, host: "client".into() });
+    (client, Server { inbound, out, buffers: BufferPool::default() })
 }
 
 fn frame(body: &[u8]) -> Vec<u8> {
@@ -54,27 +56,27 @@ impl Server {
         session
     }
 
-    fn read(&mut self, buffers: &mut BufferPool) -> ReadEnd {
+    fn read(&mut self) -> ReadEnd {
         self.wait_until(PollFlags::IN);
         let Transport::Tls(session) = &mut self.out.transport else { panic!("the session is lent") };
-        let (bytes, end) = self.inbound.read_tls(session, buffers, READ_BYTES_MAX);
+        let (bytes, end) = self.inbound.read_tls(session, &mut self.buffers, READ_BYTES_MAX);
         assert!(bytes == 0 || end != ReadEnd::Closed, "the event loop would drop requests that have to wait");
         end
     }
 
     /// The next request, or `None` if the connection ends before it.
     fn request(&mut self) -> Option<Vec<u8>> {
-        let (mut buffers, mut end) = (BufferPool::default(), ReadEnd::More);
+        let mut end = ReadEnd::More;
         loop {
             if let NextFrame::Frame(_, range) = self.inbound.next(i32::MAX) {
                 let request = self.inbound.bytes(range).to_vec();
-                self.inbound.consume(&mut buffers);
+                self.inbound.consume(&mut self.buffers);
                 return Some(request);
             }
             if end == ReadEnd::Closed {
                 return None;
             }
-            end = self.read(&mut buffers);
+            end = self.read();
         }
     }
 }
@@ -118,8 +120,10 @@ fn a_large_request_waits_for_memory_and_all_requests_arrive_before_the_close() {
     let requests = [3_000_000, 0, 16_380, 70_000, 1].map(|length| (0..length).map(|n| n as u8).collect::<Vec<u8>>());
     let bytes: Vec<u8> = requests.iter().flat_map(|request| frame(request)).collect();
     let writer = std::thread::spawn(move || client.write_all(&bytes).unwrap());
-    while server.read(&mut BufferPool::exhausted()) != ReadEnd::MemoryThrottled {}
+    server.buffers = BufferPool::exhausted();
+    while server.read() != ReadEnd::MemoryThrottled {}
     assert!(server.inbound.unread() < 3 * BUFFER_BYTES);
+    server.buffers = BufferPool::default();
     assert!(std::iter::from_fn(|| server.request()).eq(requests));
     writer.join().unwrap();
 }
