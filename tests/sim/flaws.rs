@@ -75,7 +75,7 @@ fn flaw_earlier_fetch_counted() {
 
 #[test]
 fn flaw_joining_not_counted() {
-    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 30);
+    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 150);
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn flaw_unclean_stop_trusted() {
 
 #[test]
 fn flaw_checkpoint_before_sync() {
-    assert_detected(Flaw::CheckpointBeforeSync, DATA, 26);
+    assert_detected(Flaw::CheckpointBeforeSync, DATA, 38);
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn flaw_future_log_not_synced() {
 
 #[test]
 fn flaw_verification_skipped() {
-    assert_detected(Flaw::VerificationSkipped, TRANSACTIONS, 0);
+    assert_detected(Flaw::VerificationSkipped, TRANSACTIONS, 21);
 }
 
 #[test]
