@@ -237,8 +237,14 @@ pub const ROWS: &[Row] = &[
     Row {
         number: "25",
         name: "clocks jump an hour, back and forth",
-        // Slightly above the largest clock difference, so any deletion by retention is premature.
-        settings: &["log.retention.hours=26", "log.retention.check.interval.ms=500", "log.segment.bytes=1048576"],
+        settings: &[
+            // Slightly above the largest clock difference, so any deletion by retention is premature.
+            "log.retention.hours=26",
+            "log.retention.check.interval.ms=500",
+            "log.segment.bytes=1048576",
+            // The default of one hour is exactly how far a broker's clock falls behind.
+            "log.message.timestamp.after.max.ms=7200000",
+        ],
         hosts: Hosts { own_clocks: true, ..PLAIN },
         script: clocks,
     },

@@ -22,7 +22,7 @@ use kq::record::builder::Builder;
 use kq::record::compress::Codec;
 use kq::wire::Records;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -189,7 +189,9 @@ pub fn reassignments(stage: &mut Stage, chance: &mut Rng, time: Duration) {
 /// Produces one record, retrying until it is acknowledged.
 fn produce_one(topic: &str, acks: i16, text: &str) -> Result<(), String> {
     let mut builder = Builder::new(Codec::None, None);
-    builder.push(0, None, Some(text.as_bytes()), &[]);
+    // Retention would delete a record with an old timestamp.
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |age| age.as_millis() as i64);
+    builder.push(now, None, Some(text.as_bytes()), &[]);
     let batch = builder.finish();
     let (mut turn, mut why) = (0, String::new());
     let done = until(HEAL_TIMEOUT, || {
