@@ -17,7 +17,7 @@ use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
 use crate::runtime::timers::{Timer, Timers};
-use crate::tls::Relays;
+use crate::tls::Contexts;
 use crate::zookeeper::ZooKeeper;
 use kq::config::BrokerSettings;
 use kq::event::{Effect, Input, Level};
@@ -48,8 +48,7 @@ pub struct EffectExecutor {
     /// Outgoing connections to other nodes.
     pub peers: Peers,
     pub network: NetworkThreads,
-    /// The TLS stores and threads.
-    pub relays: Relays,
+    pub tls: Arc<Contexts>,
     /// The ZooKeeper client, if metadata is stored there.
     pub zookeeper: Option<ZooKeeper>,
     pub storage: LogManager<RealDisk>,
@@ -79,7 +78,7 @@ pub struct EffectExecutor {
     pub accept_paused: bool,
     /// Threads for blocking hostname lookups.
     pub resolvers: ThreadPool,
-    /// The thread for the key derivation of SCRAM logins to other nodes.
+    /// The thread for TLS handshakes with other nodes, and for the key derivation of SCRAM logins to them.
     pub logins: ThreadPool,
     pub config_reader: ConfigReader,
     started: Instant,
@@ -93,15 +92,15 @@ impl EffectExecutor {
         mailbox: Mailbox<Completion>,
         settings: Arc<BrokerSettings>,
         options: Options,
-        relays: Relays,
+        tls: Arc<Contexts>,
     ) -> EffectExecutor {
         let connect = |ensemble| ZooKeeper::new(ensemble, settings.security.zookeeper.clone(), mailbox.clone());
         let zookeeper = settings.cluster.zookeeper.clone().map(connect);
         EffectExecutor {
             connections: ClientConnections::default(),
             peers: Peers::default(),
-            network: NetworkThreads::new(&settings, mailbox.clone(), relays.clone()),
-            relays: relays.clone(),
+            network: NetworkThreads::new(&settings, mailbox.clone()),
+            tls: Arc::clone(&tls),
             zookeeper,
             storage,
             workers,
@@ -119,7 +118,7 @@ impl EffectExecutor {
             accept_paused: false,
             resolvers: ThreadPool::new("kqd-names", RESOLVERS),
             logins: ThreadPool::new("kqd-login", 1),
-            config_reader: ConfigReader::new(options, relays),
+            config_reader: ConfigReader::new(options, tls),
             started: Instant::now(),
             started_seconds: crate::runtime::clock::wall_us() as f64 / 1e6,
         }
@@ -233,6 +232,10 @@ impl EffectExecutor {
             Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
             Completion::Handshake(result) => self.network.complete_handshake(result),
             Completion::Login(result) => self.peers.continue_login(self.now, result),
+            Completion::PeerTls(job) => {
+                self.network.complete_for_peer();
+                self.peers.finish_tls_job(*job);
+            }
             Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),
             Completion::Config(read) => self.config_reader.complete(read),
             Completion::Metrics(response) => self.metrics_response = Some(response),

@@ -11,7 +11,7 @@ use crate::net::listener::{SocketSizes, bind_all};
 use crate::oauth;
 use crate::random::Random;
 use crate::runtime::mailbox::Mailbox;
-use crate::tls::{Contexts, Relays};
+use crate::tls::Contexts;
 use crate::zookeeper;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, Listener};
@@ -54,7 +54,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let mut random = Random::open()?;
     let seed = [random.number()?, random.number()?];
     let entropy = random.bytes::<32>()?;
-    let relays = Relays::new(load_stores(&settings).inspect_err(|why| log_failed_start(&settings, why))?);
+    let tls = Arc::new(load_stores(&settings).inspect_err(|why| log_failed_start(&settings, why))?);
     // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
     let mailbox = Mailbox::new().map_err(|e| format!("cannot set up the event loop: {e}"))?;
     let formatted_users =
@@ -73,8 +73,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     };
     logging::install(open_logger(options, &settings)?);
     let mut warnings = loaded.warnings;
-    let outcome =
-        bind(&settings, &mut warnings).and_then(|bound| Ok((bound, start_security(&settings, &relays, &dirs)?)));
+    let outcome = bind(&settings, &mut warnings).and_then(|bound| Ok((bound, start_security(&settings, &tls, &dirs)?)));
     let ((sockets, endpoints, addresses), validator) = match outcome {
         Ok(bound) => bound,
         Err(why) => {
@@ -99,7 +98,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
     let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox)?;
     let storage = LogManager::new(loaded, unusable.into_iter().map(|(path, _)| path).collect(), real_paths, &settings);
-    let executor = EffectExecutor::new(storage, workers, mailbox, settings, options.clone(), relays.clone());
+    let executor = EffectExecutor::new(storage, workers, mailbox, settings, options.clone(), tls);
     node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
         node.mark_log_dirs_incomplete();
@@ -129,9 +128,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     if let Some(zookeeper) = &mut executor.zookeeper {
         zookeeper.close();
     }
-    let outcome = finish(executor, end, has_begun, closing);
-    relays.drain();
-    outcome
+    finish(executor, end, has_begun, closing)
 }
 
 /// Reads and checks the key stores and trust stores, including those for ZooKeeper.
@@ -185,13 +182,13 @@ fn finish(
 /// Protects the stored credentials, starts watching the TLS stores, and returns the validator for OAuth tokens.
 fn start_security(
     settings: &BrokerSettings,
-    relays: &Relays,
+    tls: &Arc<Contexts>,
     dirs: &LogDirs,
 ) -> Result<Option<Arc<dyn TokenValidator>>, String> {
     if settings.security.listeners.iter().any(|listener| listener.sasl.is_some() || listener.tls.is_some()) {
         dirs.protect_metadata_log();
     }
-    relays.watch_stores().map_err(|e| format!("cannot start the thread that watches the TLS stores: {e}"))?;
+    tls.watch().map_err(|e| format!("cannot start the thread that watches the TLS stores: {e}"))?;
     oauth::start_validator(settings)
 }
 

@@ -6,12 +6,13 @@ use crate::cli::{self, Options};
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
-use crate::tls::Relays;
+use crate::tls::Contexts;
 use kq::config::{BrokerSettings, Reload};
 use rustix::fd::OwnedFd;
 use rustix::net::{getpeername, getsockname};
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 /// Maximum number of reads in progress, so that requests do not accumulate while the file system hangs.
 const READS_MAX: usize = 8;
@@ -27,7 +28,7 @@ pub struct ConfigRead {
 /// Reads the configuration from the same sources as at startup.
 pub struct ConfigReader {
     options: Options,
-    relays: Relays,
+    tls: Arc<Contexts>,
     /// One thread, so that an older version of the file is never applied after a newer one.
     thread: ThreadPool,
     in_progress: usize,
@@ -35,9 +36,9 @@ pub struct ConfigReader {
 }
 
 impl ConfigReader {
-    pub fn new(options: Options, relays: Relays) -> ConfigReader {
+    pub fn new(options: Options, tls: Arc<Contexts>) -> ConfigReader {
         let thread = ThreadPool::new("kqd-config", 1);
-        ConfigReader { options, relays, thread, in_progress: 0, finished: Vec::new() }
+        ConfigReader { options, tls, thread, in_progress: 0, finished: Vec::new() }
     }
 
     /// Starts a read, whose result is posted to `mailbox`. Returns false if too many are in progress.
@@ -46,10 +47,10 @@ impl ConfigReader {
             return false;
         }
         self.in_progress += 1;
-        let (options, relays) = (self.options.clone(), self.relays.clone());
+        let (options, tls) = (self.options.clone(), Arc::clone(&self.tls));
         self.thread.run(move || {
             let settings = read(&options).and_then(|settings| {
-                let problems = relays.reload_stores();
+                let problems = tls.reload();
                 if problems.is_empty() { Ok(settings) } else { Err(problems) }
             });
             mailbox.post(Completion::Config(ConfigRead { connection, settings }));

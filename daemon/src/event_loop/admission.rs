@@ -8,6 +8,7 @@ use crate::net::buffer_pool::BUFFER_BYTES;
 use crate::net::connection::index_of;
 use crate::net::transport::Transport;
 use crate::runtime::timers::Timer;
+use crate::tls::Session;
 use kq::config::security::ListenerSecurity;
 use kq::event::Level;
 use kq::types::{ConnId, Millis};
@@ -128,7 +129,7 @@ impl EventLoop {
     fn begin_handshake(&mut self, id: ConnId, listener: usize, ip: IpAddr) -> io::Result<()> {
         let executor = &mut self.executor;
         let Some(link) = executor.connections.get(id) else { return Ok(()) };
-        let session = executor.relays.accept(Arc::clone(&link.out.socket), ip.to_string(), listener)?;
+        let session = Session::accept(&executor.tls, listener, Arc::clone(&link.out.socket), ip.to_string())?;
         link.out.transport = Transport::Tls(Box::new(session));
         Ok(())
     }

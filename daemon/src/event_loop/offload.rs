@@ -5,6 +5,7 @@ use crate::net::admission::Admission;
 use crate::net::connection::index_of;
 use crate::net::outbound::WriteEnd;
 use crate::net::threads::NetworkResult;
+use crate::net::transport::TLS_BULK_BYTES_MIN;
 use kq::types::ConnId;
 
 /// A connection is read on a network thread if its last Produce request decompressed this much, including the charge
@@ -12,9 +13,8 @@ use kq::types::ConnId;
 const DECOMPRESSED_BYTES_MIN: usize = 12 * 1024;
 /// Size from which copying a request or a response takes longer than waking two threads.
 const TRANSFER_BYTES_MIN: usize = 256 * 1024;
-/// The sizes from which TLS requests and responses are handed off. Requests arrive several at a time.
+/// The size from which TLS requests are handed off. It is low because they arrive several at a time.
 const TLS_REQUEST_BYTES_MIN: usize = 12 * 1024;
-const TLS_RESPONSE_BYTES_MIN: usize = 96 * 1024;
 
 impl EventLoop {
     /// Hands the next step of a TLS handshake to another thread.
@@ -67,7 +67,7 @@ impl EventLoop {
             return false;
         }
         let bytes = link.out.queued_bytes();
-        if bytes >= if is_tls { TLS_RESPONSE_BYTES_MIN } else { TRANSFER_BYTES_MIN } as u64 {
+        if bytes >= if is_tls { TLS_BULK_BYTES_MIN } else { TRANSFER_BYTES_MIN } as u64 {
             executor.network.write(id, Box::new(link.out.lend()));
             return true;
         }

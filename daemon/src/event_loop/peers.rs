@@ -23,6 +23,9 @@ impl EventLoop {
                 let mailbox = executor.mailbox.clone();
                 executor.logins.run(move || mailbox.post(Completion::Login(job.run())));
             }
+            for job in executor.peers.take_tls_jobs() {
+                executor.network.run_for_peer(job, &executor.logins);
+            }
             for (level, note) in executor.peers.take_log_messages() {
                 crate::logging::emit(level, &note);
             }
@@ -86,7 +89,7 @@ fn with_peer_context<T>(
     congestion: Option<&str>,
     then: impl FnOnce(&mut crate::net::peers::Peers, Millis, &PeerContext<'_>) -> T,
 ) -> T {
-    let EffectExecutor { peers, settings, relays, resolvers, mailbox, now, .. } = executor;
+    let EffectExecutor { peers, settings, tls, resolvers, mailbox, now, .. } = executor;
     let resolve = |node: NodeId, channel: PeerChannel, host: String, port: u16| {
         let mailbox = mailbox.clone();
         resolvers.run(move || {
@@ -95,5 +98,5 @@ fn with_peer_context<T>(
             mailbox.post(Completion::Resolved { node, channel, host, found });
         });
     };
-    then(peers, *now, &PeerContext { epoll, token: PEER, settings, relays, congestion, resolve: &resolve })
+    then(peers, *now, &PeerContext { epoll, token: PEER, settings, tls, congestion, resolve: &resolve })
 }

@@ -8,11 +8,11 @@
 use crate::net::buffer_pool::BufferPool;
 use crate::net::inbound::{Inbound, READ_BYTES_MAX, ReadEnd};
 use crate::net::outbound::{Outbound, WriteEnd};
+use crate::net::peers::TlsJob;
 use crate::net::transport::Transport;
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
-use crate::tls::Relays;
 use kq::config::BrokerSettings;
 use kq::types::ConnId;
 use std::sync::Arc;
@@ -35,30 +35,28 @@ pub struct NetworkThreads {
     /// A handshake step can take a millisecond, so established connections do not queue behind them.
     handshakes: ThreadPool,
     mailbox: Mailbox<Completion>,
-    relays: Relays,
     cores: usize,
-    /// Work whose results have not arrived and that holds responses back: writes, and reads with a TLS session.
+    /// Work whose results have not arrived and that holds output back: writes, and reads with a TLS session.
     writes: usize,
     results: Vec<NetworkResult>,
 }
 
 impl NetworkThreads {
-    pub fn new(settings: &BrokerSettings, mailbox: Mailbox<Completion>, relays: Relays) -> NetworkThreads {
+    pub fn new(settings: &BrokerSettings, mailbox: Mailbox<Completion>) -> NetworkThreads {
         // The variable lets tests and benchmarks choose the behaviour of a larger or smaller machine.
         let cores = std::env::var("KQD_CORES").ok().and_then(|cores| cores.parse::<usize>().ok());
         let cores = cores.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
         let (pool, handshakes) = (ThreadPool::new("kqd-net", 1), ThreadPool::new("kqd-handshake", 1));
-        let threads = NetworkThreads { pool, handshakes, mailbox, relays, cores, writes: 0, results: Vec::new() };
+        let threads = NetworkThreads { pool, handshakes, mailbox, cores, writes: 0, results: Vec::new() };
         threads.configure(settings);
         threads
     }
 
-    /// Applies `num.network.threads` to these threads and to the TLS threads.
+    /// Applies `num.network.threads` to each kind of thread.
     pub fn configure(&self, settings: &BrokerSettings) {
         let threads_max = usize::try_from(settings.num_network_threads).unwrap_or(1).min(self.cores);
         self.pool.set_thread_limit(threads_max);
         self.handshakes.set_thread_limit(threads_max);
-        self.relays.set_thread_limit(threads_max);
     }
 
     /// Whether the machine has enough cores for plaintext connections to gain from a hand-off.
@@ -124,6 +122,21 @@ impl NetworkThreads {
             let (bytes, end) = out.write();
             mailbox.post(Completion::Network(NetworkResult::Written { conn, out, bytes, end }));
         });
+    }
+
+    /// Runs a job of a connection to another node. Its handshake uses `logins`, where no client can delay it.
+    pub fn run_for_peer(&mut self, mut job: TlsJob, logins: &ThreadPool) {
+        self.writes += 1;
+        let mailbox = self.mailbox.clone();
+        if job.is_handshake() { logins } else { &self.pool }.run(move || {
+            job.run();
+            mailbox.post(Completion::PeerTls(Box::new(job)));
+        });
+    }
+
+    /// Records that a job of [`NetworkThreads::run_for_peer`] has returned.
+    pub fn complete_for_peer(&mut self) {
+        self.writes -= 1;
     }
 
     pub fn is_writing(&self) -> bool {

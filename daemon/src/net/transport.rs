@@ -1,6 +1,9 @@
-//! `Transport`: plaintext or TLS, for an accepted connection.
+//! `Transport`: plaintext or TLS.
 
 use crate::tls::Session;
+
+/// The size from which encrypting or decrypting a message takes too long for the event loop.
+pub const TLS_BULK_BYTES_MIN: usize = 96 * 1024;
 
 /// Whether a connection uses TLS, and where its session is.
 #[derive(Debug)]
@@ -18,6 +21,19 @@ impl Transport {
 
     pub fn is_lent(&self) -> bool {
         matches!(self, Transport::TlsLent)
+    }
+
+    /// Whether the session is here and has not completed its handshake.
+    pub fn is_handshaking(&self) -> bool {
+        matches!(self, Transport::Tls(session) if session.is_handshaking())
+    }
+
+    /// Why the session has failed, if it is here.
+    pub fn failure(&self) -> Option<&str> {
+        match self {
+            Transport::Tls(session) => session.failure(),
+            _ => None,
+        }
     }
 
     /// Takes the TLS session, if there is one, for use on another thread.

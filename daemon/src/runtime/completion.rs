@@ -3,7 +3,7 @@
 use crate::admin::connections::HttpResponse;
 use crate::admin::reload::ConfigRead;
 use crate::disk::RealDisk;
-use crate::net::peers::LoginResult;
+use crate::net::peers::{LoginResult, TlsJob};
 use crate::net::threads::NetworkResult;
 use kq::event::{PeerChannel, ZkEvent};
 use kq::log::DiskError;
@@ -32,6 +32,8 @@ pub enum Completion {
     Handshake(NetworkResult),
     /// The result of a SCRAM key derivation for a connection to another node.
     Login(LoginResult),
+    /// A job of a TLS connection to another node has run.
+    PeerTls(Box<TlsJob>),
     ZooKeeper(ZkEvent),
     Config(ConfigRead),
     /// The encoded page of a scrape.

@@ -6,6 +6,11 @@ use kq::config::BrokerSettings;
 use kq::config::security::TlsSettings;
 use rustls::{ClientConfig, ServerConfig};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use std::{io, thread};
+
+/// Interval between checks for changed store files.
+const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The kind of listener that an outgoing connection goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,13 +98,24 @@ impl Contexts {
         self.contexts.iter().find(|context| context.usage.targets.contains(&target))?.current().client.clone()
     }
 
-    pub(super) fn has_files(&self) -> bool {
-        self.contexts.iter().any(|context| !context.current().files.paths().is_empty())
+    /// Starts the `kqd-stores` thread, which reloads changed store files, if there are any files.
+    pub fn watch(self: &Arc<Self>) -> io::Result<()> {
+        if self.contexts.iter().any(|context| !context.current().files.paths().is_empty()) {
+            let contexts = Arc::downgrade(self);
+            thread::Builder::new().name("kqd-stores".into()).spawn(move || {
+                loop {
+                    thread::sleep(WATCH_INTERVAL);
+                    let Some(contexts) = contexts.upgrade() else { return };
+                    contexts.reload();
+                }
+            })?;
+        }
+        Ok(())
     }
 
     /// Reads the store files again, and uses changed ones for new connections. Returns one line for each store that
     /// was rejected; its previous version stays in use.
-    pub(super) fn reload(&self) -> Vec<String> {
+    pub fn reload(&self) -> Vec<String> {
         let mut problems = Vec::new();
         for context in &self.contexts {
             let mut last_error = context.last_error.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,25 +1,31 @@
-//! `Session`: TLS on an accepted connection. It decrypts into the request buffer and encrypts from the response queue.
+//! `Session`: TLS on a connection. It decrypts into the read buffer and encrypts from the send queue.
 //!
 //! A session has one user at a time: the event loop, or the thread that the loop has lent it to. It keeps no decrypted
 //! bytes, so epoll's readiness of the socket covers all input.
 
-use super::failures::{count_failed_handshake, log_failure};
-use super::relay::NoData;
-use super::{explain, subject};
+use super::{Contexts, Target, explain, subject};
+use crate::logging::LogLimit;
+use kq::event::Level;
 use rustix::fd::OwnedFd;
 use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{SendAncillaryBuffer, SendFlags, Shutdown, sendmsg, shutdown};
-use rustls::ServerConnection;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConnection, Connection, ServerConnection};
 use std::cell::RefCell;
-use std::io::{self, BufRead, IoSlice, Write};
+use std::io::{self, BufRead, IoSlice, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The most plaintext that one TLS record holds.
 const RECORD_BYTES_MAX: usize = 16 * 1024;
 /// The most bytes that are read at once, or encrypted before they are sent. rustls allocates each record, and freeing
 /// more than 128 KiB at once makes the allocator return the pages to the kernel.
 const CHUNK_BYTES: usize = 96 * 1024;
+
+/// Anyone who reaches the port can cause a failure.
+static FAILURES: LogLimit = LogLimit::new();
+static FAILED_HANDSHAKES: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     /// Holds encrypted input, or a piece of a segment file.
@@ -28,10 +34,11 @@ thread_local! {
 
 #[derive(Debug)]
 pub struct Session {
-    tls: ServerConnection,
+    tls: Connection,
     socket: Socket,
-    /// The client's address, for log messages.
-    host: String,
+    /// The client's address on an accepted connection, whose session logs its own failure.
+    client: Option<String>,
+    failure: Option<String>,
     /// Bytes that were encrypted since the last complete flush.
     unflushed: usize,
     /// No more is sent: the session has failed or is closed.
@@ -44,18 +51,45 @@ pub enum Received {
     /// The socket may have more than the given number of bytes that were read.
     More(usize),
     Drained,
-    /// The client has closed its side, or the connection has failed.
+    /// The other end has closed its side, or the connection has failed.
     Closed,
 }
 
 #[derive(Debug)]
 struct Socket(Arc<OwnedFd>);
 
+/// A source that has no data.
+struct NoData;
+
+/// Number of handshakes in this process that ended with an error.
+pub fn failed_handshakes() -> u64 {
+    FAILED_HANDSHAKES.load(Ordering::Relaxed)
+}
+
 impl Session {
-    pub(super) fn new(mut tls: ServerConnection, socket: Arc<OwnedFd>, host: String) -> Session {
+    /// Starts a session on a non-blocking socket that a listener has accepted from `host`.
+    pub fn accept(contexts: &Contexts, listener: usize, socket: Arc<OwnedFd>, host: String) -> io::Result<Session> {
+        let config = contexts.server(listener).ok_or_else(not_configured)?;
+        Ok(Session::new(ServerConnection::new(config).map_err(io::Error::other)?.into(), socket, Some(host)))
+    }
+
+    /// Starts a session on a non-blocking socket that is connected to `host`. It may be written at once: the bytes are
+    /// held until the server is verified.
+    pub fn connect(contexts: &Contexts, target: Target, socket: Arc<OwnedFd>, host: &str) -> io::Result<Session> {
+        let config = contexts.client(target).ok_or_else(not_configured)?;
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
+        Ok(Session::new(ClientConnection::new(config, name).map_err(io::Error::other)?.into(), socket, None))
+    }
+
+    fn new(mut tls: Connection, socket: Arc<OwnedFd>, client: Option<String>) -> Session {
         // `encrypt` limits the buffer.
         tls.set_buffer_limit(None);
-        Session { tls, socket: Socket(socket), host, unflushed: 0, is_ended: false }
+        Session { tls, socket: Socket(socket), client, failure: None, unflushed: 0, is_ended: false }
+    }
+
+    /// Why the session has failed, if the reason lies in TLS.
+    pub fn failure(&self) -> Option<&str> {
+        self.failure.as_deref()
     }
 
     pub fn is_handshaking(&self) -> bool {
@@ -77,7 +111,7 @@ impl Session {
     }
 
     /// Reads the socket once and appends the plaintext. If that exceeds the capacity, which it does by less than two
-    /// records, the buffer is left without spare capacity. Failures are logged.
+    /// records, the buffer is left without spare capacity.
     pub fn read(&mut self, plaintext: &mut Vec<u8>) -> Received {
         // The read may complete a record that began in an earlier one.
         let room = (plaintext.capacity() - plaintext.len()).saturating_sub(RECORD_BYTES_MAX);
@@ -91,18 +125,18 @@ impl Session {
             };
             let before = plaintext.len();
             let decrypted = catch_unwind(AssertUnwindSafe(|| self.decrypt(&chunk[..length], plaintext)));
-            // This sends handshake messages, or the alert that gives the client the reason for a failure.
+            // This sends handshake messages, or the alert that gives the other end the reason for a failure.
             let _ = self.flush();
             match decrypted.unwrap_or_else(|_| Err("internal error".into())) {
                 Ok(true) if length == wanted => Received::More(length),
                 Ok(true) => Received::Drained,
-                // As in plaintext, the end comes with a read of its own, once the last requests have been taken.
+                // As in plaintext, the end comes with a read of its own, once the last frames have been taken.
                 Ok(false) if plaintext.len() > before && shutdown(&self.socket.0, Shutdown::Read).is_ok() => {
                     Received::More(length)
                 }
                 Ok(false) => Received::Closed,
                 Err(why) => {
-                    self.fail(&why);
+                    self.fail(why);
                     // Closing a socket with unread data resets the connection, which can discard the alert.
                     let _ = rustix::io::read(&self.socket.0, &mut chunk[..]);
                     Received::Closed
@@ -169,7 +203,7 @@ impl Session {
         }
     }
 
-    /// Returns false if the client has sent close_notify.
+    /// Returns false if the other end has sent close_notify.
     fn decrypt(&mut self, mut input: &[u8], plaintext: &mut Vec<u8>) -> Result<bool, String> {
         let mut is_open = true;
         while is_open && !input.is_empty() {
@@ -199,18 +233,29 @@ impl Session {
         Ok(CHUNK_BYTES - self.unflushed)
     }
 
-    fn fail(&mut self, why: &str) {
+    fn fail(&mut self, why: String) {
         self.is_ended = true;
-        if self.is_handshaking() {
-            count_failed_handshake();
+        FAILED_HANDSHAKES.fetch_add(u64::from(self.is_handshaking()), Ordering::Relaxed);
+        if let Some(client) = &self.client {
+            FAILURES.log(Level::Warn, &format!("closed a TLS connection from {client}: {why}"));
         }
-        log_failure(kq::event::Level::Warn, &format!("closed a TLS connection from {}: {why}", self.host));
+        self.failure = Some(why);
     }
+}
+
+fn not_configured() -> io::Error {
+    io::Error::other("TLS is not configured for this connection")
 }
 
 impl Drop for Session {
     fn drop(&mut self) {
         self.close();
+    }
+}
+
+impl Read for NoData {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(io::ErrorKind::WouldBlock.into())
     }
 }
 

@@ -7,8 +7,10 @@ use super::{Contexts, client_config, config, load_identity, load_trusted, subjec
 use kq::config::BrokerSettings;
 use kq::config::security::{ClientAuth, KeyStore, ListenerSecurity, Secret, TlsSettings, TrustStore};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use std::process::Command;
+use std::sync::Arc;
 
 /// A generated certificate, which can also issue others.
 struct Certificate {
@@ -65,6 +67,17 @@ fn node(listener: TlsSettings, client: Option<TlsSettings>) -> BrokerSettings {
     settings.security.listeners = vec![ListenerSecurity { tls: Some(listener), ..ListenerSecurity::default() }];
     settings.security.inter_broker.tls = client;
     settings
+}
+
+/// A node that has a certificate for `host` and trusts its issuer: its settings, its contexts, and the configuration of
+/// its listener.
+pub fn trusting_node(host: &str) -> (BrokerSettings, Contexts, Arc<ServerConfig>) {
+    let ca = new_ca("ca");
+    let tls = inline(Some(&issue(params("node", &[host]), Some(&ca))), &ca);
+    let settings = node(tls.clone(), Some(tls));
+    let contexts = Contexts::load(&settings).unwrap();
+    let server = contexts.server(0).unwrap();
+    (settings, contexts, server)
 }
 
 #[track_caller]

@@ -4,11 +4,13 @@
 //! Frames are held during the TLS handshake and during each login.
 
 use super::authenticator::{Authenticator, LoginJob, LoginResult};
+use super::open::{Open, TlsJob};
 use super::{PeerContext, request_timeout_ms, target};
 use crate::net::inbound::Inbound;
-use crate::net::outbound::{Outbound, WriteEnd};
+use crate::net::outbound::Outbound;
+use crate::net::transport::Transport;
 use crate::oauth::Tokens;
-use crate::tls::Target;
+use crate::tls::Session;
 use kq::event::{DisconnectReason, Peer, PeerChannel};
 use kq::types::{Millis, NodeId};
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -21,6 +23,7 @@ use rustix::net::sockopt::{
 use rustix::net::{AddressFamily, SocketFlags, SocketType, connect, getpeername, getsockname, socket_with};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Maximum number of bytes queued on one channel. A single larger frame is allowed.
@@ -69,16 +72,6 @@ enum State {
     Resolving { until: Millis },
     Connecting { socket: OwnedFd, address: SocketAddr, left: VecDeque<SocketAddr>, until: Millis, woken: bool },
     Open(Box<Open>),
-}
-
-#[derive(Debug)]
-struct Open {
-    out: Outbound,
-    authenticator: Authenticator,
-    inbound: Option<Inbound>,
-    interest: EventFlags,
-    readable: bool,
-    since: Millis,
 }
 
 impl PeerConnection {
@@ -212,9 +205,7 @@ impl PeerConnection {
     pub fn event(&mut self, flags: EventFlags) {
         match &mut self.state {
             State::Connecting { woken, .. } => *woken = true,
-            State::Open(open) => {
-                open.readable |= flags.intersects(EventFlags::IN | EventFlags::HUP | EventFlags::ERR);
-            }
+            State::Open(open) => open.event(flags),
             State::Idle | State::Resolving { .. } => {}
         }
     }
@@ -242,11 +233,12 @@ impl PeerConnection {
     ///
     /// # Errors
     /// Returns the reason why the caller must disconnect.
-    pub fn poll(
+    pub(super) fn poll(
         &mut self,
         now: Millis,
         next_id: &mut u64,
         tokens: &mut Tokens,
+        tls_jobs: &mut Vec<TlsJob>,
         around: &PeerContext<'_>,
     ) -> Result<(), String> {
         let patience_ms = request_timeout_ms(self.channel, around.settings);
@@ -290,7 +282,7 @@ impl PeerConnection {
                         self.waiting_bytes = 0;
                         std::mem::take(&mut self.waiting).into_iter().for_each(|frame| open.out.push(frame));
                     }
-                    let flushed = open.flush(self.id, around);
+                    let flushed = open.flush(around, tls_jobs);
                     self.is_abandoned = flushed.is_err();
                     return flushed;
                 }
@@ -317,13 +309,10 @@ impl PeerConnection {
         std::mem::replace(&mut self.disconnect_reason, DisconnectReason::Broken)
     }
 
-    /// Lends out the receive state if the socket is readable. Return it with [`PeerConnection::put_inbound`].
-    pub fn take_inbound(&mut self) -> Option<Inbound> {
+    /// The reading and writing state, once the TCP connection is established.
+    pub(super) fn established(&mut self) -> Option<&mut Open> {
         match &mut self.state {
-            State::Open(open) if open.readable => {
-                open.readable = false;
-                open.inbound.take()
-            }
+            State::Open(open) => Some(open),
             _ => None,
         }
     }
@@ -333,13 +322,6 @@ impl PeerConnection {
         match &self.state {
             State::Open(open) => Some(&*open.out.socket),
             _ => None,
-        }
-    }
-
-    /// Returns the state lent out by [`PeerConnection::take_inbound`].
-    pub fn put_inbound(&mut self, inbound: Inbound) {
-        if let State::Open(open) = &mut self.state {
-            open.inbound = Some(inbound);
         }
     }
 
@@ -394,47 +376,15 @@ impl PeerConnection {
             return self.connect(left, until, format!("cannot connect to {address}: {e}"), around);
         }
         let (target, security) = target(self.channel, around.settings);
-        let out = Outbound::new(match security.tls {
-            Some(_) => self.start_tls(socket, target, around).map_err(|e| format!("cannot start TLS: {e}"))?,
-            None => socket,
-        });
+        let mut out = Outbound::new(socket);
+        if security.tls.is_some() {
+            let session = Session::connect(around.tls, target, Arc::clone(&out.socket), &self.host);
+            out.transport = Transport::Tls(Box::new(session.map_err(|e| format!("cannot start TLS: {e}"))?));
+        }
         let authenticator = Authenticator::new(now, security, around.settings.security.authentication_timeout_ms);
         // The listener index is unused, because this connection only receives responses.
         let inbound = Inbound::from_node(Peer { listener: 0, host: address.ip().to_string() });
-        let interest = EventFlags::IN | EventFlags::OUT;
-        Ok(State::Open(Box::new(Open {
-            out,
-            authenticator,
-            inbound: Some(inbound),
-            interest,
-            readable: false,
-            since: now,
-        })))
-    }
-
-    /// Hands the TCP socket to a TLS thread, and returns the socket that replaces it in the event loop.
-    fn start_tls(&self, tcp: OwnedFd, target: Target, around: &PeerContext<'_>) -> std::io::Result<OwnedFd> {
-        epoll::delete(around.epoll, &tcp)?;
-        let socket = around.relays.connect(tcp, &self.host, target)?;
-        let data = EventData::new_u64(around.token | self.id);
-        epoll::add(around.epoll, &socket, data, EventFlags::IN | EventFlags::OUT)?;
-        Ok(socket)
-    }
-}
-
-impl Open {
-    fn flush(&mut self, id: u64, around: &PeerContext<'_>) -> Result<(), String> {
-        if let (_, WriteEnd::Broken(why)) = self.out.write() {
-            return Err(why);
-        }
-        let mut wanted = EventFlags::IN;
-        wanted.set(EventFlags::OUT, self.out.has_unsent());
-        if wanted != self.interest {
-            self.interest = wanted;
-            epoll::modify(around.epoll, &self.out.socket, EventData::new_u64(around.token | id), wanted)
-                .map_err(|e| format!("cannot update the epoll registration: {e}"))?;
-        }
-        Ok(())
+        Ok(State::Open(Box::new(Open::new(self.id, now, out, inbound, authenticator))))
     }
 }
 

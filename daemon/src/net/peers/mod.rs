@@ -6,17 +6,19 @@
 mod authenticator;
 pub mod blocking;
 mod connection;
+mod open;
 mod outage;
 #[cfg(test)]
 mod tests;
 
 pub use authenticator::{LoginJob, LoginResult};
 pub use connection::configure_peer_socket;
+pub use open::TlsJob;
 
 use crate::net::buffer_pool::BufferPool;
 use crate::net::inbound::{Inbound, NextFrame, ReadEnd};
 use crate::oauth::Tokens;
-use crate::tls::{Relays, Target};
+use crate::tls::{Contexts, Target};
 use connection::PeerConnection;
 use kq::config::BrokerSettings;
 use kq::config::security::ClientSecurity;
@@ -43,8 +45,7 @@ pub struct PeerContext<'a> {
     pub token: u64,
     /// The current broker settings.
     pub settings: &'a BrokerSettings,
-    /// The threads that encrypt connections.
-    pub relays: &'a Relays,
+    pub tls: &'a Contexts,
     /// TCP congestion control algorithm, if not the system default.
     pub congestion: Option<&'a str>,
     /// Starts a hostname lookup. The result is passed to [`Peers::resolved`].
@@ -59,6 +60,7 @@ pub struct Peers {
     disconnects: Vec<(NodeId, PeerChannel, DisconnectReason)>,
     log_messages: Vec<(Level, String)>,
     login_jobs: Vec<LoginJob>,
+    tls_jobs: Vec<TlsJob>,
     tokens: Tokens,
     /// The earliest time of each channel's next warning about failed authentication. It outlives a reset channel.
     next_warning: BTreeMap<(NodeId, PeerChannel), Millis>,
@@ -166,6 +168,19 @@ impl Peers {
         }
     }
 
+    /// Takes the jobs that must run on another thread. Afterwards they are passed to [`Peers::finish_tls_job`].
+    pub fn take_tls_jobs(&mut self) -> Vec<TlsJob> {
+        std::mem::take(&mut self.tls_jobs)
+    }
+
+    /// Takes back a job that has run. It is dropped if its connection has closed.
+    pub fn finish_tls_job(&mut self, job: TlsJob) {
+        let connection = self.connections.iter_mut().find(|connection| connection.id == job.connection);
+        if let Some(open) = connection.and_then(PeerConnection::established) {
+            open.finish_job(job);
+        }
+    }
+
     /// The earliest time at which [`Peers::poll`] must be called.
     pub fn deadline(&self, around: &PeerContext<'_>) -> Option<Millis> {
         let at_once = (self.needs_poll || !self.disconnects.is_empty()).then_some(0);
@@ -178,7 +193,7 @@ impl Peers {
         for at in 0..self.connections.len() {
             let line = &mut self.connections[at];
             let was_open = line.is_open();
-            if let Err(why) = line.poll(now, &mut self.next_id, &mut self.tokens, around) {
+            if let Err(why) = line.poll(now, &mut self.next_id, &mut self.tokens, &mut self.tls_jobs, around) {
                 self.disconnect(at, now, &why);
             } else if !was_open && line.is_open() {
                 // The first failure was logged, so log the recovery too.
@@ -191,8 +206,8 @@ impl Peers {
     /// Reads the next readable connection, up to the per-pass limit.
     pub fn receive(&mut self, buffers: &mut BufferPool) -> Option<Received> {
         self.connections.iter_mut().find_map(|line| {
-            let mut inbound = line.take_inbound()?;
-            let closed = line.socket().is_none_or(|socket| inbound.read(socket, buffers).1 == ReadEnd::Closed);
+            let (inbound, end) = line.established()?.receive(buffers, &mut self.tls_jobs)?;
+            let closed = end == ReadEnd::Closed;
             Some(Received { node: line.node, channel: line.channel, id: line.id, inbound, closed })
         })
     }
@@ -236,19 +251,19 @@ impl Peers {
         }
     }
 
-    /// Hands the receive state back, or disconnects if `trouble` is set or the other node closed the connection.
+    /// Hands the receive state back, or disconnects if `error` is set or the connection has ended.
     pub fn finish_receive(&mut self, now: Millis, received: Received, error: Option<String>) {
         let Received { id, inbound, closed, .. } = received;
-        let Some(at) = self.connections.iter().position(|line| line.id == id && line.socket().is_some()) else {
-            return;
-        };
-        match error {
+        let Some(at) = self.connections.iter().position(|line| line.id == id) else { return };
+        let Some(open) = self.connections[at].established() else { return };
+        match error.or_else(|| open.out.transport.failure().map(|why| format!("TLS failed: {why}"))) {
             Some(why) => self.disconnect(at, now, &why),
             None if closed => {
+                let when = if open.out.transport.is_handshaking() { " during the TLS handshake" } else { "" };
                 self.connections[at].mark_abandoned();
-                self.disconnect(at, now, "the connection was closed");
+                self.disconnect(at, now, &format!("the connection was closed{when}"));
             }
-            None => self.connections[at].put_inbound(inbound),
+            None => open.inbound = Some(inbound),
         }
     }
 

@@ -1,5 +1,7 @@
 //! Tests of inter-node connections on real sockets: ordering, partial writes, disconnects, backoff, limits and logins.
 
+mod tls;
+
 use super::connection::QUEUE_BYTES_MAX;
 use super::*;
 use kq::config::security::{Credentials, Mechanism, Secret, TlsSettings};
@@ -15,6 +17,9 @@ struct Harness {
     peers: Peers,
     epoll: OwnedFd,
     settings: BrokerSettings,
+    tls: Contexts,
+    /// For each TLS job so far, whether it was part of a handshake.
+    jobs_run: Vec<bool>,
     buffers: BufferPool,
     now: Millis,
     replies: Vec<(NodeId, PeerChannel, Vec<u8>)>,
@@ -28,6 +33,8 @@ impl Harness {
             peers: Peers::default(),
             epoll: epoll::create(CreateFlags::CLOEXEC).unwrap(),
             settings: BrokerSettings::default(),
+            tls: Contexts::default(),
+            jobs_run: Vec::new(),
             buffers: BufferPool::default(),
             now: 1_000_000,
             replies: Vec::new(),
@@ -48,18 +55,25 @@ impl Harness {
     /// The next deadline of any connection.
     fn next(&self) -> Option<Millis> {
         let resolve = |_, _, _, _| {};
-        let Harness { epoll, settings, .. } = self;
-        let relays = &Relays::default();
-        self.peers.deadline(&PeerContext { epoll, token: 0, settings, relays, congestion: None, resolve: &resolve })
+        let Harness { epoll, settings, tls, .. } = self;
+        self.peers.deadline(&PeerContext { epoll, token: 0, settings, tls, congestion: None, resolve: &resolve })
+    }
+
+    fn poll(&mut self) {
+        let Harness { peers, epoll, settings, tls, now, .. } = self;
+        let resolve = |_, _, host: String, _| panic!("unexpected hostname lookup for {host}");
+        peers.poll(*now, &PeerContext { epoll, token: 7 << 60, settings, tls, congestion: None, resolve: &resolve });
     }
 
     /// Runs one pass of the loop, waiting briefly for epoll events.
     fn pass(&mut self) {
-        let Harness { peers, epoll, settings, buffers, now, replies, lost, reasons } = self;
-        let relays = &Relays::default();
-        let resolve = |_, _, host: String, _| panic!("unexpected hostname lookup for {host}");
-        let around = PeerContext { epoll, token: 7 << 60, settings, relays, congestion: None, resolve: &resolve };
-        peers.poll(*now, &around);
+        self.poll();
+        let Harness { peers, epoll, settings, buffers, now, replies, jobs_run, .. } = self;
+        for mut job in peers.take_tls_jobs() {
+            jobs_run.push(job.is_handshake());
+            job.run();
+            peers.finish_tls_job(job);
+        }
         let mut events: Vec<Event> = Vec::with_capacity(16);
         let timeout = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
         epoll::wait(&*epoll, rustix::buffer::spare_capacity(&mut events), Some(&timeout)).unwrap();
@@ -79,10 +93,10 @@ impl Harness {
             received.inbound.consume(buffers);
             peers.finish_receive(*now, received, error);
         }
-        peers.poll(*now, &around);
-        for (node, channel, reason) in peers.take_disconnects() {
-            lost.push((node, channel));
-            reasons.push(reason);
+        self.poll();
+        for (node, channel, reason) in self.peers.take_disconnects() {
+            self.lost.push((node, channel));
+            self.reasons.push(reason);
         }
     }
 
@@ -101,7 +115,7 @@ fn listener() -> TcpListener {
     TcpListener::bind("127.0.0.1:0").unwrap()
 }
 
-fn frame(stream: &mut TcpStream) -> Vec<u8> {
+fn frame(stream: &mut impl Read) -> Vec<u8> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).unwrap();
     let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
@@ -109,7 +123,7 @@ fn frame(stream: &mut TcpStream) -> Vec<u8> {
     bytes
 }
 
-fn reply(stream: &mut TcpStream, bytes: &[u8]) {
+fn reply(stream: &mut impl Write, bytes: &[u8]) {
     stream.write_all(&(bytes.len() as u32).to_be_bytes()).unwrap();
     stream.write_all(bytes).unwrap();
 }

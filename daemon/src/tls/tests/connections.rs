@@ -1,18 +1,18 @@
-//! Tests of a relay that is connected to a session.
+//! Tests of the session of an accepted connection.
 
-use super::{inline, issue, new_ca, node, params};
+use super::trusting_node;
 use crate::disk::RealDisk;
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool};
 use crate::net::inbound::{Inbound, NextFrame, READ_BYTES_MAX, ReadEnd};
 use crate::net::outbound::{FilePart, Outbound, Part, WriteEnd};
 use crate::net::transport::Transport;
-use crate::tls::{Contexts, Relays, Session, Target};
+use crate::tls::{Session, Target};
 use kq::event::Peer;
 use kq::log::{Disk, DiskFile};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustls::{ClientConnection, StreamOwned};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 /// The event loop's side of an accepted connection.
@@ -22,21 +22,17 @@ struct Server {
     buffers: BufferPool,
 }
 
-/// Returns the event loop's end of an outgoing connection to `host`, and the accepted connection.
-fn connected(host: &str) -> (UnixStream, Server) {
-    let ca = new_ca("ca");
-    let settings = inline(Some(&issue(params("node", &["a"]), Some(&ca))), &ca);
-    let relays = Relays::new(Contexts::load(&node(settings.clone(), Some(settings))).unwrap());
+/// Returns a blocking client that expects a certificate for `host`, and the accepted connection.
+fn connected(host: &'static str) -> (StreamOwned<ClientConnection, TcpStream>, Server) {
+    let contexts = trusting_node("a").1;
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let outgoing = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let tls = ClientConnection::new(contexts.client(Target::InterBroker).unwrap(), host.try_into().unwrap()).unwrap();
+    let client = StreamOwned::new(tls, TcpStream::connect(listener.local_addr().unwrap()).unwrap());
     let incoming = listener.accept().unwrap().0;
-    for tcp in [&outgoing, &incoming] {
-        tcp.set_nonblocking(true).unwrap();
-    }
-    let client = UnixStream::from(relays.connect(outgoing.into(), host, Target::InterBroker).unwrap());
-    client.set_nonblocking(false).unwrap();
+    incoming.set_nonblocking(true).unwrap();
     let mut out = Outbound::new(incoming.into());
-    out.transport = Transport::Tls(Box::new(relays.accept(Arc::clone(&out.socket), "client".into(), 0).unwrap()));
+    let session = Session::accept(&contexts, 0, Arc::clone(&out.socket), "client".into()).unwrap();
+    out.transport = Transport::Tls(Box::new(session));
     let inbound = Inbound::new(Peer { listener: 0, host: "client".into() });
     (client, Server { inbound, out, buffers: BufferPool::default() })
 }
@@ -84,8 +80,9 @@ impl Server {
 #[test]
 fn a_session_carries_files_and_sends_everything_before_it_closes() {
     let (mut client, mut server) = connected("a");
-    client.write_all(&frame(b"request")).unwrap();
+    let writer = std::thread::spawn(move || client.write_all(&frame(b"request")).map(|()| client).unwrap());
     assert_eq!(server.request().unwrap(), b"request");
+    let mut client = writer.join().unwrap();
     assert_eq!(server.session().client_subject(), Ok(Some("CN=node".into())));
 
     // The response is larger than the socket buffers, and the client starts reading only when they are full.
@@ -119,7 +116,11 @@ fn a_large_request_waits_for_memory_and_all_requests_arrive_before_the_close() {
     let (mut client, mut server) = connected("a");
     let requests = [3_000_000, 0, 16_380, 70_000, 1].map(|length| (0..length).map(|n| n as u8).collect::<Vec<u8>>());
     let bytes: Vec<u8> = requests.iter().flat_map(|request| frame(request)).collect();
-    let writer = std::thread::spawn(move || client.write_all(&bytes).unwrap());
+    let writer = std::thread::spawn(move || {
+        client.write_all(&bytes).unwrap();
+        client.conn.send_close_notify();
+        client.flush().unwrap();
+    });
     server.buffers = BufferPool::exhausted();
     while server.read() != ReadEnd::MemoryThrottled {}
     assert!(server.inbound.unread() < 3 * BUFFER_BYTES);
@@ -131,9 +132,8 @@ fn a_large_request_waits_for_memory_and_all_requests_arrive_before_the_close() {
 #[test]
 fn a_failed_handshake_delivers_nothing_and_closes_both_ends() {
     let (mut client, mut server) = connected("wrong-host");
-    // The relay may have closed its end already.
-    let _ = client.write_all(&frame(b"password"));
+    let writer = std::thread::spawn(move || client.write_all(&frame(b"password")));
     assert_eq!(server.request(), None);
-    assert!(server.session().is_handshaking());
-    assert_eq!(std::io::read_to_string(client).unwrap_or_default(), "");
+    assert!(server.session().is_handshaking() && server.session().failure().is_some());
+    assert!(writer.join().unwrap().is_err());
 }
