@@ -1,4 +1,4 @@
-//! The cleaner's scheduling, on a log manager with one in-memory directory.
+//! The cleaner's scheduling, on a log manager with in-memory directories.
 
 use crate::config::{BrokerSettings, parse_properties};
 use crate::event::{Effect, Input, LogName, QueryResult, Read, StorageQuery, Tombstones};
@@ -42,9 +42,14 @@ fn config() -> LogConfig {
 impl Harness {
     /// Fills the logs `A` and `B`, and does not sync them.
     fn new(text: &str) -> Harness {
+        Harness::with_second_dir(text, None)
+    }
+
+    fn with_second_dir(text: &str, second: Option<MemoryDisk>) -> Harness {
         let disk = MemoryDisk::new();
-        let dir = LogDir::load("/data".into(), disk.clone(), None).unwrap();
-        let manager = LogManager::new(vec![dir], Vec::new(), Vec::new(), &settings(text));
+        let mut dirs = vec![LogDir::load("/data".into(), disk.clone(), None).unwrap()];
+        dirs.extend(second.map(|disk| LogDir::load("/second".into(), disk, None).unwrap()));
+        let manager = LogManager::new(dirs, Vec::new(), Vec::new(), &settings(text));
         let mut harness = Harness { manager, disk, now: 1_000_000 };
         harness.manager.set_record_clock(harness.now);
         for (log, topic) in [(A, "a"), (B, "b")] {
@@ -332,4 +337,57 @@ fn truncation_first_completes_a_stopped_swap() {
     assert!(!harness.has_temporary_files());
     let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();
     assert!(offsets(&content).into_iter().eq(KEYS..KEYS + 5));
+}
+
+#[test]
+fn records_that_are_deleted_during_a_stopped_swap_do_not_come_back() {
+    for start in [KEYS + 25, CLOSED_END] {
+        let mut tested_steps = 0;
+        for step in 1.. {
+            let mut harness = Harness::new("");
+            if !harness.fail_swap_at(step) {
+                break;
+            }
+            harness.run_jobs();
+            if harness.manager.all_dirs_offline() {
+                continue;
+            }
+            harness.submit(Effect::Trim { log: A, generation: 0, start });
+            for _ in 0..3 {
+                harness.run_jobs();
+                let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();
+                assert!(offsets(&content).into_iter().eq(start..=CLOSED_END), "step {step}");
+                harness.now += config().file_delete_delay_ms + 1;
+                harness.manager.tick(harness.now);
+                harness.retain(A);
+            }
+            harness.run_jobs();
+            assert!(!harness.has_temporary_files(), "step {step}");
+            let image = harness.disk.image();
+            let segments = image.iter().filter(|(name, _)| name.starts_with("a-0/") && name.ends_with(".log"));
+            let stored: Vec<Vec<Offset>> = segments.map(|(_, content)| offsets(content)).collect();
+            assert!(stored.iter().all(|segment| segment.last() >= Some(&start)), "step {step}: {stored:?}");
+            assert!(stored.concat().into_iter().filter(|offset| *offset >= start).eq(start..=CLOSED_END));
+            tested_steps += 1;
+        }
+        assert!(tested_steps > 10);
+    }
+}
+
+#[test]
+fn a_move_waits_for_a_stopped_swap() {
+    let mut harness = Harness::with_second_dir("", Some(MemoryDisk::new()));
+    let is_copied =
+        |harness: &Harness| harness.manager.out.inputs.iter().any(|input| matches!(input, Input::Carried { .. }));
+    assert!(harness.fail_swap_at(4));
+    harness.submit(Effect::Carry { log: A, generation: 0, dir: 1 });
+    harness.run_jobs();
+    assert!(!is_copied(&harness));
+    harness.retain(A);
+    harness.run_jobs();
+    assert!(is_copied(&harness) && !harness.has_temporary_files());
+    harness.submit(Effect::Settle { log: A, generation: 1 });
+    harness.run_jobs();
+    assert!(harness.is_compacted(A));
+    assert!(!harness.disk.image().keys().any(|name| name.starts_with("a-0/")));
 }
