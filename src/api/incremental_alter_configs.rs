@@ -5,7 +5,7 @@
 use super::loggers::{self, BROKER_LOGGER};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
-use crate::config::change::{Layer, Resource};
+use crate::config::change::{Layer, Resource, check_cleaner_buffer};
 use crate::config::cordon::{self, CORDONED_LOG_DIRS};
 use crate::config::{
     Op, TopicSettings, apply_op, client_metrics, describe_broker, describe_group, describe_topic, group_config,
@@ -269,7 +269,11 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
                 Layer::Cluster => (&after, &nothing),
                 Layer::Broker => (broker.cache().latest_image().overrides(kind, ""), &after),
             };
-            broker.state.file_settings.with_dynamic(cluster, own).map_err(|e| invalid(e.to_string()))?;
+            let settings = broker.state.file_settings.with_dynamic(cluster, own).map_err(|e| invalid(e.to_string()))?;
+            for name in named.iter().filter(|name| after.contains_key(**name)) {
+                check_cleaner_buffer(name, &settings)
+                    .map_err(|e| Refusal::new(ErrorCode::InvalidRequest, e.to_string()))?;
+            }
         }
     }
     let set = after.iter().filter(|(name, value)| before.get(*name) != Some(*value));

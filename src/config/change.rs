@@ -3,7 +3,7 @@
 use super::error::ConfigError;
 use super::nearest::nearest;
 use super::setting::{Dynamic, Kind, Setting, list};
-use super::{client_metrics, group_config, table, topic};
+use super::{BrokerSettings, client_metrics, group_config, table, topic};
 use std::collections::BTreeMap;
 
 /// An IncrementalAlterConfigs operation. The discriminants are the wire codes.
@@ -158,6 +158,19 @@ pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(),
         }
         _ => setting.check(value),
     }
+}
+
+/// Checks the settings that result from setting `name`: each cleaner thread must have more than 1 MiB for its keys.
+/// Files and stored configs are exempt, because released versions accepted any size.
+pub(crate) fn check_cleaner_buffer(name: &str, settings: &BrokerSettings) -> Result<(), ConfigError> {
+    let (bytes, threads) = (settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_threads.max(1));
+    if !matches!(name, "log.cleaner.dedupe.buffer.size" | "log.cleaner.threads") || bytes / i64::from(threads) > 1 << 20
+    {
+        return Ok(());
+    }
+    Err(ConfigError::new("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.").hint(format!(
+        "it would be {bytes} with log.cleaner.threads={threads}; give each thread more than 1048576 bytes"
+    )))
 }
 
 fn row(resource: Resource, name: &str) -> Option<&'static Setting> {

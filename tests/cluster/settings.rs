@@ -7,9 +7,13 @@ use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, Describ
 use kq::api::fetch::Fetch;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::Produce;
+use kq::error::ErrorCode;
 use std::io::Write;
 use std::net::TcpStream;
 use std::path::Path;
+
+/// The resource type of broker configs.
+const BROKER: i8 = 4;
 
 /// Starts a broker with `settings` and passes it, a client and its directory to `look`.
 fn with(settings: &[&str], look: impl FnOnce(&Broker, &mut Client, &Path)) {
@@ -147,6 +151,22 @@ fn compaction_keeps_the_last_record_of_a_key() {
         eventually("the cleaner checkpoint lists the partition", || {
             std::fs::read_to_string(dir.join("data/cleaner-offset-checkpoint")).is_ok_and(|text| text.contains("t 0 "))
         });
+    });
+}
+
+#[test]
+fn a_dynamic_change_must_leave_each_cleaner_thread_more_than_a_megabyte() {
+    let (buffer, threads) = ("log.cleaner.dedupe.buffer.size", "log.cleaner.threads");
+    with(&["log.cleaner.dedupe.buffer.size=500"], |_, client, _| {
+        let mut alter = |changes: &[(&str, Option<&str>)]| client.alter_configs(BROKER, "", changes);
+        assert_eq!(alter(&[("log.cleaner.backoff.ms", Some("100"))]).0, ErrorCode::None);
+        assert_eq!(alter(&[(buffer, Some("2097152"))]).0, ErrorCode::None);
+        for change in [(threads, Some("2")), (buffer, Some("1048576")), (buffer, Some("-1"))] {
+            let (code, message) = alter(&[change]);
+            assert!(code == ErrorCode::InvalidRequest && message.contains("1MB per cleaner thread"), "{message}");
+        }
+        assert_eq!(alter(&[(threads, Some("2")), (buffer, Some("2097154"))]).0, ErrorCode::None);
+        assert_eq!(alter(&[(buffer, None)]).0, ErrorCode::None);
     });
 }
 
