@@ -35,11 +35,11 @@ impl EventLoop {
         let index = index_of(id);
         let Some(inbound) = self.inbounds.get_mut(index).and_then(Option::as_mut) else { return false };
         let executor = &mut self.executor;
-        let has_spare_cores = executor.network.has_spare_cores();
+        let takes_plaintext = executor.network.takes_plaintext_reads();
         let Some(link) = executor.connections.get(id) else { return false };
         let is_tls = link.out.transport.is_tls();
         // Shutdown waits for lent TLS sessions, so none is lent then.
-        let may_lend = if is_tls { self.signals_seen == 0 && !executor.stopped } else { has_spare_cores };
+        let may_lend = if is_tls { self.signals_seen == 0 && !executor.stopped } else { takes_plaintext };
         if !may_lend {
             return false;
         }
@@ -63,7 +63,7 @@ impl EventLoop {
         let Some(link) = executor.connections.get(id) else { return false };
         let is_tls = link.out.transport.is_tls();
         // Shutdown waits for the writes on other threads, so none begins then.
-        if !(is_tls || executor.network.has_spare_cores()) || self.signals_seen > 0 || executor.stopped {
+        if !(is_tls || executor.network.takes_plaintext_writes()) || self.signals_seen > 0 || executor.stopped {
             return false;
         }
         let bytes = link.out.queued_bytes();

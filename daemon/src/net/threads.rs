@@ -17,8 +17,10 @@ use kq::config::BrokerSettings;
 use kq::types::ConnId;
 use std::sync::Arc;
 
-/// With fewer cores, a hand-off competes with the event loop for CPU time, so only TLS connections are handed off.
-const CORES_MIN: usize = 4;
+/// The cores from which plaintext reads and writes are handed off. Writes need more, because `sendfile` copies nothing
+/// and so saves the event loop little.
+const READ_CORES_MIN: usize = 2;
+const WRITE_CORES_MIN: usize = 4;
 /// Decompressed bytes that one read may check, which bounds how long other connections wait for the thread. The core
 /// validates the remaining batches.
 const DECOMPRESSED_BYTES_MAX: usize = 16 << 20;
@@ -59,9 +61,14 @@ impl NetworkThreads {
         self.handshakes.set_thread_limit(threads_max);
     }
 
-    /// Whether the machine has enough cores for plaintext connections to gain from a hand-off.
-    pub fn has_spare_cores(&self) -> bool {
-        self.cores >= CORES_MIN
+    /// Whether the machine has enough cores for plaintext reads to gain from a hand-off.
+    pub fn takes_plaintext_reads(&self) -> bool {
+        self.cores >= READ_CORES_MIN
+    }
+
+    /// The same for plaintext writes.
+    pub fn takes_plaintext_writes(&self) -> bool {
+        self.cores >= WRITE_CORES_MIN
     }
 
     /// Reads a connection and checks the complete frames, those with compressed batches only if `decompress` is set.
