@@ -3,8 +3,12 @@
 use super::cached_ranges::CachedRanges;
 use crate::types::Offset;
 
+/// Positions that are kept however old they are, so that slow readers keep theirs beside fast ones.
+const READ_POSITIONS_MIN: usize = 8;
 /// Maximum number of cached positions per log. Additional readers fall back to the index.
-const READ_POSITIONS_MAX: usize = 8;
+const READ_POSITIONS_MAX: usize = 64;
+/// A position that is older than this many reads of the log probably has no reader.
+const STALE_READS: u32 = 4 * READ_POSITIONS_MAX as u32;
 
 /// The first batch that ends at or after `offset` starts at `position` in the segment `base`.
 #[derive(Clone, Copy, Debug)]
@@ -12,13 +16,18 @@ struct ReadPosition {
     offset: Offset,
     base: Offset,
     position: u32,
+    /// The cache's `reads` when this was stored.
+    stored_at: u32,
 }
 
-/// A ring of recent read positions. Appends keep them valid. Any other change to a segment must clear them.
+/// Recent read positions, about one per reader. Appends keep them valid. Any other change to a segment must clear them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReadPositionCache {
-    ring: Vec<ReadPosition>,
-    next: usize,
+    entries: Vec<ReadPosition>,
+    /// The entry that the next position replaces.
+    taken: Option<u8>,
+    /// The number of stored positions, which wraps.
+    reads: u32,
     /// The number of times that the cache was cleared.
     version: u32,
     pub(super) cached: CachedRanges,
@@ -28,14 +37,14 @@ impl ReadPositionCache {
     /// Returns the cached position of `offset` in the segment `base`, and marks its slot for the reader's next
     /// position.
     pub(super) fn take(&mut self, base: Offset, offset: Offset) -> Option<u32> {
-        let at = self.ring.iter().position(|place| place.offset == offset && place.base == base)?;
-        self.next = at;
-        Some(self.ring[at].position)
+        let at = self.entries.iter().position(|entry| entry.offset == offset && entry.base == base);
+        self.taken = at.and_then(|at| u8::try_from(at).ok());
+        Some(self.entries[at?].position)
     }
 
     /// Like `take`, but for a caller that does not read.
     pub(super) fn peek(&self, base: Offset, offset: Offset) -> Option<u32> {
-        self.ring.iter().find(|entry| entry.offset == offset && entry.base == base).map(|entry| entry.position)
+        self.entries.iter().find(|entry| entry.offset == offset && entry.base == base).map(|entry| entry.position)
     }
 
     /// Changes whenever segments are modified other than by an append.
@@ -45,16 +54,20 @@ impl ReadPositionCache {
 
     /// Records where a read ended.
     pub(super) fn insert(&mut self, base: Offset, offset: Offset, position: u32) {
-        let place = ReadPosition { offset, base, position };
-        if self.ring.len() < READ_POSITIONS_MAX && self.next >= self.ring.len() {
-            self.ring.push(place);
-        } else {
-            let at = self.next % self.ring.len();
-            self.ring[at] = place;
+        self.reads = self.reads.wrapping_add(1);
+        let entry = ReadPosition { offset, base, position, stored_at: self.reads };
+        match self.taken.take().map(usize::from).or_else(|| self.evictable()) {
+            Some(at) => self.entries[at] = entry,
+            None => self.entries.push(entry),
         }
-        // The slot just written is the last to be reused.
-        self.next =
-            if self.ring.len() < READ_POSITIONS_MAX { self.ring.len() } else { (self.next + 1) % READ_POSITIONS_MAX };
+    }
+
+    /// The entry that a new reader replaces, or `None` if the cache should grow.
+    fn evictable(&self) -> Option<usize> {
+        let ages = self.entries.iter().map(|entry| self.reads.wrapping_sub(entry.stored_at));
+        let (at, age) = ages.enumerate().max_by_key(|(_, age)| *age)?;
+        let length_max = if age > STALE_READS { READ_POSITIONS_MIN } else { READ_POSITIONS_MAX };
+        (self.entries.len() >= length_max).then_some(at)
     }
 
     /// Clears the cache after segments were modified.
@@ -68,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reader_keeps_one_entry_and_the_oldest_goes() {
+    fn a_reader_keeps_one_entry() {
         let mut places = ReadPositionCache::default();
         assert_eq!(places.take(0, 7), None);
         for i in 0..8 {
@@ -84,5 +97,35 @@ mod tests {
         assert_eq!(known(&mut places), 7);
         places.clear();
         assert_eq!(known(&mut places), 0);
+    }
+
+    /// Lets `readers` read `rounds` times in turn, from distinct offsets. Returns the number of index lookups.
+    fn misses(cache: &mut ReadPositionCache, base: Offset, readers: Offset, rounds: Offset) -> usize {
+        let offsets = (0..rounds).flat_map(|round| (0..readers).map(move |reader| reader * rounds * 2 + round));
+        let is_miss = |offset: &Offset| {
+            let found = cache.take(base, *offset);
+            cache.insert(base, offset + 1, 0);
+            found.is_none()
+        };
+        offsets.filter(is_miss).count()
+    }
+
+    #[test]
+    fn each_of_many_readers_needs_the_index_once() {
+        for readers in [9, READ_POSITIONS_MAX] {
+            assert_eq!(misses(&mut ReadPositionCache::default(), 0, readers as Offset, 10), readers);
+        }
+        let mut cache = ReadPositionCache::default();
+        misses(&mut cache, 0, 1000, 2);
+        assert_eq!(cache.entries.len(), READ_POSITIONS_MAX);
+    }
+
+    #[test]
+    fn positions_without_a_reader_do_not_accumulate() {
+        let mut cache = ReadPositionCache::default();
+        for base in 0..100 {
+            assert_eq!(misses(&mut cache, base, 2, 100), 2);
+        }
+        assert_eq!(cache.entries.len(), READ_POSITIONS_MIN);
     }
 }
