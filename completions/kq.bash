@@ -790,7 +790,7 @@ _kq() {
             fi
             case "${prev}" in
                 --row)
-                    COMPREPLY=($(compgen -W "tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 fetch-64k fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill topic-list group-join group-commits group-load consumer-tool txn share 1m-2 leader coordinator create idle" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 fetch-64k fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill topic-list group-join group-commits group-load consumer-tool txn share 1m-2 leader coordinator create idle" -- "${cur}"))
                     return 0
                     ;;
                 --brokers)

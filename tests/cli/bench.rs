@@ -189,7 +189,7 @@ fn a_comparison_says_what_it_lacks() {
         expect![[r#"
             $ kq bench compare --row nonsense
             ! error: invalid value 'nonsense' for '--row <NAME>'
-            !   [possible values: tiny, tiny-synced, 16k-1, 16k-16, 16k-16-lz4, 16k-16-zstd, 16k-16-synced, 1m-4, fetch-64k, fetch-1m, cold-read, open-loop, tls-16k, tls-zstd, tls-fetch, acls, producer-tool, producer-tool-1000, partitions-5000, partitions-50000, compaction, memory, start, kill, topic-list, group-join, group-commits, group-load, consumer-tool, txn, share, 1m-2, leader, coordinator, create, idle]
+            !   [possible values: tiny, tiny-synced, 16k-1, 16k-16, 16k-16-lz4, 16k-16-zstd, 16k-16-synced, 1m-4, fetch-64k, fetch-1m, cold-read, open-loop, tls-16k, tls-zstd, tls-fetch, tls-fetch-16k, acls, producer-tool, producer-tool-1000, partitions-5000, partitions-50000, compaction, memory, start, kill, topic-list, group-join, group-commits, group-load, consumer-tool, txn, share, 1m-2, leader, coordinator, create, idle]
             ! 
             ! For more information, try '--help'.
             exit 2

@@ -181,7 +181,7 @@ pub fn produce(
     run_kq_bench(bench, broker, topic, &words, length)
 }
 
-/// Repeatedly reads the topic from the beginning over one connection.
+/// Repeatedly reads the topic from the beginning over each connection.
 ///
 /// # Errors
 /// Fails if any request fails.
@@ -190,14 +190,15 @@ pub fn consume(
     broker: &dyn LoadTarget,
     topic: &str,
     fetch_bytes: u32,
+    connections: u32,
     seconds: f64,
 ) -> Result<Sample, Failure> {
     let mut words = consume_args(fetch_bytes, seconds);
-    words.push("--repeat".into());
+    words.extend(["--repeat".into(), "--connections".into(), connections.to_string()]);
     run_kq_bench(bench, broker, topic, &words, Length::Time(seconds))
 }
 
-/// Like [`consume`], but also stops at the end of the topic.
+/// Like [`consume`] with one connection, but also stops at the end of the topic.
 ///
 /// # Errors
 /// Fails if any request fails.

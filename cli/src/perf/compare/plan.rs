@@ -82,8 +82,8 @@ pub enum Workload {
     Scaling(u32, u32),
     /// Pipelined Produce requests over SASL_SSL, to the page cache.
     SecureProduce(Produce),
-    /// Like [`Workload::Fetch`], over SASL_SSL.
-    SecureFetch(u32),
+    /// Like [`Workload::Fetch`], over SASL_SSL: bytes per fetch, connection count.
+    SecureFetch(u32, u32),
     /// Pipelined Produce requests, once without an authorizer and once with the given number of ACLs.
     Acls(Produce, u32),
     /// Kafka's `ProducerPerformance`: record count, record size, partition count.
@@ -128,7 +128,7 @@ impl Workload {
             Workload::Produce(_, Durability::Synced) | Workload::Transactions(_) | Workload::Share(_) => {
                 &[Preset::Synced]
             }
-            Workload::SecureProduce(_) | Workload::SecureFetch(_) => &[Preset::Tls],
+            Workload::SecureProduce(_) | Workload::SecureFetch(..) => &[Preset::Tls],
             Workload::Compaction(_) => &[Preset::Cleaner],
             Workload::Acls(..)
             | Workload::Scaling(..)

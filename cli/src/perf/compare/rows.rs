@@ -195,7 +195,14 @@ pub const ROWS: &[Row] = &[
     row(
         "tls-fetch",
         "fetch of 16 KB batches over SASL_SSL from cache, 1 MB at a time, 1 connection",
-        Workload::SecureFetch(1 << 20),
+        Workload::SecureFetch(1 << 20, 1),
+        &[(MbPerSec, AtLeast(2.0))],
+    ),
+    row(
+        "tls-fetch-16k",
+        "fetch of 16 KB batches over SASL_SSL from cache, one at a time, 16 connections",
+        // A batch has 16,589 bytes. Kafka fills the rest with a part of the next one, so the limit is barely larger.
+        Workload::SecureFetch(16_600, 16),
         &[(MbPerSec, AtLeast(2.0))],
     ),
     Row {

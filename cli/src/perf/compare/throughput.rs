@@ -86,10 +86,11 @@ pub fn measure_fetch(
     broker: &SharedBroker,
     fill: &Produce,
     fetch_bytes: u32,
+    connections: u32,
 ) -> Result<Sample, Failure> {
     broker.fill_once(bench, FETCHED_TOPIC, fill, FETCHED_RECORDS)?;
     sync_filesystem(&bench.work);
-    let run = |seconds: f64| consume(bench, broker, FETCHED_TOPIC, fetch_bytes, seconds);
+    let run = |seconds: f64| consume(bench, broker, FETCHED_TOPIC, fetch_bytes, connections, seconds);
     if broker.previous.is_none() {
         warm_up(bench, broker, run)?;
     }
@@ -188,7 +189,7 @@ pub fn measure_consumer_tool(
     broker.fill_once(bench, CONSUMER_TOOL_TOPIC, &Produce { record_bytes, ..ONE }, records.into())?;
     sync_filesystem(&bench.work);
     if broker.previous.is_none() {
-        warm_up(bench, broker, |seconds| consume(bench, broker, CONSUMER_TOOL_TOPIC, FETCH_BYTES, seconds))?;
+        warm_up(bench, broker, |seconds| consume(bench, broker, CONSUMER_TOOL_TOPIC, FETCH_BYTES, 1, seconds))?;
     }
     measure_warm(bench, || consumer_tool(bench, &broker.process, CONSUMER_TOOL_TOPIC, records)).map(Some)
 }

@@ -73,8 +73,10 @@ pub fn sample(
             turn(&|broker| measure_produce(bench, broker, &plan).map(Some))
         }
         Workload::OpenLoop(plan) => measure_open_loop(bench, kind, &plan, brokers).map(Some),
-        Workload::Fetch(bytes) => turn(&|broker| measure_fetch(bench, broker, &FOUR_IN_64K, bytes).map(Some)),
-        Workload::SecureFetch(bytes) => turn(&|broker| measure_fetch(bench, broker, &FILL, bytes).map(Some)),
+        Workload::Fetch(bytes) => turn(&|broker| measure_fetch(bench, broker, &FOUR_IN_64K, bytes, 1).map(Some)),
+        Workload::SecureFetch(bytes, connections) => {
+            turn(&|broker| measure_fetch(bench, broker, &FILL, bytes, connections).map(Some))
+        }
         Workload::ColdRead(plan) => turn(&|broker| measure_cold_read(bench, broker, &plan).map(Some)),
         Workload::Compaction(keys) => turn(&|broker| compaction::sample(ui, bench, broker, keys).map(Some)),
         Workload::ProducerTool(records, bytes, partitions) => {
@@ -126,7 +128,7 @@ fn memory(bench: &Bench<'_>, kind: Kind) -> Result<Sample, Failure> {
         produce(bench, &broker, &topic, plan, Length::Time(MEMORY_SECONDS))?;
         if plan.partitions == 1 {
             for bytes in [64 << 10, 1 << 20] {
-                consume(bench, &broker, &topic, bytes, MEMORY_SECONDS)?;
+                consume(bench, &broker, &topic, bytes, 1, MEMORY_SECONDS)?;
             }
         }
     }
