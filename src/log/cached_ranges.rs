@@ -1,12 +1,13 @@
 //! Remembers which parts of a log's files were recently found in the page cache, so that most reads need no probe.
 
+use super::read_positions::READ_POSITIONS_MAX;
 use crate::types::{Millis, Offset};
 use std::ops::Range;
 
 /// How long a probe is trusted. A page that is evicted sooner costs a blocking read.
 const VALID_MS: Millis = 1_000;
-/// Maximum number of ranges per log: a segment and its index for each of eight readers.
-const RANGES_MAX: usize = 16;
+/// Maximum number of ranges per log: a segment and its index for each reader.
+const RANGES_MAX: usize = 2 * READ_POSITIONS_MAX;
 
 /// A segment's base offset and the extension of one of its files.
 type SegmentFile = (Offset, &'static str);
@@ -60,5 +61,13 @@ mod tests {
         assert_eq!([99, 100, 299, 300].map(|at| cached.end(1, file, at)), [None, Some(300), Some(300), None]);
         assert_eq!(cached.end(1, (7, "index"), 100), None);
         assert_eq!(cached.end(VALID_MS, file, 250), None);
+    }
+
+    #[test]
+    fn every_reader_with_a_cached_position_keeps_its_probes() {
+        let mut cached = CachedRanges::default();
+        let files = || (0..READ_POSITIONS_MAX as Offset).flat_map(|base| [(base, "log"), (base, "index")]);
+        files().for_each(|file| cached.insert(0, file, 0..10));
+        assert!(files().all(|file| cached.end(1, file, 0) == Some(10)));
     }
 }

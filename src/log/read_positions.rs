@@ -6,7 +6,7 @@ use crate::types::Offset;
 /// Positions that are kept however old they are, so that slow readers keep theirs beside fast ones.
 const READ_POSITIONS_MIN: usize = 8;
 /// Maximum number of cached positions per log. Additional readers fall back to the index.
-const READ_POSITIONS_MAX: usize = 64;
+pub(super) const READ_POSITIONS_MAX: usize = 64;
 /// A position that is older than this many reads of the log probably has no reader.
 const STALE_READS: u32 = 4 * READ_POSITIONS_MAX as u32;
 
