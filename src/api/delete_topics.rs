@@ -2,6 +2,8 @@
 //!
 //! v5 adds error messages (KIP-599).
 
+mod repeat;
+
 use super::{Api, Context, ServedBy, throttle};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
@@ -9,7 +11,7 @@ use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Refusal, Reply};
 use crate::types::Uuid;
-use crate::wire::Str;
+use crate::wire::{Message, Str};
 
 pub enum DeleteTopics {}
 
@@ -55,6 +57,17 @@ pub(super) fn handle(
     request: DeleteTopicsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
+    let first_attempt = repeat::suffix(&broker.state.image, &request);
+    let frame = broker.metadata.current_request_mut();
+    let repeated = frame.and_then(|frame| match repeat::first_ids(&frame.bytes) {
+        Some(_) => Some(frame.bytes.clone()),
+        None => {
+            // This node sends the request to the next controller if it loses leadership.
+            frame.bytes.extend(first_attempt);
+            None
+        }
+    });
+    let first_ids = repeated.as_deref().and_then(repeat::first_ids);
     let mut wanted: Vec<(Option<String>, Uuid)> =
         request.topic_names.into_iter().map(|name| (Some(name.into_owned()), Uuid::ZERO)).collect();
     wanted.extend(request.topics.into_iter().map(|t| (t.name.map(|name| name.into_owned()), t.topic_id)));
@@ -62,7 +75,23 @@ pub(super) fn handle(
     let mut responses = Vec::new();
     let mut ids = Vec::new();
     for (name, id) in wanted {
-        match find(broker, name.as_deref(), id) {
+        let mut found = find(broker, name.as_deref(), id);
+        if let (Some(first_ids), Some(name)) = (&first_ids, &name) {
+            match (&found, first_ids.get(name.as_bytes())) {
+                (Ok(current), first) if first != Some(current) => {
+                    let message = "The controller's response was lost, and the topic with this name may have been \
+                                   created since the request. It was not deleted.";
+                    found = Err(Refusal::new(ErrorCode::RequestTimedOut, message));
+                }
+                (Err(refusal), Some(first)) if refusal.code == ErrorCode::UnknownTopicOrPartition => {
+                    let name = Some(name.clone().into());
+                    responses.push(DeletableTopicResult { name, topic_id: *first, error_code: 0, error_message: None });
+                    continue;
+                }
+                _ => {}
+            }
+        }
+        match found {
             Ok(found) if ids.contains(&found) => {
                 let refusal = Refusal::new(ErrorCode::InvalidRequest, "The topic is named twice in this request.");
                 responses.push(refused(name, id, refusal));
@@ -104,6 +133,12 @@ pub(super) fn handle(
         to.send(&DeleteTopicsResponse { responses, ..Default::default() }, out);
     };
     broker.command(Command::DeleteTopics(ids), respond(then), out);
+}
+
+/// The bytes that a broker appends to a request when it forwards it again, unless the request is already a repeat.
+pub(super) fn repeat_suffix(broker: &Broker, body: &[u8], version: i16) -> Vec<u8> {
+    let request = DeleteTopicsRequest::read_prefix(body, version).ok().filter(|_| repeat::first_ids(body).is_none());
+    request.map(|request| repeat::suffix(&broker.state.image, &request)).unwrap_or_default()
 }
 
 fn find(broker: &Broker, name: Option<&str>, id: Uuid) -> Result<Uuid, Refusal> {

@@ -13,8 +13,8 @@ use super::offset_commit::OffsetCommit;
 use super::quorum_message::{self, QuorumMessageRequest};
 use super::txn_offset_commit::TxnOffsetCommit;
 use super::{
-    Api, Row, ServedBy, Visitor, alter_partition, api_versions, authenticate, envelope, find, handle, produce,
-    throttle, visit,
+    Api, Row, ServedBy, Visitor, alter_partition, api_versions, authenticate, delete_topics, envelope, find, handle,
+    produce, throttle, visit,
 };
 use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo, cx};
 use crate::event::{Effect, Level, Peer};
@@ -279,7 +279,11 @@ fn route(broker: &mut Broker, request: &Request<'_>, out: &mut Vec<Effect<'_>>) 
         let cx = request.context(broker.state.now);
         throttle::before_handler(broker, &cx, row, request.body);
         let client = broker.security.caller(frame.conn, frame.slot, frame.peer);
-        broker.cluster.channel.forward_to_controller(cx!(broker, out), frame.to_deferred(), client);
+        let repeat_suffix = match row.key {
+            delete_topics::DeleteTopics::KEY => delete_topics::repeat_suffix(broker, request.body, to.version),
+            _ => Vec::new(),
+        };
+        broker.cluster.channel.forward_to_controller(cx!(broker, out), frame.to_deferred(), repeat_suffix, client);
     } else if broker.connections.is_controller_client(frame.conn) && !is_enveloped(broker, frame) {
         // The client rediscovers the controller when it reconnects.
         return Err(format!("{} must be sent to the active controller, which is another node", row.name));

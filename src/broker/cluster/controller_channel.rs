@@ -47,8 +47,20 @@ pub struct ControllerRequest {
     /// The correlation id that a command or an Envelope was sent with. A forwarded request keeps the client's.
     pub correlation_id: i32,
     token: Token,
+    /// Appended to a forwarded request before its second attempt.
+    repeat_suffix: Box<[u8]>,
     /// Number of connection failures during which this was the oldest forwarded request in flight.
     disconnects: u32,
+}
+
+impl ControllerRequest {
+    /// Prepares the next attempt of a request that may have been executed.
+    fn repeated(mut self) -> ControllerRequest {
+        if let RequestBody::Forwarded(frame) = &mut self.body {
+            frame.bytes.extend(std::mem::take(&mut self.repeat_suffix));
+        }
+        self
+    }
 }
 
 /// The result of matching a response on the control channel to its request.
@@ -132,13 +144,20 @@ impl ControllerChannel {
             client: None,
             correlation_id: 0,
             token,
+            repeat_suffix: Box::default(),
             disconnects: 0,
         });
     }
 
     /// Forwards a client request to the remote active controller and relays the response unchanged. On timeout the
     /// client's connection is closed.
-    pub(crate) fn forward_to_controller(&mut self, cx: &mut Cx<'_, '_>, frame: DeferredRequest, client: Caller) {
+    pub(crate) fn forward_to_controller(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        frame: DeferredRequest,
+        repeat_suffix: Vec<u8>,
+        client: Caller,
+    ) {
         // Without security or quotas the request needs no Envelope, which an older controller does not support.
         let needs_envelope = cx.settings.security.authorizer.is_some()
             || !client.principal.is_anonymous()
@@ -158,6 +177,7 @@ impl ControllerChannel {
             client,
             correlation_id: 0,
             token,
+            repeat_suffix: repeat_suffix.into(),
             disconnects: 0,
         });
     }
@@ -243,7 +263,7 @@ impl ControllerChannel {
             self.backoff_ms = (2 * self.backoff_ms).clamp(*RETRY_MS.start(), *RETRY_MS.end());
             self.not_before = now.saturating_add(self.backoff_ms);
         }
-        self.outbox.push_front(request);
+        self.outbox.push_front(request.repeated());
     }
 
     /// Requeues a request that the controller has denied. The others would be denied too, so all of them wait.
@@ -299,7 +319,7 @@ impl ControllerChannel {
         for (node, queue) in in_flight.iter_mut().filter(|(_, queue)| !queue.sent.is_empty()) {
             if controller.is_some_and(|id| id != *node) {
                 let moved: Vec<ControllerRequest> = queue.sent.iter_mut().filter_map(Option::take).collect();
-                moved.into_iter().rev().for_each(|request| outbox.push_front(request));
+                moved.into_iter().rev().for_each(|request| outbox.push_front(request.repeated()));
             }
             if cx.now >= queue.since.saturating_add(timeout_ms) {
                 timed_out = Some(*node);

@@ -173,6 +173,11 @@ impl MetadataLog {
         self.current_request = request;
     }
 
+    /// The client request being handled, as it would be sent to the next controller.
+    pub fn current_request_mut(&mut self) -> Option<&mut DeferredRequest> {
+        self.current_request.as_mut()
+    }
+
     pub fn disconnected(&mut self, conn: ConnId) {
         self.observers.disconnected(conn);
         // Submitted commands still complete, but are not retried on a new controller.
