@@ -122,7 +122,12 @@ impl Broker {
             }
             Record::PartitionChange(r) => {
                 opening = self.replicas.reconcile_partition(cx!(self, out), r.topic_id, r.partition_id);
+                let partition = self.state.image.partition(r.topic_id, r.partition_id);
+                if partition.is_some_and(|partition| partition.needs_log_end_of(self.state.node)) {
+                    self.cluster.lifecycle.expedite_heartbeat(self.state.now);
+                }
             }
+            Record::FeatureLevel(_) => self.check_cluster_id(out),
             _ => {}
         }
         self.route(out);

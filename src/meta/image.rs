@@ -64,7 +64,7 @@ pub struct PartitionImage {
     /// Eligible leader replicas: they left the ISR while it was below the minimum and have every acknowledged record
     /// (KIP-966).
     pub elr: Vec<NodeId>,
-    /// The last leader before the ISR became empty.
+    /// The last leader before the ISR became empty. After a recovery of the quorum, the surviving replicas.
     pub last_known_elr: Vec<NodeId>,
     /// Replicas that a reassignment adds.
     pub adding: Vec<NodeId>,
@@ -88,6 +88,14 @@ impl PartitionImage {
     /// Whether a reassignment is in progress.
     pub fn is_moving(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
+    }
+
+    /// Whether an unclean election may have to compare this broker's replica with the others.
+    pub(crate) fn needs_log_end_of(&self, broker: NodeId) -> bool {
+        self.leader == NO_LEADER
+            && self.replicas.len() > 1
+            && self.replicas.contains(&broker)
+            && !self.isr.contains(&broker)
     }
 
     /// The log directory of a broker's replica. See [`directory`].

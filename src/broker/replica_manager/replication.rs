@@ -62,19 +62,18 @@ impl ReplicaManager {
         !self.replication.led.is_empty()
     }
 
-    /// The log ends of local replicas outside the ISR, for partitions with at least two such replicas. An unclean
-    /// election chooses among them.
+    /// The log ends of local replicas outside the ISR of leaderless partitions. An unclean election waits for them.
     pub fn log_ends(&self, cx: &Cx<'_, '_>) -> LogEnds {
         let mut ends = LogEnds::new();
         for topic in cx.image.topics() {
             for (index, known) in (0..).zip(&topic.partitions) {
-                if known.replicas.len() >= known.isr.len() + 2
-                    && !known.isr.contains(&cx.node)
-                    && let Some(hosted) = self.find(topic.id, index).and_then(|log| self.hosted(log))
-                    && let State::Following(follower) = &hosted.state
-                {
-                    ends.insert((topic.id, index), (follower.epochs().latest(), follower.end()));
-                }
+                let log = known.needs_log_end_of(cx.node).then(|| self.find(topic.id, index)).flatten();
+                let end = match log.and_then(|log| self.hosted(log)).map(|hosted| &hosted.state) {
+                    Some(State::Following(follower)) => (follower.epochs().latest(), follower.end()),
+                    Some(State::Offline(_)) => (-1, -1),
+                    Some(State::Opening | State::Online(_)) | None => continue,
+                };
+                ends.insert((topic.id, index), end);
             }
         }
         ends

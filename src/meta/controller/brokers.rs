@@ -196,6 +196,7 @@ impl Controller {
             caught_up: 0,
         };
         self.sessions.insert(id, session);
+        Arc::make_mut(&mut self.log_ends).remove(&id);
         (records, Reply::Registered { epoch })
     }
 
@@ -205,6 +206,7 @@ impl Controller {
             Ok(broker) => broker.clone(),
             Err(refusal) => return (Vec::new(), Reply::Refused(refusal)),
         };
+        let has_log_ends = !log_ends.is_empty();
         Arc::make_mut(&mut self.log_ends).insert(id, log_ends);
         let session = self.sessions.entry(id).or_insert(Session {
             epoch,
@@ -251,6 +253,8 @@ impl Controller {
                 records.extend(moves);
                 (records, false, false)
             }
+        } else if has_log_ends {
+            (self.elect_leaderless_of(id), false, false)
         } else {
             (Vec::new(), false, false)
         };
@@ -280,9 +284,13 @@ impl Controller {
 
     fn unfence(&mut self, id: NodeId, epoch: i64) -> Vec<Record> {
         let mut records = vec![Record::unfence(id, epoch)];
-        let leaderless = |p: &PartitionImage| p.leader == NO_LEADER && p.replicas.contains(&id);
-        records.extend(self.change_where(&|_, p| leaderless(p), |_, _| {}, Some(id)));
+        records.extend(self.elect_leaderless_of(id));
         records
+    }
+
+    /// Tries to elect leaders for the leaderless partitions of a broker that is active or about to be.
+    fn elect_leaderless_of(&mut self, id: NodeId) -> Vec<Record> {
+        self.change_where(&|_, p| p.leader == NO_LEADER && p.replicas.contains(&id), |_, _| {}, Some(id))
     }
 
     /// Whether every active broker has replayed the metadata up to `below` and so knows the new leaders.
@@ -293,7 +301,7 @@ impl Controller {
     }
 
     /// Whether the broker has recently sent a heartbeat to this controller.
-    fn has_recent_heartbeat(&self, id: NodeId) -> bool {
+    pub(super) fn has_recent_heartbeat(&self, id: NodeId) -> bool {
         let is_live = |s: &Session| s.confirmed && s.reconnect_deadline.is_none() && self.expires(s) > self.now;
         self.sessions.get(&id).is_some_and(is_live)
     }

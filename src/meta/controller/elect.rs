@@ -1,9 +1,10 @@
 //! Builds a change to one partition, like Kafka's `PartitionChangeBuilder`: completes a finished reassignment, updates
 //! the eligible leader replicas (ELR, KIP-966), elects a leader, and records the differences.
 //!
-//! Leader candidates, in order: a live ISR member; a live ELR member; the last known leader, if the ISR and ELR are
-//! both empty; and, if the topic allows unclean election, the live replica with the longest log. The last two may lack
-//! acknowledged records, so the partition is marked as recovering and an error is logged.
+//! Leader candidates, in order: a live ISR member; a live ELR member; and the live replica with the
+//! [most data](super::unclean), if the topic allows unclean election, or if the ISR and ELR are both empty and the last
+//! known leader is back. That replica may lack acknowledged records, so the partition is marked as recovering and an
+//! error is logged.
 //!
 //! Unlike in Kafka, the last ISR member stays in the ISR when its broker is fenced. The effect is the same: it and the
 //! ELR members have every acknowledged record, and the first of them to return may lead.
@@ -11,6 +12,7 @@
 use super::Controller;
 use super::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
 use super::replication_policy::ReplicationPolicy;
+use super::unclean::Absence;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::image::{PartitionImage, TopicImage};
@@ -28,7 +30,9 @@ pub(super) enum ElectionMode {
     Preferred,
     /// Like `KeepLeader`, falling back to any live replica that is not being added by a reassignment.
     Unclean,
-    /// Like `Unclean`, falling back to replicas that are being added.
+    /// Like `Unclean`, at an operator's request: brokers that are down are not waited for.
+    UncleanNow,
+    /// Like `UncleanNow`, falling back to replicas that are being added.
     UncleanAnyReplica,
 }
 
@@ -247,26 +251,30 @@ impl<'a> PartitionChangeBuilder<'a> {
         if let Some(id) = first(&|id| self.elr.contains(&id) && may_lead(id)) {
             return ElectionResult::Eligible(id);
         }
-        if self.isr.is_empty()
-            && self.elr.is_empty()
-            && let [last] = self.last_known[..]
-            && self.replicas.contains(&last)
-            && may_lead(last)
-        {
-            return ElectionResult::Unclean(last);
+        self.elect_uncleanly(&may_lead).map_or(ElectionResult::NoLeader, ElectionResult::Unclean)
+    }
+
+    fn elect_uncleanly(&self, may_lead: &dyn Fn(NodeId) -> bool) -> Option<NodeId> {
+        let absence = |id: NodeId| self.policy.logs.absence(id, self.directory(id)).filter(|_| !may_lead(id));
+        let has_no_eligible = self.isr.is_empty() && self.elr.is_empty();
+        let is_last_known = |id: NodeId| has_no_eligible && self.last_known.contains(&id);
+        let last_known: Vec<NodeId> = self.replicas.iter().copied().filter(|id| is_last_known(*id)).collect();
+        let awaits_survivor = last_known.len() > 1 && last_known.iter().any(|id| absence(*id).is_some());
+        let absent = || self.replicas.iter().filter_map(|id| absence(*id));
+        let awaits_data = match self.mode {
+            ElectionMode::UncleanNow | ElectionMode::UncleanAnyReplica => false,
+            _ if awaits_survivor => return None,
+            ElectionMode::Unclean => absent().any(|absence| absence == Absence::Starting),
+            _ if last_known.iter().any(|id| may_lead(*id)) => absent().next().is_some(),
+            _ => return None,
+        };
+        let has_copy = |id: NodeId| is_last_known(id) || !self.adding.contains(&id);
+        let mut candidates: Vec<NodeId> = self.replicas.iter().copied().filter(|id| may_lead(*id)).collect();
+        if self.mode != ElectionMode::UncleanAnyReplica || candidates.iter().any(|id| has_copy(*id)) {
+            candidates.retain(|id| has_copy(*id));
         }
-        let has_copy = |id: NodeId| !self.adding.contains(&id) && may_lead(id);
-        let log_end = |id: NodeId| self.policy.log_ends.get(&id)?.get(&(self.topic, self.index));
-        let longest = |wanted: &dyn Fn(NodeId) -> bool| {
-            let most = self.replicas.iter().copied().filter(|id| wanted(*id)).map(log_end).max()?;
-            first(&|id| wanted(id) && log_end(id) == most)
-        };
-        let anybody = match self.mode {
-            ElectionMode::KeepLeader | ElectionMode::Preferred => None,
-            ElectionMode::Unclean => longest(&has_copy),
-            ElectionMode::UncleanAnyReplica => longest(&has_copy).or_else(|| longest(&may_lead)),
-        };
-        anybody.map_or(ElectionResult::NoLeader, ElectionResult::Unclean)
+        candidates.sort_by_key(|id| (!is_last_known(*id), self.removing.contains(id)));
+        self.policy.logs.most_complete((self.topic, self.index), &candidates, awaits_data)
     }
 
     fn drops_a_replica(&self) -> bool {
@@ -338,17 +346,25 @@ impl Controller {
         let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
         change.mode = match election {
             Election::Preferred => ElectionMode::Preferred,
-            Election::Unclean => ElectionMode::Unclean,
+            Election::Unclean => ElectionMode::UncleanNow,
         };
         let mut built = change.build(&|id, directory| self.may_serve(id, directory));
+        let has_copy = |id: &NodeId| !partition.adding.contains(id) && self.may_serve(*id, partition.directory(*id));
+        if built.is_none() && election == Election::Unclean && partition.replicas.iter().any(has_copy) {
+            let message = "The replicas have not reported the ends of their logs yet. Try again in a moment.";
+            return Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message));
+        }
         if built.is_none() && election == Election::Unclean {
             // A damaged replica counts as lost while another replica may have the missing records. An explicit unclean
             // election overrides this.
             let is_damaged = |id: NodeId| partition.directory(id) == directory::LOST && !partition.adding.contains(&id);
             let is_there = |id: &NodeId| self.is_active_broker(*id) && is_damaged(*id);
-            built = partition.replicas.iter().copied().find(is_there).and_then(|damaged| {
+            let damaged: Vec<NodeId> = partition.replicas.iter().copied().filter(is_there).collect();
+            // A damaged replica that is still in the ISR reports no log end.
+            let most = rules.logs.most_complete((topic.id, index), &damaged, false).or(damaged.first().copied());
+            built = most.and_then(|damaged| {
                 let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
-                (change.mode, change.lost) = (ElectionMode::Unclean, Some(damaged));
+                (change.mode, change.lost) = (ElectionMode::UncleanNow, Some(damaged));
                 (change.isr, change.elr) = (Vec::new(), Vec::new());
                 change.build(&|id, _| id == damaged)
             });

@@ -20,6 +20,7 @@ mod reassignment;
 mod replication_policy;
 pub(crate) mod security;
 mod topics;
+mod unclean;
 
 #[cfg(test)]
 mod tests;

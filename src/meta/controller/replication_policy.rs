@@ -6,14 +6,14 @@
 //! acknowledging them.
 
 use super::Controller;
-use super::command::{ConfigChange, LogEnds, Refusal};
+use super::command::{ConfigChange, Refusal};
+use super::unclean::BrokerLogs;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::meta::NO_LEADER;
 use crate::meta::image::{BrokerImage, ResourceType, TopicImage};
 use crate::types::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const MIN_ISR_FEATURE: &str = "kq.min.insync.replicas";
@@ -41,8 +41,7 @@ fn feature_level(features: &Features, what: &str) -> Option<usize> {
 #[derive(Clone, Debug)]
 pub(super) struct ReplicationPolicy {
     pub settings: TopicSettings,
-    /// The log ends reported by each broker.
-    pub log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
+    pub logs: BrokerLogs,
     /// Each broker's static `min.insync.replicas`. Empty if a dynamic override applies.
     static_min_isr: Vec<(NodeId, usize)>,
     /// Whether the flush setting comes from the brokers' static configs.
@@ -80,12 +79,7 @@ impl Controller {
         let in_sync = |broker: &BrokerImage| Some((broker.id, feature_level(&broker.features, MIN_ISR_FEATURE)?));
         let static_min_isr =
             if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
-        ReplicationPolicy {
-            settings,
-            log_ends: self.log_ends.clone(),
-            static_min_isr,
-            flush_is_static: by_file(&FLUSH),
-        }
+        ReplicationPolicy { settings, logs: self.broker_logs(), static_min_isr, flush_is_static: by_file(&FLUSH) }
     }
 
     /// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.

@@ -8,6 +8,7 @@ mod reassignments;
 mod restarts;
 mod script_runner;
 mod security;
+mod unclean;
 
 use expect_test::Expect;
 

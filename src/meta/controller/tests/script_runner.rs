@@ -39,6 +39,12 @@ fn file(text: &str) -> BrokerSettings {
     BrokerSettings::load(&entries).expect("settings").0
 }
 
+/// Parses `EPOCH:OFFSET`.
+fn log_end(text: &str) -> (i32, i64) {
+    let (epoch, offset) = text.split_once(':').expect("epoch:offset");
+    (number(epoch), number(offset))
+}
+
 fn index_of(text: &str) -> (String, i32) {
     let (topic, index) = text.rsplit_once('-').expect("topic-partition");
     (topic.to_owned(), index.parse().expect("an index"))
@@ -107,7 +113,7 @@ impl ScriptRunner {
                     want_fence: has("fence"),
                     want_shutdown: has("stop"),
                     offline_dirs: dirs(value("failed")),
-                    log_ends: Default::default(),
+                    log_ends: value("end").map(|end| (self.first_partition(), log_end(end))).into_iter().collect(),
                 }));
             }
             "place" => {
@@ -182,6 +188,10 @@ impl ScriptRunner {
             "moving" => self.run(Command::ListReassignments(None)),
             other => panic!("unknown command {other}"),
         }
+    }
+
+    fn first_partition(&self) -> (Uuid, i32) {
+        (self.image.topics().next().expect("a topic").id, 0)
     }
 
     /// Submits an ISR proposal with the current epochs, or with the previous partition epoch if `stale`.

@@ -1,0 +1,72 @@
+//! Chooses a leader among replicas that may lack acknowledged records (rules 14 and 15).
+//!
+//! The others truncate their logs to match it, so the choice waits until it is known which replica has the most data.
+//! Brokers report their log ends in a heartbeat as soon as a partition has no leader.
+
+use super::Controller;
+use super::command::LogEnds;
+use crate::meta::directory::is_online;
+use crate::types::{Epoch, NodeId, Offset, Partition, TopicId, Uuid};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What the controller knows about the logs of the brokers.
+#[derive(Clone, Debug)]
+pub(super) struct BrokerLogs {
+    /// The log ends from each broker's last heartbeat.
+    ends: Arc<BTreeMap<NodeId, LogEnds>>,
+    inactive: Vec<InactiveBroker>,
+}
+
+/// A registered broker that cannot lead now.
+#[derive(Clone, Debug)]
+struct InactiveBroker {
+    id: NodeId,
+    log_dirs: Vec<Uuid>,
+    is_starting: bool,
+}
+
+/// The state of a replica whose broker cannot lead now, and whose log directory is not known to be lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Absence {
+    /// The broker runs and is about to be unfenced.
+    Starting,
+    Down,
+}
+
+impl BrokerLogs {
+    pub fn absence(&self, id: NodeId, directory: Uuid) -> Option<Absence> {
+        let broker = self.inactive.iter().find(|broker| broker.id == id && is_online(directory, &broker.log_dirs))?;
+        Some(if broker.is_starting { Absence::Starting } else { Absence::Down })
+    }
+
+    /// The first of `candidates` with the highest leader epoch and then the longest log. Returns `None` if there is no
+    /// candidate or the choice must wait: a log end is unknown, or all are empty and `awaits_data` is set because another
+    /// replica may have records.
+    pub fn most_complete(
+        &self,
+        partition: (TopicId, Partition),
+        candidates: &[NodeId],
+        awaits_data: bool,
+    ) -> Option<NodeId> {
+        if let ([only], false) = (candidates, awaits_data) {
+            return Some(*only);
+        }
+        let end = |id: &NodeId| Some((*id, *self.ends.get(id)?.get(&partition)?));
+        let ends: Vec<(NodeId, (Epoch, Offset))> = candidates.iter().map(end).collect::<Option<_>>()?;
+        // A replica may know a late leader epoch without having any record.
+        let (id, (_, end)) = ends.into_iter().rev().max_by_key(|(_, (epoch, end))| (*end > 0, *epoch, *end))?;
+        (end > 0 || !awaits_data).then_some(id)
+    }
+}
+
+impl Controller {
+    pub(super) fn broker_logs(&self) -> BrokerLogs {
+        let inactive = self.state.brokers().filter(|broker| !broker.is_active()).map(|broker| InactiveBroker {
+            id: broker.id,
+            log_dirs: broker.log_dirs.clone(),
+            is_starting: !broker.shutting_down && self.has_recent_heartbeat(broker.id),
+        });
+        BrokerLogs { ends: self.log_ends.clone(), inactive: inactive.collect() }
+    }
+}
