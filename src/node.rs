@@ -66,6 +66,25 @@ impl Node {
         Node { broker, stop: ShutdownPhase::Running }
     }
 
+    /// Marks the cluster id as the placeholder of [`ClusterSettings::new_cluster_id`], which the id in the metadata log
+    /// replaces. Call before startup, and store the result of [`Node::cluster_id`] when it changes.
+    ///
+    /// [`ClusterSettings::new_cluster_id`]: crate::config::ClusterSettings::new_cluster_id
+    pub fn mark_cluster_id_as_placeholder(&mut self) {
+        self.broker.metadata.mark_cluster_id_as_placeholder();
+    }
+
+    /// The cluster id; `None` while it is a placeholder.
+    pub fn cluster_id(&self) -> Option<&str> {
+        (!self.broker.metadata.awaits_cluster_id()).then_some(self.broker.state.cluster_id.as_str())
+    }
+
+    /// Records that the log directories hold partitions, so that the node never forms a new cluster. Call before
+    /// startup.
+    pub fn mark_partitions_found(&mut self) {
+        self.broker.metadata.mark_partitions_found();
+    }
+
     /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
     /// have its data (KIP-858).
     pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {

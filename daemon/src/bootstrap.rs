@@ -5,7 +5,8 @@ use crate::net::peers::blocking::{Connector, Stream, exchange};
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::client::{ClientError, Connection, Handshake};
 use kq::config::{BrokerSettings, ClusterSettings};
-use kq::types::Uuid;
+use kq::error::ErrorCode;
+use kq::types::{NodeId, Uuid};
 use rustix::net::{RecvFlags, recv};
 use std::io::ErrorKind;
 use std::net::{TcpStream, ToSocketAddrs};
@@ -28,8 +29,8 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// Returns the cluster id for a node that has none yet. `new_id` generates one if the node creates the cluster alone. A
-/// byte in `signals` aborts the wait.
+/// Returns the cluster id for a node that has none yet. `new_id` generates one if the node creates the cluster alone.
+/// With other initial voters, it gets their placeholder. A byte in `signals` aborts the wait.
 ///
 /// # Errors
 /// Returns a one-line message if no controller responds or a stop signal arrives.
@@ -48,10 +49,11 @@ pub fn discover_cluster_id(
     let since = Instant::now();
     let mut has_warned = false;
     loop {
-        let (mut silent, mut rejection) = (false, None);
+        let (mut silent, mut is_forming, mut rejection) = (false, false, None);
         for (host, port) in &others {
             match query_node(&connector, host, *port, CONTROLLERS) {
-                Ok(id) => return Ok(id),
+                Ok(found) => return Ok(found.id),
+                Err(DiscoveryError::NotFormed) => is_forming = true,
                 Err(DiscoveryError::Refused) => {}
                 Err(DiscoveryError::NoResponse) => silent = true,
                 Err(DiscoveryError::Rejected(why)) => {
@@ -74,7 +76,11 @@ pub fn discover_cluster_id(
         if is_signalled(signals) {
             return Err("stopped while looking for the cluster".into());
         }
-        if since.elapsed() >= WAIT_MAX {
+        if is_forming && !has_warned && since.elapsed() >= BOOTSTRAP_WAIT {
+            eprintln!("kqd: waiting for a majority of the controllers to form the cluster");
+            has_warned = true;
+        }
+        if since.elapsed() >= WAIT_MAX && !is_forming {
             if let Some(why) = rejection {
                 return Err(why);
             }
@@ -93,7 +99,15 @@ pub fn discover_cluster_id(
 /// Whether a broker of the cluster responds at this address.
 pub fn is_broker_running(settings: &BrokerSettings, host: &str, port: u16, cluster_id: Uuid) -> bool {
     Connector::new(&settings.security.inter_broker)
-        .is_ok_and(|connector| query_node(&connector, host, port, BROKERS).is_ok_and(|id| id == cluster_id))
+        .is_ok_and(|connector| query_node(&connector, host, port, BROKERS).is_ok_and(|found| found.id == cluster_id))
+}
+
+/// The controller of the cluster, if one of the other configured controllers knows of one.
+pub fn active_controller(settings: &BrokerSettings, cluster_id: Uuid) -> Option<NodeId> {
+    let connector = Connector::new(&settings.security.controller).ok()?;
+    let others = other_controllers(&settings.cluster);
+    let mut found = others.iter().filter_map(|(host, port)| query_node(&connector, host, *port, CONTROLLERS).ok());
+    found.find(|found| found.id == cluster_id && found.controller >= 0).map(|found| found.controller)
 }
 
 /// Whether a stop signal is pending.
@@ -108,8 +122,17 @@ fn other_controllers(cluster: &ClusterSettings) -> Vec<(String, u16)> {
     all.filter(|address| cluster.controller_address.as_ref() != Some(address)).collect()
 }
 
+/// A node's description of its cluster.
+struct FoundCluster {
+    id: Uuid,
+    /// -1 if the node knows of no controller.
+    controller: NodeId,
+}
+
 /// Why a node did not return a cluster id.
 enum DiscoveryError {
+    /// The node is an initial voter whose cluster has not formed yet.
+    NotFormed,
     /// The host is up, but no process listens on the port.
     Refused,
     /// A process listens on the port, but the TLS handshake, the login or the request after them failed.
@@ -118,7 +141,7 @@ enum DiscoveryError {
     NoResponse,
 }
 
-fn query_node(connector: &Connector, host: &str, port: u16, endpoint_type: i8) -> Result<Uuid, DiscoveryError> {
+fn query_node(connector: &Connector, host: &str, port: u16, endpoint_type: i8) -> Result<FoundCluster, DiscoveryError> {
     let address =
         (host, port).to_socket_addrs().ok().and_then(|mut found| found.next()).ok_or(DiscoveryError::NoResponse)?;
     let tcp = TcpStream::connect_timeout(&address, REQUEST_TIMEOUT).map_err(|error| match error.kind() {
@@ -127,11 +150,12 @@ fn query_node(connector: &Connector, host: &str, port: u16, endpoint_type: i8) -
     })?;
     let timeout = if connector.is_secure() { SECURE_READ_TIMEOUT } else { REQUEST_TIMEOUT };
     tcp.set_read_timeout(Some(timeout)).and_then(|()| tcp.set_nodelay(true)).map_err(|_| DiscoveryError::NoResponse)?;
-    let id = connector.authenticate(tcp, host).and_then(|mut stream| request_cluster_id(&mut *stream, endpoint_type));
-    id.map_err(|why| if connector.is_secure() { DiscoveryError::Rejected(why) } else { DiscoveryError::NoResponse })
+    let found = connector.authenticate(tcp, host).and_then(|mut stream| describe_cluster(&mut *stream, endpoint_type));
+    let failed = |why| if connector.is_secure() { DiscoveryError::Rejected(why) } else { DiscoveryError::NoResponse };
+    found.map_err(failed)?.ok_or(DiscoveryError::NotFormed)
 }
 
-fn request_cluster_id(stream: &mut dyn Stream, endpoint_type: i8) -> Result<Uuid, String> {
+fn describe_cluster(stream: &mut dyn Stream, endpoint_type: i8) -> Result<Option<FoundCluster>, String> {
     let failed = |error: ClientError| error.to_string();
     let mut connection = Connection::new("kqd", ("kqd", env!("CARGO_PKG_VERSION")));
     let mut hello = connection.negotiate();
@@ -142,6 +166,10 @@ fn request_cluster_id(stream: &mut dyn Stream, endpoint_type: i8) -> Result<Uuid
     let request = connection.request::<DescribeCluster>(&request).map_err(failed)?;
     let answer = connection.answer::<DescribeCluster>(exchange(stream, &request)?).map_err(failed)?;
     let response = answer.read().map_err(failed)?;
-    Uuid::from_text(&response.cluster_id)
-        .ok_or_else(|| "the response has no cluster id (hint: check that this node is in super.users)".to_owned())
+    if response.error_code == ErrorCode::NotController.code() {
+        return Ok(None);
+    }
+    let id = Uuid::from_text(&response.cluster_id)
+        .ok_or("the response has no cluster id (hint: check that this node is in super.users)")?;
+    Ok(Some(FoundCluster { id, controller: response.controller_id }))
 }

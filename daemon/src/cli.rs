@@ -6,7 +6,7 @@ use crate::input;
 use clap::Parser;
 use kq::config::table::{self, KnownName};
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt, jaas, load, parse_toml, provider};
-use kq::types::Uuid;
+use kq::types::{NodeId, Uuid};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -34,7 +34,7 @@ pub struct Options {
     #[arg(long, value_name = "DIR", allow_hyphen_values = true)]
     data_dir: Option<String>,
     /// Report all configuration problems and exit, without touching ports or directories
-    #[arg(long)]
+    #[arg(long, group = "action")]
     pub check_config: bool,
     /// Print one line to stdout when the broker accepts clients: READY NAME://HOST:PORT[,...] http=HOST:PORT (or
     /// http=off)
@@ -53,6 +53,19 @@ pub struct Options {
     /// Recreate partitions as empty if their only replica was in a lost log directory
     #[arg(long)]
     pub accept_lost_logs: bool,
+    /// Print the position of this node's metadata log and exit. The latest has the greatest formation, term and index
+    #[arg(long, group = "action")]
+    pub describe_metadata: bool,
+    /// Write this node's metadata to a new file and exit
+    #[arg(long, value_name = "FILE", group = "action")]
+    pub export_metadata: Option<PathBuf>,
+    /// After the loss of a majority of the quorum: prepare this stopped node and exit. Run it once on each node that
+    /// still has its data, with the ids of all of them. The first must have the latest metadata, and becomes the only voter
+    #[arg(long, value_name = "ID,...", value_delimiter = ',', group = "action", action = clap::ArgAction::Set)]
+    pub recover_quorum: Vec<NodeId>,
+    /// With --recover-quorum: the first node takes the metadata from this export, not from its own log
+    #[arg(long, value_name = "FILE", requires = "recover_quorum")]
+    pub recover_from: Option<PathBuf>,
     /// Shut down, as on SIGTERM, when the parent process exits
     #[arg(long)]
     pub exit_with_parent: bool,

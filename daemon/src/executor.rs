@@ -7,7 +7,7 @@ use crate::admin::metrics::{Metrics, MetricsSnapshot};
 use crate::admin::probes;
 use crate::admin::reload::ConfigReader;
 use crate::cli::Options;
-use crate::disk::{RealDisk, RealFile, StorageWorkers};
+use crate::disk::{Placeholders, RealDisk, RealFile, StorageWorkers};
 use crate::logging::{self, LogLimit};
 use crate::net::connection::ClientConnections;
 use crate::net::outbound::{FilePart, Part};
@@ -52,6 +52,8 @@ pub struct EffectExecutor {
     /// The ZooKeeper client, if metadata is stored there.
     pub zookeeper: Option<ZooKeeper>,
     pub storage: LogManager<RealDisk>,
+    /// Directories that need the cluster ID once the node knows it.
+    pub placeholders: Placeholders,
     workers: StorageWorkers,
     /// Results that wait for [`EffectExecutor::perform`], so that no compaction is installed between locating a file
     /// range and opening its file.
@@ -103,6 +105,7 @@ impl EffectExecutor {
             tls: Arc::clone(&tls),
             zookeeper,
             storage,
+            placeholders: Placeholders::default(),
             workers,
             cold_fetches: Vec::new(),
             mailbox,
@@ -136,6 +139,12 @@ impl EffectExecutor {
         let mut redispatched = Vec::new();
         loop {
             self.update_now_us();
+            // This blocks once in a cluster's life, before its first partition is created.
+            if !self.placeholders.is_empty()
+                && let Some(Err(why)) = node.cluster_id().map(|id| self.placeholders.replace(id))
+            {
+                self.fatal = Some(why);
+            }
             for effect in effects.drain(..) {
                 let Some(effect) = self.storage.submit(self.now, effect, &mut pass) else { continue };
                 match effect {

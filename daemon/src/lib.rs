@@ -11,6 +11,7 @@
 //! runtime                   clock, timers, thread pool and completions
 //! tls, oauth                stores and encryption; OAuth tokens and keys. Both are also for the CLI
 //! logging, zookeeper        server.log; the ZooKeeper session
+//! recovery                  reads stored metadata, also for the CLI; rebuilds a lost quorum
 //! input                     reads users' files, also for the CLI
 //! ```
 
@@ -26,6 +27,7 @@ pub mod logging;
 mod net;
 pub mod oauth;
 mod random;
+pub mod recovery;
 mod runtime;
 mod startup;
 pub mod tls;
@@ -70,13 +72,22 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         let _ = writeln!(std::io::stdout(), "the configuration is valid");
         return ExitCode::SUCCESS;
     }
-    let ended = run(&options, loaded, |addresses| {
-        if options.ready_line {
-            let http = addresses.http.as_deref().unwrap_or("off");
-            // A closed stdout is not an error.
-            let _ = writeln!(std::io::stdout(), "READY {} http={http}", addresses.listeners.join(","));
-        }
-    });
+    // A closed stdout is not an error.
+    let print = |line: String| drop(writeln!(std::io::stdout(), "{line}"));
+    let ended = if options.describe_metadata {
+        recovery::description(&loaded.settings).map(print)
+    } else if let Some(path) = &options.export_metadata {
+        recovery::export_to(&loaded.settings, path).map(print)
+    } else if !options.recover_quorum.is_empty() {
+        recovery::recover(&loaded.settings, &options.recover_quorum, options.recover_from.as_deref()).map(print)
+    } else {
+        run(&options, loaded, |addresses| {
+            if options.ready_line {
+                let http = addresses.http.as_deref().unwrap_or("off");
+                print(format!("READY {} http={http}", addresses.listeners.join(",")));
+            }
+        })
+    };
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {

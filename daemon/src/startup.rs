@@ -84,11 +84,17 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     };
     log_startup(&settings, &loaded.notes, &dirs);
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks, .. } = dirs;
+    let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks, has_partitions, placeholders, .. } = dirs;
     let is_incomplete = !unusable.is_empty();
     let resolve = |dir: &String| std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into());
     let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(resolve).collect();
     let mut node = Node::new(NodeConfig { settings: Arc::clone(&settings), cluster_id, endpoints, seed });
+    if required_id.is_none() && settings.cluster.new_cluster_id() == Some(cluster_id) {
+        node.mark_cluster_id_as_placeholder();
+    }
+    if has_partitions {
+        node.mark_partitions_found();
+    }
     node.set_entropy(entropy);
     node.set_initial_credentials(formatted_users);
     if let Some(validator) = validator {
@@ -98,7 +104,8 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
     let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox)?;
     let storage = LogManager::new(loaded, unusable.into_iter().map(|(path, _)| path).collect(), real_paths, &settings);
-    let executor = EffectExecutor::new(storage, workers, mailbox, settings, options.clone(), tls);
+    let mut executor = EffectExecutor::new(storage, workers, mailbox, settings, options.clone(), tls);
+    executor.placeholders = placeholders;
     node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
         node.mark_log_dirs_incomplete();
@@ -193,7 +200,7 @@ fn start_security(
 }
 
 /// Determines the cluster id. It comes from ZooKeeper if metadata is stored there, otherwise from the log directories,
-/// then from a running cluster. If none has one, a new id is generated.
+/// then from a running cluster. If none has one, it is a new id or, for several initial voters, their placeholder.
 fn cluster_id(
     settings: &BrokerSettings,
     signals: &UnixStream,

@@ -58,7 +58,10 @@ const CONTROLLERS: i8 = 2;
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClusterRequest, out: &mut Vec<Effect<'_>>) {
     let mut response = DescribeClusterResponse { endpoint_type: request.endpoint_type, ..Default::default() };
     let here = if broker.state.settings.is_controller_listener(cx.peer.listener) { CONTROLLERS } else { BROKERS };
-    if request.endpoint_type == here {
+    if broker.metadata.awaits_cluster_id() {
+        response.error_code = ErrorCode::NotController.code();
+        response.error_message = Some("The cluster has not formed yet.".into());
+    } else if request.endpoint_type == here {
         response.cluster_id = broker.state.cluster_id.clone().into();
         (response.controller_id, response.brokers) = match here {
             CONTROLLERS => controllers(broker),

@@ -38,6 +38,7 @@ impl Broker {
     /// Installs the initial image and opens the logs that it lists.
     pub(super) fn load_image(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
         *self.state.image_mut() = image;
+        self.check_cluster_id(out);
         self.cluster.lifecycle.begin_opening_logs();
         if self.state.settings.cluster.zookeeper.is_some() {
             // The controller's address comes from its broker registration.
@@ -134,6 +135,17 @@ impl Broker {
         opening
     }
 
+    fn check_cluster_id(&mut self, out: &mut Vec<Effect<'_>>) {
+        if let Some(id) = self.metadata.check_cluster_id(cx!(self, out)) {
+            let text = id.to_text();
+            if text != self.state.cluster_id {
+                let message = LogMessage::new("the cluster has its id").field("cluster", &text).finish();
+                out.push(Effect::Note { level: Level::Info, message });
+            }
+            self.state.cluster_id = text;
+        }
+    }
+
     /// Returns whether this process's own registration has just appeared.
     fn brokers_changed(&mut self, out: &mut Vec<Effect<'_>>) -> bool {
         self.cluster.peers.brokers_changed();
@@ -150,6 +162,8 @@ impl Broker {
             self.apply_record(&Record::remove_topic(id), out);
         }
         *self.state.image_mut() = image;
+        self.check_cluster_id(out);
+        self.cluster.lifecycle.expedite_heartbeat(self.state.now);
         self.groups.topics_changed();
         self.brokers_changed(out);
         self.replicas.step_down_deposed(cx!(self, out));

@@ -229,8 +229,9 @@ impl ClusterSettings {
         self.voters.iter().map(|voter| voter.id).collect()
     }
 
-    /// The id for a new cluster, derived from the voter set so that all nodes compute the same one without
-    /// coordination. `None` for fewer than two voters, which includes ZooKeeper mode.
+    /// The placeholder that initial voters use as the cluster id until their cluster has formed, derived from the voter
+    /// set so that all compute the same one. A cluster that was formed before 0.3.0 keeps it as its id.
+    /// `None` for fewer than two voters, which includes ZooKeeper mode.
     pub fn new_cluster_id(&self) -> Option<Uuid> {
         if self.voters.len() < 2 {
             return None;

@@ -97,6 +97,7 @@ mod epochs;
 mod index;
 pub mod memory;
 mod names;
+pub(crate) mod offline;
 mod partition;
 mod prefetch;
 mod producer_snapshot;

@@ -2,12 +2,15 @@
 //! [`Image`].
 
 mod backend;
+mod cluster_id;
 pub(crate) mod controller;
 pub mod directory;
 pub mod feature;
 mod image;
+pub(crate) mod local_log;
 pub mod quorum;
 pub mod record;
+pub mod recovery;
 mod security;
 mod snapshot;
 pub mod zookeeper;

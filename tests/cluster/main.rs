@@ -17,6 +17,7 @@ mod group_configs;
 mod groups;
 mod hostile;
 mod limits;
+mod lost_quorum;
 mod network_threads;
 mod observability;
 mod open_files;

@@ -55,24 +55,32 @@ fn voters_at(at: [u16; 3]) -> String {
     format!("controller.quorum.voters={}", voters.join(","))
 }
 
-/// Starts three nodes concurrently, because none becomes ready without a majority.
-pub fn start_all(dir: &Path, at: [u16; 3]) -> [Broker; 3] {
-    let voters = voters_at(at);
+/// The settings of one of three combined nodes.
+pub fn combined_settings(at: [u16; 3], id: i32) -> Vec<String> {
+    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[id as usize - 1]);
+    // Avoids spurious elections on a machine that is busy with other tests.
+    let calm = "controller.quorum.fetch.timeout.ms=1500";
+    let others = [calm, "default.replication.factor=3", "min.insync.replicas=2"].map(String::from);
+    [format!("node.id={id}"), voters_at(at), listeners].into_iter().chain(others).collect()
+}
+
+/// Starts some of three nodes concurrently, because none becomes ready without a majority.
+pub fn start_together<const N: usize>(dir: &Path, at: [u16; 3], ids: [i32; N]) -> [Broker; N] {
     std::thread::scope(|scope| {
-        let nodes = [1, 2, 3].map(|id| {
-            let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[id - 1]);
-            let voters = voters.as_str();
-            // Avoids spurious elections on a machine that is busy with other tests.
-            let calm = "controller.quorum.fetch.timeout.ms=1500";
-            let replicated = ["default.replication.factor=3", "min.insync.replicas=2"];
-            scope.spawn(move || start(dir, id as i32, &[&[voters, &listeners, calm], replicated.as_slice()].concat()))
+        let nodes = ids.map(|id| {
+            let settings = combined_settings(at, id);
+            scope.spawn(move || start(dir, id, &settings.iter().map(String::as_str).collect::<Vec<_>>()))
         });
         nodes.map(|node| node.join().unwrap())
     })
 }
 
+pub fn start_all(dir: &Path, at: [u16; 3]) -> [Broker; 3] {
+    start_together(dir, at, [1, 2, 3])
+}
+
 /// Returns the leader, voters and observers, or `None` if the quorum cannot be described yet.
-fn quorum(broker: &Broker) -> Option<(i32, Vec<Member>, Vec<Member>)> {
+pub fn quorum(broker: &Broker) -> Option<(i32, Vec<Member>, Vec<Member>)> {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let topics = vec![TopicData { topic_name: "__cluster_metadata".into(), partitions }];
     let answer = broker.client().try_call::<DescribeQuorum, _>(2, &DescribeQuorumRequest { topics }, |response| {
@@ -99,7 +107,7 @@ fn directory_id(dir: &Path, id: i32) -> Uuid {
     Uuid::from_text(id).unwrap()
 }
 
-fn topics(client: &mut Client) -> Vec<String> {
+pub fn topics(client: &mut Client) -> Vec<String> {
     let request = MetadataRequest { topics: None, ..Default::default() };
     client.call::<Metadata, _>(12, &request, |response| {
         response.topics.iter().filter_map(|topic| Some(topic.name.as_ref()?.to_string())).collect()

@@ -7,8 +7,8 @@
 //! `KQ_TXN_SEED=17`, `KQ_SHARE_SEED=17`.
 //!
 //! `KQ_SIM_SEEDS` sets the number of seeds, `KQ_CLUSTER_SEEDS` overrides it for clusters, and `KQ_FIRST_SEED` sets the
-//! first seed. Share groups run half as many. `KQ_SIM_GO_ON` reports all failing seeds instead of stopping at the
-//! first.
+//! first seed. Share groups run half as many, and lost quorums a fifth. `KQ_SIM_GO_ON` reports all failing seeds instead
+//! of stopping at the first.
 
 #![allow(clippy::disallowed_methods, reason = "environment variables select the seeds")]
 
@@ -46,6 +46,8 @@ fn seeds((name, _): Kind) -> u64 {
     match name {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
         "KQ_SHARE_SEED" => all / 2,
+        "KQ_LOST_QUORUM_SEED" => all / 5,
+        "KQ_RECREATED_TOPIC_SEED" => all / 10,
         _ => all,
     }
 }
@@ -69,8 +71,22 @@ const SHARES: Kind = ("KQ_SHARE_SEED", cluster::shares::run);
 const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::scenarios::earlier_fetch);
 const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::scenarios::late_answer);
 const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::scenarios::meeting_changes);
-const KINDS: [Kind; 9] =
-    [DATA, GROUPS, QUORUM, CLUSTER, TRANSACTIONS, SHARES, EARLIER_FETCH, LATE_ANSWER, MEETING_CHANGES];
+const RECREATED_TOPIC: Kind = ("KQ_RECREATED_TOPIC_SEED", cluster::scenarios::recreated_topic);
+/// The loss of a majority of the quorum, and its recovery.
+const LOST_QUORUM: Kind = ("KQ_LOST_QUORUM_SEED", cluster::lost_quorum::run);
+const KINDS: [Kind; 11] = [
+    DATA,
+    GROUPS,
+    QUORUM,
+    CLUSTER,
+    TRANSACTIONS,
+    SHARES,
+    EARLIER_FETCH,
+    LATE_ANSWER,
+    MEETING_CHANGES,
+    RECREATED_TOPIC,
+    LOST_QUORUM,
+];
 
 /// Runs one seed. On failure, panics with the command that reproduces it.
 fn run_seed(kind: Kind, seed: u64, telling: Verbosity) -> Summary {
@@ -279,6 +295,23 @@ fn quorum_first_half() {
 #[test]
 fn quorum_last_half() {
     quorum_seeds([2, 3]);
+}
+
+fn scenario_seeds(kind: Kind) {
+    for first in 0..4 {
+        let Some(all) = quarter(kind, first) else { return };
+        assert!(all.acks > 0 && all.crashes > 0, "the simulation made no progress");
+    }
+}
+
+#[test]
+fn a_lost_quorum_is_recovered_with_all_records() {
+    scenario_seeds(LOST_QUORUM);
+}
+
+#[test]
+fn a_recreated_topic_gets_a_leader() {
+    scenario_seeds(RECREATED_TOPIC);
 }
 
 /// Regression seeds outside the default range:

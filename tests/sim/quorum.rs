@@ -264,7 +264,6 @@ impl World {
         let Some((leader, status)) = self.active() else { return Ok(()) };
         let disk = self.nodes[id as usize].disk.id;
         let Some(quorum) = &mut self.nodes[leader as usize].quorum else { return Ok(()) };
-        // A node whose disk was replaced is listed twice for a while.
         let nodes: BTreeSet<NodeId> = status.voters.iter().map(|voter| voter.node).collect();
         let votes = nodes.contains(&id);
         let observer =

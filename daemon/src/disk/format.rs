@@ -3,8 +3,8 @@
 
 use super::RealDisk;
 use super::initial_users;
-use super::lock::{OpenError, refuse_foreign};
-use super::log_dirs::open_one;
+use super::lock::refuse_foreign;
+use super::log_dirs::lock_one;
 use crate::random::Random;
 use kq::log::checkpoint::MetaProperties;
 use kq::meta::InitialCredential;
@@ -53,9 +53,14 @@ pub fn write_with_users(
     if read(dir)?.is_some() {
         return Err(format!("the log directory {} is already formatted", dir.display()));
     }
-    let locked = open_one(dir).map_err(|(OpenError::Unusable(why) | OpenError::Fatal(why))| why)?;
+    let (disk, _lock) = lock_one(dir)?;
     // The users come first, so that a formatted directory always has them.
     initial_users::write(dir, users)?;
+    write_meta(&disk, dir, cluster_id, node_id)
+}
+
+/// Writes the `meta.properties` of a new directory that the caller has locked.
+pub(crate) fn write_meta(disk: &RealDisk, dir: &Path, cluster_id: Uuid, node_id: NodeId) -> Result<(), String> {
     let meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id, directory_id: random_id()? };
-    meta.write(&locked.disk).map_err(|error| format!("{}: {}", dir.display(), error.what))
+    meta.write(disk).map_err(|error| format!("{}: {}", dir.display(), error.what))
 }

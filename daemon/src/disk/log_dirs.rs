@@ -30,6 +30,29 @@ pub struct LogDirs {
     pub locks: Vec<OwnedFd>,
     /// The node that the directories belonged to until this start, if it was another one.
     pub former_node_id: Option<NodeId>,
+    /// Whether the node has run before and has partitions.
+    pub has_partitions: bool,
+    /// The directories whose `meta.properties` has the placeholder for the cluster ID.
+    pub placeholders: Placeholders,
+}
+
+/// Directories that were formatted before their cluster had its ID.
+#[derive(Default)]
+pub struct Placeholders(Vec<(RealDisk, MetaProperties)>);
+
+impl Placeholders {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Stores the cluster ID. After a crash, the next start does so for the remaining directories.
+    pub fn replace(&mut self, cluster_id: &str) -> Result<(), String> {
+        for (disk, meta) in self.0.drain(..).filter(|(_, meta)| meta.cluster_id != cluster_id) {
+            let written = MetaProperties { cluster_id: cluster_id.to_owned(), ..meta }.write(&disk);
+            written.map_err(|error| format!("cannot store the cluster ID: {}", error.what))?;
+        }
+        Ok(())
+    }
 }
 
 impl LogDirs {
@@ -96,9 +119,19 @@ pub fn open_all(
     }
     let former_node_id = former.map(|(_, owner)| owner);
     let has_logs = contents.has_partitions || contents.has_metadata_log;
-    let cluster_id = cluster_id(StoredCluster { id: stored_cluster_id(&dirs, &metas)?, has_logs }, &mut new_id)?;
-    let mut all =
-        LogDirs { cluster_id, loaded: Vec::new(), ids: Vec::new(), unusable, locks: Vec::new(), former_node_id };
+    let placeholder = settings.cluster.new_cluster_id().map(Uuid::to_text);
+    let id = stored_cluster_id(&dirs, &metas, placeholder.as_deref())?;
+    let cluster_id = cluster_id(StoredCluster { id, has_logs }, &mut new_id)?;
+    let mut all = LogDirs {
+        cluster_id,
+        loaded: Vec::new(),
+        ids: Vec::new(),
+        unusable,
+        locks: Vec::new(),
+        former_node_id,
+        has_partitions: has_run && contents.has_partitions,
+        placeholders: Placeholders::default(),
+    };
     for (dir, mut meta) in dirs.into_iter().zip(metas) {
         if let Some(meta) = meta.as_mut().filter(|meta| meta.node_id != settings.node_id) {
             let changed = node_id::change(&dir.disk, meta, settings, new_id()?);
@@ -106,6 +139,14 @@ pub fn open_all(
         }
         let directory_id = meta.as_ref().map_or_else(&mut new_id, |meta| Ok(meta.directory_id))?;
         let new_meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id: settings.node_id, directory_id };
+        if Some(&meta.as_ref().unwrap_or(&new_meta).cluster_id) == placeholder.as_ref() {
+            if meta.is_none() {
+                // Storage would write the file later, possibly after the placeholder has been replaced.
+                new_meta.write(&dir.disk).map_err(|error| format!("{}: {}", dir.path.display(), error.what))?;
+            }
+            let stored = meta.get_or_insert(new_meta.clone());
+            all.placeholders.0.push((dir.disk.clone(), stored.clone()));
+        }
         let loaded = LogDir::load(dir.path, dir.disk, meta.is_none().then_some(new_meta));
         all.loaded.push(loaded.map_err(|error| error.what)?);
         all.ids.push(directory_id);
@@ -114,7 +155,13 @@ pub fn open_all(
     Ok(all)
 }
 
-pub(super) fn open_one(path: &Path) -> Result<LockedDir, OpenError> {
+/// Opens one directory, which is created if it is missing. It stays locked while the descriptor is open.
+pub fn lock_one(path: &Path) -> Result<(RealDisk, OwnedFd), String> {
+    let dir = open_one(path).map_err(|(OpenError::Unusable(why) | OpenError::Fatal(why))| why)?;
+    Ok((dir.disk, dir.lock))
+}
+
+fn open_one(path: &Path) -> Result<LockedDir, OpenError> {
     let unusable =
         |verb: &str, e| OpenError::Unusable(format!("cannot {verb} the log directory {}: {e}", path.display()));
     std::fs::create_dir_all(path).map_err(|e| unusable("create", e))?;
@@ -162,9 +209,19 @@ fn read_meta(dir: &LockedDir) -> Result<Option<MetaProperties>, String> {
     MetaProperties::read(&dir.disk).map_err(|error| format!("{}: {}", dir.path.display(), error.what))
 }
 
-/// The one cluster that all formatted directories belong to.
-fn stored_cluster_id(dirs: &[LockedDir], metas: &[Option<MetaProperties>]) -> Result<Option<Uuid>, String> {
-    let mut ids = dirs.iter().zip(metas).filter_map(|(dir, meta)| Some((&dir.path, &meta.as_ref()?.cluster_id)));
+/// The one cluster that all formatted directories belong to. A directory without logs may still have the placeholder.
+fn stored_cluster_id(
+    dirs: &[LockedDir],
+    metas: &[Option<MetaProperties>],
+    placeholder: Option<&str>,
+) -> Result<Option<Uuid>, String> {
+    let formatted = dirs.iter().zip(metas).filter_map(|(dir, meta)| Some((dir, &meta.as_ref()?.cluster_id)));
+    let has_id = formatted.clone().any(|(_, id)| Some(id.as_str()) != placeholder);
+    let is_outdated = |dir: &LockedDir, id: &str| {
+        let is_empty = |found: node_id::Contents| !found.has_partitions && !found.has_metadata_log;
+        has_id && Some(id) == placeholder && node_id::Contents::of(std::slice::from_ref(dir)).is_ok_and(is_empty)
+    };
+    let mut ids = formatted.filter(|(dir, id)| !is_outdated(dir, id)).map(|(dir, id)| (&dir.path, id));
     let Some((path, id)) = ids.next() else { return Ok(None) };
     if let Some((other_path, other)) = ids.find(|(_, other)| *other != id) {
         let (path, other_path) = (path.display(), other_path.display());

@@ -14,6 +14,6 @@ mod writeback;
 
 pub use initial_users::read_initial_users;
 pub use lock::refuse_foreign;
-pub use log_dirs::{LogDirs, StoredCluster, open_all};
+pub use log_dirs::{LogDirs, Placeholders, StoredCluster, lock_one, open_all};
 pub use real::{RealDisk, RealFile};
 pub use workers::StorageWorkers;

@@ -244,6 +244,8 @@ impl BrokerLifecycle {
         }
         if !self.request_in_flight && self.due <= cx.now {
             match self.epoch {
+                // A registration names the cluster.
+                ..0 if node.metadata.awaits_cluster_id() => self.due = cx.now.saturating_add(FAST_HEARTBEAT_MS),
                 ..0 => self.register(cx, node),
                 _ => self.send_heartbeat(cx, node),
             }

@@ -1,6 +1,7 @@
 //! Drives the replicated metadata log (Raft or ZooKeeper): proposes the controller's records, passes on incoming
 //! messages, and applies committed entries to this node.
 
+mod identity;
 mod monitoring;
 mod observers;
 mod storage;
@@ -18,7 +19,7 @@ use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Effect, Opened, StorageError};
 use crate::meta::Controller;
 use crate::meta::quorum::{
-    BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, Write,
+    BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, Write, epoch_of,
 };
 use crate::meta::{self, Command, Image, MetaLog, Refusal, Reply, SecurityChange, record::BadRecord, record::Record};
 use crate::types::{ConnId, META_LOG};
@@ -35,6 +36,7 @@ const HEARTBEATS_PER_TIMEOUT: i64 = 3;
 #[derive(Debug)]
 pub struct MetadataLog {
     controller: Controller,
+    identity: identity::ClusterIdentity,
     observers: observers::ObserverTransport,
     voter_changes: voters::VoterChanges,
     /// The client request being handled. It is kept because it may have to be forwarded to a new controller.
@@ -97,6 +99,7 @@ impl MetadataLog {
     pub fn new(settings: Arc<BrokerSettings>, seed: [u64; 2]) -> Self {
         MetadataLog {
             controller: Controller::new(settings.node_id, settings, seed),
+            identity: identity::ClusterIdentity::default(),
             observers: observers::ObserverTransport::default(),
             voter_changes: voters::VoterChanges::default(),
             current_request: None,
@@ -202,9 +205,9 @@ impl MetadataLog {
         self.log.as_mut().and_then(MetaLog::quorum)
     }
 
-    /// The state of the quorum's members; `None` while the metadata log is not open.
+    /// The state of the quorum's members, with the term as clients see it; `None` while the metadata log is not open.
     pub fn quorum_status(&self) -> Option<QuorumStatus> {
-        self.log.as_ref().map(MetaLog::status)
+        self.log.as_ref().map(MetaLog::status).map(|status| QuorumStatus { term: epoch_of(status.term), ..status })
     }
 
     /// The index of the next metadata entry to apply.
@@ -431,6 +434,7 @@ impl MetadataLog {
             if leads.is_some() {
                 self.controller.activate(cx.now, cx.image.clone(), self.metadata_end());
                 self.activations += 1;
+                self.record_cluster_id(cx);
                 self.controller.set_elected_at_startup(!cx.status.is_ready());
                 if self.accept_damaged {
                     self.controller.skip_producer_ids(cx.node);

@@ -3,30 +3,14 @@
 use super::MetadataLog;
 use crate::broker::context::StartupState;
 use crate::broker::context::{Cx, Event};
-use crate::event::{Appended, Effect, Level, LogName, Opened, StorageError, Tombstones};
-use crate::log::LogConfig;
+use crate::event::{Appended, Effect, Level, Opened, StorageError, Tombstones};
 use crate::meta::quorum::{self, Quorum, Restored};
 use crate::meta::record::BadRecord;
-use crate::meta::{METADATA_TOPIC, MetaLog};
+use crate::meta::{MetaLog, local_log};
 use crate::types::META_LOG;
 use crate::types::{Millis, Offset, Uuid};
 use std::borrow::Cow;
 use std::sync::Arc;
-
-/// Segment size of the metadata log. Records covered by a snapshot are deleted in whole segments.
-const SEGMENT_BYTES: u32 = 8 << 20;
-
-/// The metadata log has no retention and is only trimmed explicitly.
-pub fn meta_log_config() -> LogConfig {
-    LogConfig {
-        retention_ms: -1,
-        retention_bytes: -1,
-        segment_ms: i64::MAX,
-        segment_bytes: SEGMENT_BYTES,
-        delete: false,
-        ..LogConfig::default()
-    }
-}
 
 /// Range of the exponential backoff after a failed snapshot write, in milliseconds. It starts low because observers get
 /// no updates from a leader without a snapshot.
@@ -42,9 +26,9 @@ impl MetadataLog {
         cx.out.push(Effect::Open {
             log: META_LOG,
             generation: self.generation,
-            name: LogName { topic: METADATA_TOPIC.to_owned(), topic_id: Uuid::ZERO, partition: 0 },
+            name: local_log::name(),
             dir: None,
-            config: Arc::new(meta_log_config()),
+            config: Arc::new(local_log::config()),
             replay: true,
             must_exist: false,
         });
@@ -73,6 +57,7 @@ impl MetadataLog {
             Err(fault) => return self.metadata_failed(cx, fault),
         };
         self.install_quorum(&opened, quorum, &restored);
+        self.introduce_cluster(cx);
         self.stopped_cleanly &= !starts || (!opened.unclean && opened.end > 0);
         match image {
             Some(image) => cx.emit(Event::ImageLoaded(image)),

@@ -40,7 +40,7 @@ use super::security::InitialCredential;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Level;
-use crate::types::{Millis, NodeId, Offset, Partition};
+use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
 use brokers::Session;
 use security::Entropy;
 use std::collections::BTreeMap;
@@ -160,6 +160,12 @@ impl Controller {
     pub fn skip_producer_ids(&mut self, node: NodeId) {
         let next = self.state.next_producer_id().saturating_add(LOST_PRODUCER_IDS);
         self.apply(vec![Record::producer_ids(node, next)]);
+    }
+
+    /// Records the cluster id: the one that the operator has named, or else a random one.
+    pub(crate) fn record_cluster_id(&mut self, named: Option<Uuid>) {
+        let id = named.unwrap_or_else(|| self.new_id());
+        self.apply(vec![Record::cluster_id(id)]);
     }
 
     /// Stops being the active controller. Returns the tokens of the commands that will get no reply.

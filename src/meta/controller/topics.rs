@@ -86,7 +86,7 @@ impl Controller {
             .map_err(|e| Refusal::new(ErrorCode::InvalidConfig, e.to_string()))?;
         room.reserve(self, &partitions)?;
 
-        let id = self.new_topic_id();
+        let id = self.new_id();
         records.push(Record::topic(&topic.name, id));
         records
             .extend(overrides.into_iter().map(|(k, v)| Record::config(ResourceType::Topic, &topic.name, k, Some(v))));
@@ -353,7 +353,7 @@ impl Controller {
     }
 
     /// A random (version 4) id that no topic has and that does not begin with a dash, as in Kafka.
-    fn new_topic_id(&mut self) -> TopicId {
+    pub(super) fn new_id(&mut self) -> TopicId {
         loop {
             let mut id = Uuid::ZERO;
             for (half, bytes) in id.0.chunks_mut(8).enumerate() {

@@ -7,10 +7,10 @@
 //!   leader later replaces the node's old voter with it ([`super::reconfiguration`]).
 //! - If none has entries, they form the cluster. A node that does so tells the others which journals took part. Any of
 //!   those that is still unchanged forms the cluster too.
-//! - If some are unreachable, a majority proceeds without them after a delay. This is unsafe if one voter never
-//!   started, a second has its disk replaced and the third is down, because the first two cannot tell that a cluster
-//!   exists. Starting all voters of a new cluster once rules this out.
+//! - If some are unreachable, a majority proceeds without them after a delay. If those had the only copy of an existing
+//!   cluster's metadata, the result is a second cluster. Its [formation](super::formation) keeps the two apart.
 
+use super::formation::{initial_term, shared_seed};
 use super::message::{Hello, HelloResponse};
 use super::store::{Base, Store, conf};
 use super::voters::{Voter, initial_peer_id, node_of};
@@ -85,14 +85,22 @@ impl Quorum {
         };
     }
 
+    /// Keeps this node from forming a cluster, because its directories show that one exists. Returns whether it might
+    /// have formed one otherwise.
+    pub(crate) fn join_only(&mut self) -> bool {
+        self.bootstrap.take().is_some()
+    }
+
     /// Builds this node's response to a `Hello`.
     pub(super) fn hello_response(&self, to: Peer) -> HelloResponse {
+        // An initial voter that has stopped bootstrapping without forming the cluster knows that one exists.
+        let is_joining = self.config.founders.contains(&self.config.node) && self.bootstrap.is_none() && !self.votes();
         HelloResponse {
             to,
             peer: self.peer,
             directory: self.config.directory,
             address: self.config.address.clone(),
-            empty: self.node.raft.raft_log.last_index() == 0,
+            empty: self.node.raft.raft_log.last_index() == 0 && !is_joining,
             voters: self.voters.clone(),
         }
     }
@@ -192,15 +200,18 @@ impl Quorum {
                 let reported = reported.find(|voter| voter.peer == initial_peer_id(*id)).cloned();
                 return reported.unwrap_or(Voter { peer: initial_peer_id(*id), ..Voter::default() });
             };
-            // A node that has already formed the cluster reports its new peer id, and knows its earlier one itself.
-            let was = if known.peer == initial_peer_id(*id) { 0 } else { known.peer };
+            // A node that has already formed the cluster reports its new peer id, and its earlier one as a voter.
+            let formed = known.voters.iter().find(|voter| voter.peer == known.peer);
+            let was = formed.map_or(known.peer, |voter| voter.was);
             Voter { peer: initial_peer_id(*id), directory: known.directory, address: known.address.clone(), was }
         };
         let voters: Vec<Voter> = self.config.founders.iter().map(voter).collect();
         // The journal may hold an earlier attempt under a different peer id.
         (self.peer, self.base_unwritten) = (initial_peer_id(self.config.node), true);
         let base = Base { voters: voters.clone(), ..Base::default() };
-        let store = Store::new(HardState::default(), conf(&voters, None), base, Vec::new());
+        let formed = others.values().map(|known| &known.voters).find(|voters| !voters.is_empty());
+        let hard = HardState { term: initial_term(shared_seed(formed.unwrap_or(&voters))), ..HardState::default() };
+        let store = Store::new(hard, conf(&voters, None), base, Vec::new());
         self.node = raft_node(&self.config, self.peer, 0, store);
         self.voters = voters;
         self.reset_election_timeout();

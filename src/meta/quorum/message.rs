@@ -91,14 +91,14 @@ pub(super) struct HelloResponse {
     pub peer: Peer,
     pub directory: Uuid,
     pub address: Option<(String, u16)>,
-    /// Whether the sender has no entries, and so knows of no existing cluster.
+    /// Whether the sender knows of no existing cluster.
     pub empty: bool,
     /// The voters known to the sender. Empty if it knows of no cluster.
     pub voters: Vec<Voter>,
 }
 
 /// Encodes and decodes the messages of one cluster.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Codec {
     cluster: i64,
 }
@@ -108,6 +108,11 @@ impl Codec {
         let mut half = [0; 8];
         half.copy_from_slice(&cluster.0[..8]);
         Codec { cluster: i64::from_be_bytes(half) }
+    }
+
+    /// The codec that a message was encoded with.
+    pub fn of(bytes: &[u8]) -> Option<Codec> {
+        Some(Codec { cluster: i64::from_be_bytes(*bytes.get(1..)?.first_chunk()?) })
     }
 
     fn begin(self, kind: i8) -> Writer {

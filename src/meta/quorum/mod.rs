@@ -17,12 +17,14 @@
 
 mod bootstrap;
 mod election_timeout;
+mod formation;
 mod journal;
 mod message;
 mod open;
 mod raft_logging;
 mod ready;
 mod reconfiguration;
+mod recovery;
 mod snapshot_chunks;
 mod store;
 mod voters;
@@ -33,9 +35,12 @@ pub use ready::{Entry, NodeProgress, NotLeader, QuorumConfig, QuorumStatus, Read
 pub use reconfiguration::VoterChangeError;
 pub use voters::{Peer, Voter, node_of};
 
+pub(crate) use formation::{epoch_of, formation_of};
+pub(crate) use recovery::StoredJournal;
+
 use super::record::BadRecord;
 use crate::event::Level;
-use crate::types::{Millis, NodeId};
+use crate::types::{Millis, NodeId, Uuid};
 use bootstrap::Bootstrap;
 use message::{Codec, QuorumMessage};
 use open::raft_node;
@@ -45,6 +50,7 @@ use reconfiguration::Contact;
 use snapshot_chunks::IncomingSnapshot;
 use std::collections::{BTreeMap, VecDeque};
 use store::{Base, Store};
+use voters::Vacancies;
 
 /// The index of an entry in the quorum's log, starting at 1.
 pub type Index = u64;
@@ -55,12 +61,16 @@ pub type Term = u64;
 pub struct Quorum {
     config: QuorumConfig,
     codec: Codec,
+    /// The cluster id that initial voters use until they learn the real one, and whether this node still uses it.
+    placeholder_id: Option<Uuid>,
+    has_placeholder_id: bool,
     /// This node's peer id.
     peer: Peer,
     /// The voters as of the last entry delivered. Empty while the node knows of no cluster.
     voters: Vec<Voter>,
     /// Voters reported by other nodes that are not in the local log yet. One of them may be the leader.
     heard_of: Vec<Voter>,
+    vacancies: Vacancies,
     node: RawNode<Store>,
     tick_ms: i64,
     ticked: Millis,
@@ -216,10 +226,15 @@ impl Quorum {
     /// # Errors
     /// The message is invalid. The state is unchanged in that case.
     pub fn receive(&mut self, now: Millis, bytes: &[u8]) -> Result<Option<NodeId>, BadMessage> {
-        let message = self.codec.decode(bytes)?;
+        let codec = Codec::of(bytes).filter(|codec| self.accepts_cluster(*codec)).unwrap_or(self.codec);
+        let message = codec.decode(bytes)?;
         self.count_time(now);
         let from = node_of(message.sender());
         self.handle_message(message)?;
+        if self.awaits_cluster_id() && from.is_some() && from == self.leader() {
+            // The leader may not know this node's placeholder, which depends on the configuration.
+            self.codec = codec;
+        }
         Ok(from)
     }
 
@@ -273,7 +288,9 @@ impl Quorum {
         let last = self.node.raft.raft_log.last_index();
         // The current leader has every entry that others acknowledge. Entries sent before a crash may have been lost.
         let sent = if self.leads() && self.node.raft.term == message.term { last } else { Index::MAX };
-        message::check(&message, self.peer, last, sent)?;
+        if !self.admit(&message, last, sent)? {
+            return Ok(());
+        }
         if !message.get_snapshot().is_empty() && Base::from_snapshot(message.get_snapshot()).is_none() {
             return Err(BadMessage::new("the snapshot has no valid voter set"));
         }
@@ -342,11 +359,12 @@ impl Quorum {
     }
 
     /// Replaces all entries up to `index`, the last one delivered, with a snapshot. Returns `None` if there are no such
-    /// entries or a snapshot is being installed.
+    /// entries, a snapshot is being installed, or the entries hold a recent vacancy.
     pub fn compact(&mut self, now: Millis, index: Index, data: impl FnOnce() -> Vec<u8>) -> Option<Write> {
         assert!(index <= self.applied(), "a snapshot may only cover delivered entries");
         let busy = self.pending_writes.iter().any(|writing| writing.snapshot.is_some());
-        if busy || index <= self.node.store().base().index {
+        let base = self.node.store().base().index;
+        if busy || index <= base || (base > 0 && self.vacancies.delays_snapshot(index)) {
             return None;
         }
         self.node.mut_store().compact(index, data());
@@ -424,6 +442,7 @@ impl Quorum {
         let installs = snapshot.as_ref().map(|base| SnapshotData { index: base.index, data: base.data.clone() });
         if let Some(base) = snapshot {
             self.voters.clone_from(&base.voters);
+            self.vacancies = Vacancies::default();
             self.clear_reported_voters();
             self.node.mut_store().restart(base);
         }
@@ -436,6 +455,7 @@ impl Quorum {
         for change in committed.iter().filter_map(|entry| voters::change_in(entry).ok().flatten()) {
             self.voters_changed(&change);
         }
+        self.vacancies.apply_all(&committed);
         if let Some(last) = ready.committed.last() {
             self.node.advance_apply_to(last.index);
         }

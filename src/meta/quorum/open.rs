@@ -1,9 +1,10 @@
 //! Restores a quorum node from its journal.
 
 use super::bootstrap::Bootstrap;
+use super::formation::initial_term;
 use super::message::Codec;
 use super::store::{Store, conf};
-use super::voters::{self, PLACEHOLDER_VOTER, initial_peer_id, new_peer_id};
+use super::voters::{self, PLACEHOLDER_VOTER, Vacancies, initial_peer_id, new_peer_id};
 use super::{BadRecord, Index, Peer, Quorum, QuorumConfig, Restored, SnapshotData, Voter, entry, journal, node_of};
 use crate::event::Level;
 use crate::meta::splitmix;
@@ -38,6 +39,9 @@ impl Quorum {
             content.base.voters = vec![Voter { peer: own, ..Voter::default() }];
         }
         let mut state = config.seed;
+        if is_new && begins_alone && !config.alone {
+            content.hard.term = initial_term(config.seed);
+        }
         let peer = match content.peer {
             0 if is_new && !begins_alone => new_peer_id(config.node, splitmix(&mut state)),
             0 => own,
@@ -80,14 +84,19 @@ impl Quorum {
             true => conf(&[Voter { peer: PLACEHOLDER_VOTER, ..Voter::default() }], Some(peer)),
             false => conf(&voters, Some(peer)),
         };
+        let mut vacancies = Vacancies::default();
+        vacancies.apply_all(&content.entries[..(commit - base_index) as usize]);
         let persisted_term = content.hard.term;
         let store = Store::new(content.hard, state, content.base, content.entries);
         let (_, tick_ms) = ticks(&config);
         let mut quorum = Quorum {
             codec: Codec::new(config.cluster),
+            placeholder_id: None,
+            has_placeholder_id: false,
             peer,
             voters,
             heard_of: Vec::new(),
+            vacancies,
             node: raft_node(&config, peer, commit, store),
             tick_ms,
             ticked: now,

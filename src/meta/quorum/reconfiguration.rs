@@ -1,11 +1,14 @@
 //! Quorum membership, managed by the leader: tracks observers, restores the vote of a node whose disk was replaced,
 //! keeps voter information in the log current, and adds and removes voters. Only one change is in progress at a time.
 //!
+//! A voter whose disk was replaced is removed before its new journal is added. In the other order, a quorum of three
+//! would have four voters for a while, and could not lose any of its three nodes.
+//!
 //! Observers are not recorded in the log. Only the leader knows them, and they announce themselves again to a new
 //! leader.
 
 use super::message::Hello;
-use super::voters::{Voter, add_voter_change, remove_voter_change};
+use super::voters::{Voter, add_voter_change, remove_voter_change, vacate_change};
 use super::{NodeProgress, Peer, Quorum, node_of};
 use crate::config::VOTERS_MAX;
 use crate::types::{Millis, NodeId, Uuid};
@@ -74,11 +77,13 @@ impl Quorum {
         }
     }
 
-    /// Whether an observer is waiting for the first snapshot, which is the only way for it to learn the voter set.
+    /// Whether the first snapshot is due. An observer learns the voter set only from a snapshot, and a leader cannot
+    /// take one later without dropping the vacancies from its log.
     pub fn wants_snapshot(&self) -> bool {
         let mut observers = self.contacts.iter().filter(|(_, contact)| contact.hello.is_some());
         let waits = |(peer, _): (&Peer, &Contact)| self.node.raft.prs().get(*peer).is_none();
-        self.leads() && self.node.store().base().index == 0 && observers.any(waits)
+        let is_needed = (self.voters.len() > 1 && self.applied() > 0) || (self.leads() && observers.any(waits));
+        self.node.store().base().index == 0 && is_needed
     }
 
     /// Promotes the observer with this node id and directory id to a voter.
@@ -202,7 +207,7 @@ impl Quorum {
 
     fn wanted_change(&self) -> Option<ConfChange> {
         let replaced = |voter: &Voter| self.voters.iter().any(|other| other.node() == voter.node() && other != voter);
-        // If a node has two voters, remove the one whose journal no longer responds.
+        // A leader of an earlier release adds the new journal first. If a node has two voters, remove the one whose journal no longer responds.
         if let Some(gone) = self.voters.iter().find(|voter| replaced(voter) && self.is_unresponsive(voter.peer)) {
             return Some(remove_voter_change(gone.peer));
         }
@@ -212,19 +217,29 @@ impl Quorum {
             let (directory, address) = (self.config.directory, self.config.address.clone());
             return Some(add_voter_change(&Voter { directory, address, ..own.clone() }));
         }
-        self.contacts.values().filter_map(|contact| contact.hello.as_ref()).find_map(|hello| {
+        let hellos = || self.contacts.values().filter_map(|contact| contact.hello.as_ref());
+        let voters_of = |hello: &Hello| {
+            let node = node_of(hello.peer);
+            self.voters.iter().filter(move |voter| Some(voter.node()) == node)
+        };
+        let is_ready = |hello: &Hello| self.has_caught_up(hello.peer) && !self.is_unresponsive(hello.peer);
+        let addition = hellos().find_map(|hello| {
             let Hello { peer, directory, address, .. } = hello;
             let reported = Voter { peer: *peer, directory: *directory, address: address.clone(), was: 0 };
             if let Some(known) = self.voters.iter().find(|voter| voter.peer == *peer) {
                 let is_new = known.directory != reported.directory || known.address != reported.address;
                 return is_new.then(|| add_voter_change(&Voter { was: known.was, ..reported }));
             }
-            let mut before = self.voters.iter().filter(|voter| voter.node() == reported.node()).peekable();
-            let wanted = match before.peek() {
-                Some(_) => address.is_some() && before.all(|voter| self.is_unresponsive(voter.peer)),
-                None => hello.auto_join && self.voters.len() < VOTERS_MAX,
-            };
-            (wanted && self.has_caught_up(*peer) && !self.is_unresponsive(*peer)).then(|| add_voter_change(&reported))
+            let is_wanted = hello.auto_join || (address.is_some() && self.vacancies.contains(reported.node()));
+            let has_room = voters_of(hello).next().is_none() && self.voters.len() < VOTERS_MAX;
+            (is_wanted && has_room && is_ready(hello)).then(|| add_voter_change(&reported))
+        });
+        addition.or_else(|| {
+            let mut new_journals = hellos().filter(|hello| hello.address.is_some() && is_ready(hello));
+            new_journals.find_map(|hello| {
+                let lost = voters_of(hello).next()?.peer;
+                voters_of(hello).all(|voter| self.is_unresponsive(voter.peer)).then(|| vacate_change(lost))
+            })
         })
     }
 

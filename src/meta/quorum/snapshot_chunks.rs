@@ -1,7 +1,7 @@
 //! Snapshot transfer in chunks of at most [`CHUNK_BYTES`]. The receiver requests each chunk and retries on timeout, so
 //! at most one chunk is in flight per receiver.
 
-use super::message::{BadMessage, ChunkPosition, check};
+use super::message::{BadMessage, ChunkPosition};
 use super::{Index, Peer, Quorum, raft_index_of};
 use crate::types::Millis;
 use raft::eraftpb::{Message, Snapshot};
@@ -54,8 +54,7 @@ impl Quorum {
             )));
         }
         let last = self.node.raft.raft_log.last_index();
-        check(&message, self.peer, last, Index::MAX)?;
-        if message.term < self.node.raft.term {
+        if !self.admit(&message, last, Index::MAX)? || message.term < self.node.raft.term {
             return Ok(());
         }
         let same = |one: &IncomingSnapshot| {

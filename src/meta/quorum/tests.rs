@@ -1,5 +1,7 @@
 //! Tests of the quorum's journal and safety guarantees. The randomized tests are in `tests/sim`.
 
+mod formations;
+
 use super::*;
 use crate::meta::record::{Record, encode_batch};
 use crate::types::Uuid;
@@ -153,6 +155,8 @@ struct Group {
     /// Confirmed leadership checks.
     confirmed: Vec<(NodeId, u64)>,
     notes: Vec<String>,
+    /// Why messages were rejected. Only a test that sets this expects any.
+    rejections: Option<Vec<String>>,
     largest: usize,
 }
 
@@ -160,7 +164,7 @@ impl Group {
     fn new() -> Group {
         let (nodes, stalled, applied) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let (disconnected, confirmed, notes) = (Vec::new(), Vec::new(), Vec::new());
-        Group { now: 0, nodes, disconnected, stalled, applied, confirmed, notes, largest: 0 }
+        Group { now: 0, nodes, disconnected, stalled, applied, confirmed, notes, rejections: None, largest: 0 }
     }
 
     /// Starts a node on its existing journal, or on an empty one.
@@ -206,7 +210,9 @@ impl Group {
             }
             while let Some((to, bytes)) = mail.pop() {
                 if let Some((quorum, _)) = self.nodes.get_mut(&to).filter(|_| !self.disconnected.contains(&to)) {
-                    quorum.receive(self.now, &bytes).expect("a valid message");
+                    if let Err(why) = quorum.receive(self.now, &bytes) {
+                        self.rejections.as_mut().unwrap_or_else(|| panic!("{why}")).push(why.to_string());
+                    }
                     self.drive(to, &mut mail);
                 }
             }
@@ -382,7 +388,7 @@ fn a_leader_is_certain_of_it_only_while_a_majority_hears_it() {
     // A partitioned leader briefly considers itself the leader, but its check is never confirmed.
     group.disconnected = vec![1];
     group.quorum(1).confirm(8);
-    assert_eq!(group.quorum(1).active(), Some(1));
+    assert_eq!(group.quorum(1).active().map(epoch_of), Some(1));
     assert!(group.run(500, |group| group.leader() == Some(2) || group.leader() == Some(3)));
     group.disconnected.clear();
     assert!(!group.run(500, |group| group.confirmed.len() > 1));

@@ -4,11 +4,13 @@
 //! The initial voters are configured before their journals exist, so they use journal number 0. Voter changes are
 //! entries in the quorum's log, one voter at a time.
 
+use super::Index;
 use super::message::BadMessage;
 use crate::types::{NodeId, Uuid};
 use crate::wire::{Reader, WireError, Writer};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
+use std::collections::BTreeMap;
 
 /// The Raft id of a node with one particular journal. 0 means none.
 pub type Peer = u64;
@@ -17,6 +19,10 @@ pub type Peer = u64;
 pub(super) const VOTERS_MAX: usize = 64;
 /// Placeholder voter for a node that does not know its cluster's voters yet.
 pub(super) const PLACEHOLDER_VOTER: Peer = u64::MAX;
+/// The context of a removal that leaves a vacancy. Earlier releases ignore it.
+const VACANCY: &[u8] = b"vacancy";
+/// Number of entries for which a vacancy delays snapshots. After that, a restart may forget it.
+const VACANCY_ENTRIES_MAX: Index = 10_000;
 
 /// A voter, as recorded in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,6 +110,43 @@ pub(super) fn add_voter_change(voter: &Voter) -> ConfChange {
 /// The change that removes a voter.
 pub(super) fn remove_voter_change(peer: Peer) -> ConfChange {
     ConfChange { change_type: ConfChangeType::RemoveNode, node_id: peer, ..ConfChange::default() }
+}
+
+/// The change that removes a voter whose journal is lost, and leaves a vacancy for its node.
+pub(super) fn vacate_change(peer: Peer) -> ConfChange {
+    ConfChange { context: VACANCY.to_vec().into(), ..remove_voter_change(peer) }
+}
+
+/// The nodes that become voters again once they have caught up, each with the entry that removed it. Snapshots do not
+/// hold them, because their format is that of earlier releases.
+#[derive(Debug, Default)]
+pub(super) struct Vacancies(BTreeMap<NodeId, Index>);
+
+impl Vacancies {
+    /// Applies all voter changes in `entries`.
+    pub fn apply_all(&mut self, entries: &[Entry]) {
+        for entry in entries {
+            let Ok(Some(change)) = change_in(entry) else { continue };
+            let node = node_of(change.node_id).expect("the change was validated");
+            match change.change_type == ConfChangeType::RemoveNode && change.context == VACANCY {
+                true => self.0.insert(node, entry.index),
+                false => self.0.remove(&node),
+            };
+        }
+    }
+
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.0.contains_key(&node)
+    }
+
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.0.keys().copied()
+    }
+
+    /// Whether a snapshot at `index` should wait for a vacancy to be filled.
+    pub fn delays_snapshot(&self, index: Index) -> bool {
+        self.0.values().any(|since| index < since + VACANCY_ENTRIES_MAX)
+    }
 }
 
 /// Decodes the voter change in an entry, if it has one.

@@ -140,12 +140,13 @@ impl Cluster {
         }
     }
 
-    /// Whether all replicas were recently in sync and all nodes are running.
+    /// Whether a node may lose data: all replicas were recently in sync and all nodes are running.
     fn is_healthy(&self) -> bool {
         let runs =
             |host: &Host| host.process.as_ref().is_some_and(|process| process.node.is_ready() && !process.stopping);
         let seen = self.invariants.last().is_some_and(|sight| sight.in_sync && sight.asked_at + FRESH_MS > self.now);
-        seen && !self.is_fragile()
+        seen && !self.keeps_disks
+            && !self.is_fragile()
             && !self.hosts.iter().any(|host| host.has_bad_disk)
             && self.hosts.iter().all(|host| runs(host) && host.is_settled() && host.paused_until <= self.now)
     }

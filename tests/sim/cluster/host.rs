@@ -73,6 +73,10 @@ pub struct Host {
     pub accepts_lost_logs: bool,
     /// A disk was full or failed in this incarnation, so a fatal error is allowed.
     pub has_bad_disk: bool,
+    /// A fault has destroyed synced data of this host, so its logs may be found damaged.
+    pub has_lost_data: bool,
+    /// The cluster id in `meta.properties`, once it has replaced the placeholder.
+    pub cluster_id: Option<Uuid>,
     /// Incarnation number, incremented on each stop.
     pub incarnation: u64,
     /// The node's startup settings.
@@ -117,6 +121,8 @@ impl Host {
             loses_mount: false,
             accepts_lost_logs: false,
             has_bad_disk: false,
+            has_lost_data: false,
+            cluster_id: None,
             incarnation: 0,
             settings: None,
         }
@@ -186,7 +192,7 @@ fn settings(id: usize, role: Role, voters: &[usize], tuning: &str) -> BrokerSett
 impl Cluster {
     /// Starts a process unless one is running.
     pub(super) fn start(&mut self, h: usize) {
-        if self.hosts[h].process.is_some() {
+        if self.hosts[h].process.is_some() || self.is_recovering {
             return;
         }
         let id = h + 1;
@@ -201,15 +207,19 @@ impl Cluster {
             })
         });
         self.hosts[h].settings = Some(known.clone());
+        let placeholder = known.cluster.new_cluster_id().filter(|_| self.hosts[h].cluster_id.is_none());
         let mut node = Node::new(NodeConfig {
             settings: known.clone(),
-            cluster_id: Uuid([7; 16]),
+            cluster_id: self.hosts[h].cluster_id.or(placeholder).unwrap_or(Uuid([7; 16])),
             endpoints: match self.hosts[h].role {
                 Role::Controller => Vec::new(),
                 _ => vec![Endpoint { host: format!("node{id}"), port: DATA_PORT }],
             },
             seed: [self.rng.bits(), self.rng.bits()],
         });
+        if placeholder.is_some() {
+            node.mark_cluster_id_as_placeholder();
+        }
         if std::mem::take(&mut self.hosts[h].accepts_lost_logs) {
             node.accept_lost_logs();
         }
@@ -268,6 +278,14 @@ impl Cluster {
         self.summary.crashes += 1;
         self.oracle.trace(|| format!("{} n{} stops: {ending:?}, for {down_ms} ms", self.now, h + 1));
         let had_bad_disk = std::mem::take(&mut self.hosts[h].has_bad_disk);
+        self.hosts[h].has_lost_data |= had_bad_disk || self.hosts[h].is_damaged;
+        if let Some(id) = process.node.cluster_id().and_then(Uuid::from_text) {
+            if *self.cluster_id.get_or_insert(id) != id {
+                self.oracle.violated(format!("n{} has another cluster id than a node before it", h + 1));
+            }
+            // Some stops come before the id is stored.
+            self.hosts[h].cluster_id = self.hosts[h].cluster_id.or((self.hosts[h].incarnation % 2 == 1).then_some(id));
+        }
         if ending == StopKind::Clean {
             let closed = process.store.close(self.now + self.hosts[h].skew_ms, process.node.logs_loaded());
             assert!(closed.is_ok() || had_bad_disk, "{closed:?}");
@@ -283,12 +301,7 @@ impl Cluster {
         // During the shutdown, a topic may have been created that only this node has.
         let is_everywhere = self.hosts.iter().enumerate().all(|(other, host)| other == h || host.is_settled());
         if let Some(first) = self.hosts[h].loses_disks.take().filter(|_| is_everywhere) {
-            for disk in first..self.hosts[h].disks.len() {
-                self.hosts[h].disks[disk] = MemoryDisk::new();
-                self.hosts[h].disk_ids[disk] = new_id(&mut self.rng);
-            }
-            self.lost_disk_at = self.now;
-            self.oracle.trace(|| format!("{} n{} lost its disks from index {first} on", self.now, h + 1));
+            self.replace_disks(h, first);
         }
         if std::mem::take(&mut self.hosts[h].is_damaged) {
             for disk in &self.hosts[h].disks {
@@ -302,6 +315,17 @@ impl Cluster {
         self.disconnect_zk(h, ending == StopKind::Clean);
         self.hang_up_all(h, ending);
         self.at(self.now + down_ms, Event::Start { host: h });
+    }
+
+    /// Replaces a stopped host's disks from index `first` on with empty ones.
+    pub(super) fn replace_disks(&mut self, h: usize, first: usize) {
+        for disk in first..self.hosts[h].disks.len() {
+            self.hosts[h].disks[disk] = MemoryDisk::new();
+            self.hosts[h].disk_ids[disk] = new_id(&mut self.rng);
+        }
+        self.hosts[h].cluster_id = self.hosts[h].cluster_id.filter(|_| first > 0);
+        self.lost_disk_at = self.now;
+        self.oracle.trace(|| format!("{} n{} lost its disks from index {first} on", self.now, h + 1));
     }
 
     /// Requests a controlled shutdown, like SIGTERM.
@@ -414,6 +438,7 @@ impl Cluster {
     /// Delivers storage's inputs to the node, and schedules its jobs.
     fn after_step(&mut self, h: usize) {
         loop {
+            let is_intact = !self.hosts[h].has_lost_data && !self.hosts[h].has_bad_disk;
             let Host { process: Some(process), incarnation: life, skew_ms, .. } = &mut self.hosts[h] else { return };
             let (life, now) = (*life, self.now + *skew_ms);
             process.store.set_ready(process.node.is_ready());
@@ -427,6 +452,10 @@ impl Cluster {
             let (is_done, mut effects, mut failed) = (inputs.is_empty(), Vec::new(), Vec::new());
             for input in inputs {
                 self.oracle.trace(|| format!("{} n{} {input:?}", self.now, h + 1));
+                if is_intact && matches!(&input, Input::Opened { result: Ok(opened), .. } if opened.damaged) {
+                    // With all replicas reported as damaged, the partition would have no leader.
+                    self.oracle.violated(format!("n{} takes an intact log for damaged: {input:?}", h + 1));
+                }
                 if let Input::DirFailed { dir } = input {
                     failed.extend(process.store.partitions_in(dir));
                 }

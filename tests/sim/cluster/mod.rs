@@ -11,6 +11,7 @@ mod faults;
 mod final_checks;
 mod host;
 mod invariants;
+pub mod lost_quorum;
 mod net;
 mod observer;
 mod quorum_admin;
@@ -35,7 +36,7 @@ use faults::{Cut, NodeFault};
 use host::{Host, Role};
 use invariants::InvariantChecker;
 use kq::event::{Input, ZkEvent, ZkRequest};
-use kq::types::Millis;
+use kq::types::{Millis, Uuid};
 use net::{Conn, Direction, Links, Packet};
 use observer::Observer;
 use quorum_admin::QuorumAdmin;
@@ -104,6 +105,12 @@ pub struct Cluster {
     /// A fault is injected at one in this many critical points. 0 disables this.
     critical_fault_one_in: i64,
     next_critical_fault_at: Millis,
+    /// No disk is replaced or corrupted by a random fault.
+    keeps_disks: bool,
+    /// The operator keeps all nodes stopped.
+    is_recovering: bool,
+    /// The cluster id that a node has reported.
+    cluster_id: Option<Uuid>,
     /// Time of the last disk loss.
     lost_disk_at: Millis,
     clients: Vec<ClientConn>,
@@ -256,6 +263,9 @@ impl Cluster {
             cuts: BTreeMap::new(),
             profile: FaultProfile::of(0),
             next_critical_fault_at: 0,
+            keeps_disks: false,
+            is_recovering: false,
+            cluster_id: None,
             lost_disk_at: 0,
             clients: seats,
             topics,

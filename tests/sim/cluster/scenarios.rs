@@ -4,11 +4,11 @@
 
 use super::client_conn::{AnyClient, ClientConn, Stage};
 use super::config_admin::ConfigAdmin;
-use super::faults::both_ways;
+use super::faults::{NodeFault, both_ways};
 use super::host::{Role, StopKind};
 use super::observer::Observer;
 use super::reassigner::Reassigner;
-use super::{Cluster, run_scenario, topic};
+use super::{Cluster, Event, run_scenario, topic};
 use crate::admin::Admin;
 use crate::consumer::Consumer;
 use crate::oracle::Cleanup;
@@ -108,6 +108,32 @@ pub fn meeting_changes(seed: u64, telling: Verbosity) -> Result<Summary, String>
             |seat: &ClientConn| matches!(&seat.client, AnyClient::ConfigAdmin(tuner) if tuner.rounds >= ROUNDS);
         if !cluster.advance_until(STEP_MS_MAX, |cluster| cluster.clients.iter().any(is_done)) {
             cluster.oracle.violated("the config client makes no progress".to_owned());
+        }
+    })
+}
+
+/// Brokers are killed again and again while a topic is deleted and created, so that they miss deletions and stop while
+/// they replace its logs. The controllers stay up. Each new partition must get a leader.
+pub fn recreated_topic(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    let clients = vec![
+        AnyClient::Admin(Admin::of_cluster()),
+        AnyClient::Observer(Observer::default()),
+        AnyClient::Producer(Producer::plain(2, 1, 0, -1)),
+        AnyClient::Consumer(Consumer::for_cluster(1, 0)),
+    ];
+    let roles = [[Role::Broker; NODES], [Role::Controller; NODES]].concat();
+    let topics = (0..2).map(|index| topic(index, 1, Cleanup::Delete)).collect();
+    run_scenario(Cluster::with(Rng::new(seed), &roles, topics, clients), verbosity, |cluster| {
+        cluster.begin();
+        for _ in 0..12 {
+            // Wait for a deletion, which the admin client follows with a creation.
+            cluster.advance_until(STEP_MS_MAX, |cluster| cluster.topics[1].id.is_some());
+            cluster.advance_until(STEP_MS_MAX, |cluster| cluster.topics[1].id.is_none());
+            for host in (0..NODES).chain(0..NODES) {
+                let ending = if cluster.rng.one_in(2) { StopKind::PowerCut } else { StopKind::Kill };
+                let at = cluster.now + cluster.rng.below(80);
+                cluster.at(at, Event::NodeFault { host, blow: NodeFault::Crash(ending) });
+            }
         }
     })
 }

@@ -1,0 +1,25 @@
+//! The name and the settings of the log that holds a node's copy of the metadata.
+
+use super::METADATA_TOPIC;
+use crate::event::LogName;
+use crate::log::LogConfig;
+use crate::types::Uuid;
+
+/// Records covered by a snapshot are deleted in whole segments.
+const SEGMENT_BYTES: u32 = 8 << 20;
+
+pub(crate) fn name() -> LogName {
+    LogName { topic: METADATA_TOPIC.to_owned(), topic_id: Uuid::ZERO, partition: 0 }
+}
+
+/// The log has no retention and is only trimmed explicitly.
+pub(crate) fn config() -> LogConfig {
+    LogConfig {
+        retention_ms: -1,
+        retention_bytes: -1,
+        segment_ms: i64::MAX,
+        segment_bytes: SEGMENT_BYTES,
+        delete: false,
+        ..LogConfig::default()
+    }
+}

@@ -1,0 +1,170 @@
+//! Recovery from the loss of a majority of the quorum, on stopped nodes.
+//!
+//! One node becomes the only voter of a new formation, from the latest surviving metadata. The other survivors drop
+//! their metadata and fetch it from that node. The lost voters may have committed changes that no survivor has, so the
+//! recovered metadata trusts no leader and no ISR, and skips every number that those changes may have used.
+
+use super::quorum::{StoredJournal, epoch_of, formation_of};
+use super::record::{PartitionRecord, Record, decode_log, encode_batch};
+use super::{Image, NO_LEADER, directory, local_log};
+use crate::log::offline::{read_valid_batches, restart_with};
+use crate::log::{Disk, DiskResult};
+use crate::record::batches;
+use crate::types::{Epoch, Millis, NodeId, Uuid};
+
+/// Leader epochs and partition epochs to skip. This exceeds what the lost changes can have used.
+const LOST_EPOCHS: Epoch = 1_000_000;
+/// Producer ids and broker epochs to skip.
+const LOST_IDS: i64 = 1 << 32;
+/// Skipped numbers are also at least the time since the start of 2026, in seconds for epochs and in microseconds for
+/// ids. A second recovery from older metadata therefore does not repeat the numbers of the first.
+const CLOCK_ORIGIN_MS: Millis = 1_767_225_600_000;
+
+/// The state of one node's metadata log. Within a cluster, the latest has the greatest formation, term and index.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MetadataSummary {
+    pub cluster_id: Uuid,
+    /// Tells apart the quorums that one cluster id has had. A recovery raises it.
+    pub formation: u64,
+    /// The term of the last entry, within the formation.
+    pub term: u64,
+    /// The index of the last entry.
+    pub index: u64,
+    /// When the node last wrote to the log.
+    pub written_ms: Millis,
+    /// The voters, including those that get their vote back when they return.
+    pub voters: Vec<NodeId>,
+    /// The result of all entries, committed or not.
+    pub image: Image,
+}
+
+/// The metadata that a node has stored.
+pub struct StoredMetadata {
+    journal: StoredJournal,
+    summary: MetadataSummary,
+}
+
+/// The node that a recovery runs on.
+#[derive(Clone, Copy, Debug)]
+pub struct RecoveringNode {
+    pub id: NodeId,
+    /// The id of the log directory that holds its metadata log.
+    pub directory: Uuid,
+    /// The wall-clock time.
+    pub now: Millis,
+    /// Unpredictable bits.
+    pub seed: u64,
+}
+
+impl StoredMetadata {
+    /// Reads the metadata log of a log directory of cluster `cluster_id`, without changing it. Returns `None` if there
+    /// is no such log or it has no entries.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn read<D: Disk>(disk: &D, cluster_id: Uuid) -> Result<Option<StoredMetadata>, String> {
+        let journal = read_valid_batches(disk, &local_log::name()).map_err(|error| error.what)?;
+        StoredMetadata::decode(&journal, Some(cluster_id))
+    }
+
+    /// Decodes the result of [`StoredMetadata::export`].
+    ///
+    /// # Errors
+    /// The bytes are not a whole export.
+    pub fn import(bytes: &[u8]) -> Result<StoredMetadata, String> {
+        let mut all = batches(bytes);
+        let is_whole = all.next().is_some_and(|batch| batch.is_ok()) && all.rest().is_empty();
+        let decoded = if is_whole { StoredMetadata::decode(bytes, None)? } else { None };
+        decoded.ok_or_else(|| "it is not a complete export of metadata".to_owned())
+    }
+
+    fn decode(bytes: &[u8], cluster_id: Option<Uuid>) -> Result<Option<StoredMetadata>, String> {
+        let Some(journal) = StoredJournal::read(bytes).map_err(|error| error.to_string())? else { return Ok(None) };
+        let mut image = Image::default();
+        decode_log(&journal.data).map_err(|error| error.to_string())?.iter().for_each(|record| image.replay(record));
+        let Some(cluster_id) = image.cluster_id().or(cluster_id) else { return Ok(None) };
+        image.replay(&Record::cluster_id(cluster_id));
+        let summary = MetadataSummary {
+            cluster_id,
+            formation: formation_of(journal.term),
+            term: epoch_of(journal.term),
+            index: journal.index,
+            written_ms: batches(bytes).map_while(Result::ok).last().map_or(0, |(header, _)| header.max_timestamp),
+            voters: journal.voter_ids(),
+            image,
+        };
+        Ok(Some(StoredMetadata { journal, summary }))
+    }
+
+    pub fn summary(&self) -> &MetadataSummary {
+        &self.summary
+    }
+
+    /// The metadata as one record batch, with the cluster id.
+    pub fn export(&self) -> Vec<u8> {
+        let at = self.summary.written_ms;
+        self.journal.compacted(at, encode_batch(at, &self.summary.image.records()))
+    }
+
+    /// Makes `node` the only voter, with this metadata. `disk` is its first log directory. Each partition will be led
+    /// by the replica with the most data among those of `survivors`.
+    ///
+    /// # Errors
+    /// Any disk error.
+    pub fn rebuild_quorum<D: Disk>(&self, disk: &D, node: RecoveringNode, survivors: &[NodeId]) -> DiskResult<()> {
+        let data = encode_batch(node.now, &recovered_records(&self.summary.image, survivors, node.now));
+        let journal = self.journal.recovered(node.now, node.id, node.directory, node.seed, data);
+        restart_with(disk, &local_log::name(), local_log::config(), &journal, node.now)
+    }
+}
+
+/// Drops the metadata of `node`, which will fetch it from the quorum that `voter` has rebuilt. Its partitions stay.
+///
+/// # Errors
+/// Any disk error.
+pub fn rejoin_quorum<D: Disk>(disk: &D, node: RecoveringNode, voter: NodeId) -> DiskResult<()> {
+    let journal = StoredJournal::rejoining(node.now, node.id, voter, node.seed);
+    restart_with(disk, &local_log::name(), local_log::config(), &journal, node.now)
+}
+
+/// The snapshot of `image` after a recovery.
+fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<Record> {
+    let elapsed_ms = now.saturating_sub(CLOCK_ORIGIN_MS).max(0);
+    let skip_ids = |last: i64| last.max(elapsed_ms.saturating_mul(1000).min(i64::MAX / 2)).saturating_add(LOST_IDS);
+    let epoch_min = Epoch::try_from(elapsed_ms / 1000).unwrap_or(Epoch::MAX).min(Epoch::MAX / 2);
+    let mut records = image.records();
+    for record in &mut records {
+        match record {
+            Record::RegisterBroker(broker) => (broker.fenced, broker.in_controlled_shutdown) = (true, false),
+            Record::Partition(partition) => {
+                for epoch in [&mut partition.leader_epoch, &mut partition.partition_epoch] {
+                    *epoch = epoch_min.max(*epoch).saturating_add(LOST_EPOCHS);
+                }
+                await_survivors(partition, survivors);
+            }
+            _ => {}
+        }
+    }
+    records.push(Record::unregister(-1, skip_ids(image.last_broker_epoch())));
+    records.push(Record::producer_ids(-1, skip_ids(image.next_producer_id())));
+    records
+}
+
+/// Leaves a partition without a leader until its surviving replicas have reported their logs. They become its last known
+/// ELR, as in the unclean recovery of KIP-966.
+fn await_survivors(partition: &mut PartitionRecord, survivors: &[NodeId]) {
+    partition.leader = NO_LEADER;
+    let surviving: Vec<NodeId> = partition.replicas.iter().copied().filter(|id| survivors.contains(id)).collect();
+    // A sole replica has every record. Without a survivor, the rules for lost log directories apply.
+    if partition.replicas.len() == 1 || surviving.is_empty() {
+        return;
+    }
+    for (id, dir) in partition.replicas.iter().zip(&mut partition.directories) {
+        // Without a directory id, the controller could not tell that the replica has lost its data.
+        if !surviving.contains(id) && !directory::is_known(*dir) {
+            *dir = directory::LOST;
+        }
+    }
+    (partition.isr, partition.eligible_leader_replicas, partition.last_known_elr) = (Vec::new(), None, Some(surviving));
+}
