@@ -16,6 +16,7 @@ use super::{
     Api, Row, ServedBy, Visitor, alter_partition, api_versions, authenticate, delete_topics, envelope, find, handle,
     produce, throttle, visit,
 };
+use crate::broker::security::Quoted;
 use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo, cx};
 use crate::event::{Effect, Level, Peer};
 use crate::types::{ConnId, Millis};
@@ -180,10 +181,8 @@ fn admit(
     if for_nodes && !row.is_for_nodes() {
         return Err(format!("{} is not supported on a controller listener", row.name));
     }
-    // ZooKeeper mode has no controller listener. Brokers reach the controller on the inter-broker listener, which
-    // clients may also use.
-    if !for_nodes && !row.is_for_clients() && !broker.state.settings.is_shared_with_nodes(listener) {
-        return Err(format!("{} is an internal API and is not supported on a client listener", row.name));
+    if !for_nodes && !row.is_for_clients() {
+        admit_internal(broker, frame, row)?;
     }
     if for_nodes && key == api_versions::ApiVersions::KEY {
         broker.connections.mark_controller_client(frame.conn);
@@ -206,6 +205,31 @@ fn admit(
     }
     let (min, max) = row.served;
     Err(format!("{} version {version} is not supported (supported versions: {min} to {max})", row.name))
+}
+
+/// Checks that an internal API is served on a listener that is not a controller's.
+///
+/// ZooKeeper mode has no controller listener, so brokers reach the controller on the inter-broker listener. While a
+/// rolling restart changes that listener, they arrive on another one. An Envelope names any principal, and a
+/// registration makes the other brokers log in at any address, so there CLUSTER_ACTION is not enough: the sender must
+/// be a super user, who gains nothing.
+fn admit_internal(broker: &Broker, frame: Frame<'_>, row: &Row) -> Result<(), String> {
+    let (settings, listener) = (&broker.state.settings, frame.peer.listener);
+    let refusal = || format!("{} is an internal API and is not supported on a client listener", row.name);
+    if !settings.is_shared_with_nodes(listener) {
+        return Err(refusal());
+    }
+    let principal = broker.security.sessions.principal(frame.conn).as_str();
+    let is_super_user =
+        settings.security.authorizer.as_ref().is_some_and(|authorizer| authorizer.super_users.contains(principal));
+    if listener == settings.cluster.inter_broker_listener || is_super_user {
+        return Ok(());
+    }
+    Err(format!(
+        "{} (hint: if {} is a broker, add it to super.users while the inter-broker listener changes)",
+        refusal(),
+        Quoted(principal)
+    ))
 }
 
 fn decode<'a>(broker: &Broker, frame: Frame<'a>, row: &'static Row, to: ReplyTo) -> Result<Request<'a>, String> {

@@ -100,9 +100,7 @@ def test_every_node_refuses_a_principal_without_rights(cluster):
         with node.connect() as admin:
             cluster.eventually("the node knows the topic", lambda admin=admin: admin.ok(
                 "Metadata", Topics=[{"Name": denials.TOPIC}], AllowAutoTopicCreation=False))
-        # Without a controller listener, the internal APIs are served on every listener.
-        served = {row.api: row for row in internal if cluster.zookeeper}
-        differences = denials.differences(node, login("nobody"), [served.get(row.api, row) for row in table])
+        differences = denials.differences(node, login("nobody"), table)
         if cluster.zookeeper:
             differences += denials.differences(node, login("nobody", "INTERNAL"), internal)
         else:

@@ -16,6 +16,7 @@ mod foreign_data;
 mod group_configs;
 mod groups;
 mod hostile;
+mod internal_apis;
 mod limits;
 mod lost_quorum;
 mod network_threads;
