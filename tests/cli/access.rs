@@ -191,3 +191,49 @@ fn acls_are_added_explained_and_removed() {
         "#]],
     );
 }
+
+#[test]
+fn a_rule_that_would_match_nobody_is_refused() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    check_on(
+        &start_kqd("access-unmatched", &[authorizer, "super.users=User:ANONYMOUS"]),
+        "acl add a:b --deny --operation write -t orders
+         acl check a:b --operation write -t orders
+         acl add alice --deny --operation write -t orders --host 0.0.0.0
+         acl add alice --deny --operation write -t orders,billing
+         quota set --user User:alice producer_byte_rate=1
+         quota set --user * producer_byte_rate=1
+         ~ acl add User:a:b --deny --operation write -t orders
+         acl list",
+        expect![[r#"
+            $ kq acl add a:b --deny --operation write -t orders
+            ! error: a:b matches no client: its type is not User
+            !   hint:  for a user whose name has a colon, write User:a:b
+            exit 2
+            $ kq acl check a:b --operation write -t orders
+            ! error: a:b matches no client: its type is not User
+            !   hint:  for a user whose name has a colon, write User:a:b
+            exit 2
+            $ kq acl add alice --deny --operation write -t orders --host 0.0.0.0
+            ! error: no client has the address 0.0.0.0
+            !   hint:  omit --host to match all addresses
+            exit 2
+            $ kq acl add alice --deny --operation write -t orders,billing
+            ! error: orders,billing matches no topic
+            !   hint:  a topic's name has only letters, digits, '.', '_' and '-'; repeat --topic for several
+            exit 2
+            $ kq quota set --user User:alice producer_byte_rate=1
+            ! error: --user User:alice is not a user's name
+            !   hint:  give the name without the principal type: --user alice
+            exit 2
+            $ kq quota set --user * producer_byte_rate=1
+            ! error: --user * is not a user's name
+            !   hint:  use --default-user for each user that has no quota of its own
+            exit 2
+            $ kq acl list
+            PRINCIPAL  PERMISSION  OPERATION  RESOURCE-TYPE  RESOURCE  PATTERN  HOST
+            User:a:b   DENY        WRITE      TOPIC          orders    LITERAL  *
+            exit 0
+        "#]],
+    );
+}

@@ -4,6 +4,7 @@ use super::security::{SECURITY_PROTOCOL_MISMATCH, handshake_failure, unauthentic
 use super::{DISCONNECTED, Settings, Stream, UNREACHABLE, probe};
 use crate::output::failure::Failure;
 use kq::api::Api;
+use kq::api::transfer_quorum_leader::TransferQuorumLeader;
 use kq::client::{Connection, Handshake, Login, LoginStep, Response, frame_length};
 use rustls::ClientConnection;
 use std::collections::VecDeque;
@@ -86,6 +87,11 @@ impl Link {
     /// Returns the protocol state: the broker's API versions and the requests in flight.
     pub fn connection(&self) -> &Connection {
         &self.connection
+    }
+
+    /// Detects kqd by TransferQuorumLeader, an API that only kqd supports.
+    pub fn is_kqd(&self) -> bool {
+        self.connection.version_of::<TransferQuorumLeader>().is_ok()
     }
 
     /// Appends a request to the send buffer. [`Link::flush`] or [`Link::receive`] sends it.

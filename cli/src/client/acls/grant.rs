@@ -1,6 +1,7 @@
 //! Turns principals, resources and operations, as users state them, into ACLs.
 
 use crate::output::failure::Failure;
+use kq::config::excerpt;
 use kq::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind, WILDCARD};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -72,12 +73,21 @@ impl Grant {
     pub fn acls(&self) -> Result<BTreeSet<Acl>, Failure> {
         require_resource(&self.resources)?;
         let hosts = if self.hosts.is_empty() { vec![WILDCARD.to_owned()] } else { self.hosts.clone() };
+        if let Some(host) = hosts.iter().find(|host| !is_client_host(host)) {
+            return Err(
+                Failure::usage(format!("no client has the address {host}")).hint("omit --host to match all addresses")
+            );
+        }
         let mut acls = BTreeSet::new();
         for (kind, name) in &self.resources {
             let (kind, pattern, permission) = (*kind, self.pattern(*kind), self.permission);
             if name.contains('*') && (name != WILDCARD || pattern == PatternType::Prefixed) {
                 return Err(Failure::usage(format!("{name}: * is a wildcard only as a whole name without --prefixed"))
                     .hint("for all names that begin with a text, give that text and --prefixed"));
+            }
+            if !is_possible_name(kind, name) {
+                return Err(Failure::usage(format!("{} matches no topic", excerpt(name)))
+                    .hint("a topic's name has only letters, digits, '.', '_' and '-'; repeat --topic for several"));
             }
             for operation in self.operations.checked_on(kind)? {
                 for principal in &self.principals {
@@ -125,7 +135,35 @@ pub fn require_resource(resources: &[(ResourceKind, String)]) -> Result<(), Fail
     Ok(())
 }
 
-/// Parses a principal. A name without a type is a user's.
+/// Whether a principal has the only type that brokers assign without a plugin.
+pub fn is_user(principal: &str) -> bool {
+    principal.starts_with("User:")
+}
+
+/// Why kqd applies an ACL to no request, if that is so. Other tools store such ACLs without complaint.
+pub fn why_unmatched(acl: &Acl) -> Option<&'static str> {
+    if !is_user(&acl.principal) {
+        Some("the principal's type is not User")
+    } else if !is_client_host(&acl.host) {
+        Some("the host is not a client's IP address")
+    } else if !is_possible_name(acl.kind, &acl.name) {
+        Some("no topic can have this name")
+    } else {
+        None
+    }
+}
+
+fn is_client_host(host: &str) -> bool {
+    host == WILDCARD || host.parse::<IpAddr>().is_ok_and(|ip| !ip.is_unspecified() && !ip.is_multicast())
+}
+
+/// Whether a resource's name or prefix can match. Only the names of topics are restricted.
+fn is_possible_name(kind: ResourceKind, name: &str) -> bool {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
+    kind != ResourceKind::Topic || name == WILDCARD || name.bytes().all(is_legal)
+}
+
+/// Parses a principal. A name without a colon is a user's.
 ///
 /// # Errors
 /// The name is empty, or the type is a misspelled `User`, which would match no principal.
@@ -180,5 +218,31 @@ mod tests {
         assert_eq!(parse_host("::1").unwrap(), "0:0:0:0:0:0:0:1");
         assert_eq!(parse_host("::ffff:192.0.2.1").unwrap(), "192.0.2.1");
         assert!(["localhost", "192.0.2.0/24"].iter().all(|text| parse_host(text).is_err()));
+    }
+
+    #[test]
+    fn stored_acls_that_match_no_request_are_recognized() {
+        for (principal, host, name, is_unmatched) in [
+            ("User:a:b", "*", "*", false),
+            ("User:*", "0:0:0:0:0:0:0:1", "a.b_c-1", false),
+            ("a:b", "*", "t", true),
+            ("user:a", "*", "t", true),
+            ("User:a", "localhost", "t", true),
+            ("User:a", "192.0.2.0/24", "t", true),
+            ("User:a", "0.0.0.0", "t", true),
+            ("User:a", "*", "t,u", true),
+            ("User:a", "*", "t*", true),
+        ] {
+            let acl = Acl {
+                kind: ResourceKind::Topic,
+                pattern: PatternType::Literal,
+                name: name.to_owned(),
+                principal: principal.to_owned(),
+                host: host.to_owned(),
+                operation: Operation::Read,
+                permission: Permission::Deny,
+            };
+            assert_eq!(why_unmatched(&acl).is_some(), is_unmatched, "{acl}");
+        }
     }
 }

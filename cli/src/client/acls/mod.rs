@@ -10,12 +10,30 @@ use crate::output::failure::Failure;
 use kq::api::create_acls::{AclCreation, CreateAcls, CreateAclsRequest};
 use kq::api::delete_acls::{DeleteAcls, DeleteAclsFilter, DeleteAclsRequest};
 use kq::api::describe_acls::{DescribeAcls, DescribeAclsRequest};
+use kq::config::excerpt;
 use kq::security::acl::{ANY, Acl, AclFilter, MATCH, Operation, PatternFilter, PatternType, Permission, ResourceKind};
 
 /// Maximum number of ACLs or filters in one request. A controller makes at most 10,000 changes per request.
 const ITEMS_PER_REQUEST_MAX: usize = 1000;
 
 impl Kafka {
+    /// Checks that a client can have this principal. Apache Kafka can be extended with other types than `User`, so
+    /// there the result is a warning.
+    ///
+    /// # Errors
+    /// A usage failure if no client can have it, or those of [`Kafka::link`].
+    pub fn check_principal(&mut self, principal: &str) -> Result<Option<String>, Failure> {
+        if grant::is_user(principal) {
+            return Ok(None);
+        }
+        let principal = excerpt(principal);
+        let hint = format!("for a user whose name has a colon, write User:{principal}");
+        if self.link(To::Any)?.is_kqd() {
+            return Err(Failure::usage(format!("{principal} matches no client: its type is not User")).hint(hint));
+        }
+        Ok(Some(format!("{principal} matches no client unless a plugin adds its type; {hint}")))
+    }
+
     /// Returns the ACLs that match a filter, sorted.
     ///
     /// # Errors

@@ -36,6 +36,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.warn("without --group, these ACLs do not let the consumer join a group or commit offsets");
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    for principal in &grant.principals {
+        if let Some(warning) = kafka.check_principal(principal)? {
+            ui.warn(warning);
+        }
+    }
     let existing = kafka.list_acls(To::Any, &AclFilter::default())?;
     let is_new = |acl: &Acl| existing.binary_search(acl).is_err();
     let result = if args.dry_run {

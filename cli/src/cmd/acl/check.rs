@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
          kq acl check bob --consumer --topic orders --group billing --host 192.0.2.7\n  \
          kq acl check alice --operation alter --kafka-cluster")]
 pub struct Args {
-    /// A user's name, or TYPE:NAME
+    /// A user's name, or TYPE:NAME. A name with a colon needs the type: User:a:b
     #[arg(value_name = "PRINCIPAL", value_parser = parse_principal)]
     principal: String,
     #[command(flatten)]
@@ -63,7 +63,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             requests.push(Request { principal, host, operation, kind: *kind, name });
         }
     }
-    let policy = Policy::read(&mut ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?)?;
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    if let Some(warning) = kafka.check_principal(&args.principal)? {
+        ui.warn(warning);
+    }
+    let policy = Policy::read(&mut kafka)?;
     let mut rows = Vec::new();
     for request in requests {
         let Request { operation, kind, name, .. } = request;

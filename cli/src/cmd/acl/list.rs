@@ -3,7 +3,7 @@
 use super::{COLUMNS, ResourceArgs, Row};
 use crate::args::CommonArgs;
 use crate::client::To;
-use crate::client::acls::grant::parse_principal;
+use crate::client::acls::grant::{parse_principal, why_unmatched};
 use crate::cmd::Ctx;
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -40,6 +40,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let rows: Vec<Row> = acls.into_iter().map(|acl| Row { acl, result: "exists" }).collect();
     ui.rows(columns, &rows)?;
+    if kafka.link(To::Any)?.is_kqd() {
+        ui.flush()?;
+        for Row { acl, .. } in &rows {
+            if let Some(why) = why_unmatched(acl) {
+                ui.warn(format!("{acl} has no effect: {why}"));
+            }
+        }
+    }
     if rows.is_empty() && ui.is_for_people() {
         ui.note("no ACLs found");
     }

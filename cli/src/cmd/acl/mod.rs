@@ -83,7 +83,7 @@ impl OperationArgs {
 
 #[derive(clap::Args, Debug)]
 struct GrantArgs {
-    /// A user's name, TYPE:NAME, or '*' for all users
+    /// A user's name, TYPE:NAME, or '*' for all users. A name with a colon needs the type: User:a:b
     #[arg(required = true, value_name = "PRINCIPAL", value_parser = parse_principal)]
     principals: Vec<String>,
     #[command(flatten)]

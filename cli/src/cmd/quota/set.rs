@@ -35,6 +35,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let entity = args.entity.require()?;
+    check_user(args.entity.user.as_deref().unwrap_or_default())?;
     let result = if args.dry_run { "valid" } else { "set" };
     let (mut changes, mut rows) = (Vec::new(), Vec::new());
     for text in &args.limits {
@@ -48,4 +49,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.alter_quotas(Bootstrap::Brokers, &entity, &changes, args.dry_run)?;
     ui.rows(COLUMNS, &rows)
+}
+
+/// Refuses the two spellings of `kq acl` that would select no user here.
+fn check_user(user: &str) -> Result<(), Failure> {
+    let hint = match user.strip_prefix("User:").unwrap_or(user) {
+        "*" => "use --default-user for each user that has no quota of its own".to_owned(),
+        name if name != user => format!("give the name without the principal type: --user {name}"),
+        _ => return Ok(()),
+    };
+    Err(Failure::usage(format!("--user {user} is not a user's name")).hint(hint))
 }
