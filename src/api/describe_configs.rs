@@ -10,7 +10,7 @@ use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Refusal, ResourceType};
-use crate::wire::Str;
+use crate::wire::{STRING_BYTES_MAX, Str};
 use std::collections::BTreeSet;
 
 pub enum DescribeConfigs {}
@@ -176,18 +176,22 @@ fn cluster_wide(mut setting: Described, cluster: &crate::meta::Overrides) -> Opt
     Some(setting)
 }
 
+/// A value from the configuration file can be too long for the protocol. It is hidden like a secret, so that the other
+/// settings can still be read.
 fn one(setting: Described, synonyms: bool, docs: bool) -> DescribeConfigsResourceResult<'static> {
+    let fits = |value: &String| value.len() <= STRING_BYTES_MAX;
+    let is_sensitive = setting.sensitive || !setting.value.iter().all(fits);
     let synonyms = setting.synonyms.into_iter().filter(|_| synonyms).map(|synonym| DescribeConfigsSynonym {
         name: synonym.name.into(),
-        value: synonym.value.map(Into::into),
+        value: synonym.value.filter(fits).map(Into::into),
         source: synonym.source as i8,
     });
     DescribeConfigsResourceResult {
         name: setting.name.into(),
-        value: setting.value.map(Into::into),
+        value: setting.value.filter(fits).map(Into::into),
         read_only: setting.read_only,
         config_source: setting.source as i8,
-        is_sensitive: setting.sensitive,
+        is_sensitive,
         synonyms: synonyms.collect(),
         config_type: setting.kind,
         documentation: docs.then(|| setting.doc.into()),

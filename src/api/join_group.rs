@@ -10,7 +10,10 @@ use crate::event::Effect;
 use crate::group::command::Join;
 use crate::group::{Command, Reply};
 use crate::message;
-use crate::wire::{Bytes, Str};
+use crate::wire::{Bytes, STRING_BYTES_MAX, Str};
+
+/// A new member's id is its instance id or client id, followed by a hyphen and a UUID. It must fit in a string.
+const MEMBER_NAME_BYTES_MAX: usize = STRING_BYTES_MAX - 37;
 
 pub enum JoinGroup {}
 
@@ -63,11 +66,14 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let settings = &broker.state.settings.groups;
+    let name = request.group_instance_id.as_deref().unwrap_or(cx.client_id);
     let refused = if request.group_id.is_empty() {
         Some(ErrorCode::InvalidGroupId)
     } else if !(settings.min_session_timeout_ms..=settings.max_session_timeout_ms).contains(&request.session_timeout_ms)
     {
         Some(ErrorCode::InvalidSessionTimeout)
+    } else if name.len() > MEMBER_NAME_BYTES_MAX {
+        Some(ErrorCode::InvalidRequest)
     } else {
         None
     };

@@ -81,9 +81,13 @@ pub struct ReplyTo {
 }
 
 impl ReplyTo {
-    /// Sends the response.
+    /// Sends the response. If it cannot be encoded, closes the connection, as Kafka does.
     pub fn send<'m, M: Message<'m>>(self, response: &M, out: &mut Vec<Effect<'_>>) {
         let mut writer = self.write(response);
+        if let Err(error) = writer.check() {
+            let reason = format!("cannot encode {}: a string is too long ({error})", M::NAME);
+            return out.push(Effect::Close { conn: self.conn, reason });
+        }
         let errors = writer.take_errors();
         out.push(Effect::Reply { conn: self.conn, slot: self.slot, chunks: writer.into_chunks(), throttle_ms: 0 });
         for (code, count) in errors {

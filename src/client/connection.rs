@@ -78,7 +78,8 @@ impl<A: Api> Response<A> {
 }
 
 impl Connection {
-    /// Creates a connection. `software` is the client software name and version sent in ApiVersions (KIP-511).
+    /// Creates a connection. `software` is the client software name and version sent in ApiVersions (KIP-511). None of
+    /// these may exceed [`STRING_BYTES_MAX`](crate::wire::STRING_BYTES_MAX), or the first frame is empty.
     pub fn new(client_id: &str, software: (&str, &str)) -> Self {
         Connection {
             client_id: client_id.into(),
@@ -100,7 +101,7 @@ impl Connection {
             client_software_name: software.0.as_str().into(),
             client_software_version: software.1.as_str().into(),
         };
-        self.frame::<ApiVersions>(&request, version)
+        self.frame::<ApiVersions>(&request, version).unwrap_or_default()
     }
 
     /// Handles the response to [`Connection::negotiate`]. `frame` excludes the length prefix.
@@ -156,24 +157,25 @@ impl Connection {
     /// Encodes a length-prefixed request frame at the negotiated version. Responses must arrive in request order.
     ///
     /// # Errors
-    /// See [`Connection::version_of`].
+    /// Those of [`Connection::version_of`], or [`ClientError::Wire`] if a string is too long. The connection stays
+    /// usable.
     pub fn request<A: Api>(&mut self, request: &A::Request<'_>) -> Result<Vec<u8>, ClientError> {
         let version = self.version_of::<A>()?;
-        Ok(self.frame::<A>(request, version))
+        self.frame::<A>(request, version)
     }
 
     /// Like [`Connection::request`], but capped at `version_max`. Use it for requests that identify topics by name when
     /// later versions require topic ids.
     ///
     /// # Errors
-    /// See [`Connection::version_of`].
+    /// See [`Connection::request`].
     pub fn request_up_to<A: Api>(
         &mut self,
         request: &A::Request<'_>,
         version_max: i16,
     ) -> Result<Vec<u8>, ClientError> {
         let version = self.version_of::<A>()?.min(version_max);
-        Ok(self.frame::<A>(request, version))
+        self.frame::<A>(request, version)
     }
 
     /// Stops expecting a response to the last request (Produce with acks=0).
@@ -203,22 +205,24 @@ impl Connection {
         Ok(Response { frame, body_at, version: pending.version, api: PhantomData })
     }
 
-    fn frame<A: Api>(&mut self, request: &A::Request<'_>, version: i16) -> Vec<u8> {
+    fn frame<A: Api>(&mut self, request: &A::Request<'_>, version: i16) -> Result<Vec<u8>, ClientError> {
         let correlation_id = self.next_correlation_id;
+        let writer = write_request::<A>(request, version, correlation_id, &self.client_id);
+        writer.check().map_err(|error| ClientError::Wire { api: A::NAME, error })?;
         self.next_correlation_id = correlation_id.checked_add(1).unwrap_or(0);
         let flexible = version >= <A::Request<'_> as Message>::FLEXIBLE_FROM;
         self.pending.push_back(Pending { correlation_id, api_key: A::KEY, version, flexible });
-        encode_request::<A>(request, version, correlation_id, &self.client_id)
+        Ok(writer.into_bytes())
     }
 }
 
-/// Encodes a request frame with its length prefix.
-pub(super) fn encode_request<A: Api>(
+/// Writes a request frame with its length prefix.
+pub(super) fn write_request<A: Api>(
     request: &A::Request<'_>,
     version: i16,
     correlation_id: i32,
     client_id: &str,
-) -> Vec<u8> {
+) -> Writer {
     let flexible = version >= <A::Request<'_> as Message>::FLEXIBLE_FROM;
     let header =
         RequestHeader { api_key: A::KEY, api_version: version, correlation_id, client_id: Some(client_id.into()) };
@@ -228,5 +232,5 @@ pub(super) fn encode_request<A: Api>(
     request.write(&mut writer, version);
     let length = writer.len() - 4;
     writer.patch_u32(0, length as u32);
-    writer.into_bytes()
+    writer
 }

@@ -1,6 +1,6 @@
 //! A SASL login on a new or a re-authenticating connection: SaslHandshake v1, then SaslAuthenticate v1 (KIP-368).
 
-use super::connection::encode_request;
+use super::connection::write_request;
 use crate::api::Api;
 use crate::api::sasl_authenticate::{SaslAuthenticate, SaslAuthenticateRequest};
 use crate::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest};
@@ -108,7 +108,7 @@ impl Login {
     /// The SaslHandshake request, with its length prefix.
     pub fn first_frame(&mut self) -> Vec<u8> {
         let request = SaslHandshakeRequest { mechanism: self.mechanism.name().into() };
-        encode_request::<SaslHandshake>(&request, VERSION, self.correlation_id, &self.client_id)
+        write_request::<SaslHandshake>(&request, VERSION, self.correlation_id, &self.client_id).into_bytes()
     }
 
     /// Handles the response to the last frame. `frame` excludes the length prefix.
@@ -150,7 +150,8 @@ impl Login {
         self.state = State::Exchange(client);
         self.correlation_id += 1;
         let request = SaslAuthenticateRequest { auth_bytes: token.into() };
-        Ok(LoginStep::Send(encode_request::<SaslAuthenticate>(&request, VERSION, self.correlation_id, &self.client_id)))
+        let writer = write_request::<SaslAuthenticate>(&request, VERSION, self.correlation_id, &self.client_id);
+        Ok(LoginStep::Send(writer.into_bytes()))
     }
 
     fn read<'a, A: Api>(&self, frame: &'a [u8]) -> Result<A::Response<'a>, LoginError> {

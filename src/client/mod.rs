@@ -15,7 +15,7 @@ pub use login::{Login, LoginError, LoginStep};
 pub use retry::{Retry, Verdict, verdict};
 
 use crate::error::ErrorCode;
-use crate::wire::WireError;
+use crate::wire::{STRING_BYTES_MAX, WireError};
 use std::fmt;
 
 /// Maximum response frame size in bytes. A larger length means that the port speaks another protocol.
@@ -49,7 +49,7 @@ pub enum ClientError {
     },
     /// The frame length is negative or exceeds [`FRAME_BYTES_MAX`]. Usually the port is not a Kafka listener.
     FrameLength(i32),
-    /// The response is malformed.
+    /// The response is malformed, or the request has a string that is too long.
     Wire {
         /// Kafka's name for the API.
         api: &'static str,
@@ -75,6 +75,9 @@ impl fmt::Display for ClientError {
             }
             ClientError::FrameLength(n) => {
                 write!(f, "invalid frame length {n}: the port does not appear to be a Kafka listener")
+            }
+            ClientError::Wire { api, error: WireError::BadLength(bytes) } if *bytes > STRING_BYTES_MAX as i64 => {
+                write!(f, "{api}: a name or value of {bytes} bytes exceeds the limit of {STRING_BYTES_MAX} bytes")
             }
             ClientError::Wire { api, error } => write!(f, "cannot decode the {api} response: {error}"),
         }

@@ -4,8 +4,8 @@ use super::*;
 use crate::api::Api;
 use crate::api::api_versions::{ApiVersion, ApiVersions, ApiVersionsResponse};
 use crate::api::metadata::{
-    Metadata, MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
-    MetadataResponseTopic,
+    Metadata, MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
+    MetadataResponsePartition, MetadataResponseTopic,
 };
 use crate::wire::header::{RequestHeader, encode_response};
 use crate::wire::{Message, Writer};
@@ -41,6 +41,15 @@ fn a_request_goes_out_at_the_highest_common_version() {
     let got = connection.answer::<Metadata>(answer::<Metadata>(1, 9, &body)).unwrap();
     assert_eq!(got.read().unwrap().controller_id, 7);
     assert_eq!(connection.in_flight(), 0);
+}
+
+#[test]
+fn a_request_with_an_overlong_string_is_not_sent() {
+    let mut connection = ready(vec![key(3, 0, 9)]);
+    let topic = MetadataRequestTopic { name: Some("t".repeat(40_000).into()), ..Default::default() };
+    let error = connection.request::<Metadata>(&MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
+    let message = "Metadata: a name or value of 40000 bytes exceeds the limit of 32767 bytes";
+    assert_eq!((error.unwrap_err().to_string().as_str(), connection.in_flight()), (message, 0));
 }
 
 #[test]

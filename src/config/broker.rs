@@ -259,6 +259,12 @@ impl BrokerSettings {
     fn typed(static_values: Values, cluster_values: Values, broker_values: Values) -> Result<Self, ConfigError> {
         let layers = [&broker_values, &cluster_values, &static_values];
         let reader = Reader { layers };
+        // A broker's registration in the metadata log holds these.
+        for name in ["broker.rack", "listeners", "advertised.listeners"] {
+            if reader.raw(name).is_some_and(|value| super::check_length(value).is_err()) {
+                return Err(ConfigError::new(format!("{name} is longer than {} bytes", i16::MAX)));
+            }
+        }
         let addresses = reader.addresses()?;
         let node_id = reader.number("node.id")?;
         let raw = |name: &str| reader.raw(name).unwrap_or_default();

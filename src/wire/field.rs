@@ -1,6 +1,6 @@
 //! Encoding and decoding of Kafka's field types.
 
-use super::{Reader, WireError, Writer};
+use super::{Reader, STRING_BYTES_MAX, WireError, Writer};
 use crate::types::{FileRange, Uuid};
 use std::borrow::Cow;
 use std::ops::{RangeFrom, RangeInclusive};
@@ -176,7 +176,7 @@ impl<'a> Field<'a> for Option<Str<'a>> {
     fn decode(r: &mut Reader<'a>, cx: Cx) -> Result<Self, WireError> {
         let Some(len) = decode_len(r, cx, true)? else { return Ok(None) };
         // Kafka also rejects longer strings, although a compact length could express them.
-        if len > i16::MAX as usize {
+        if len > STRING_BYTES_MAX {
             return Err(WireError::BadLength(len as i64));
         }
         // Kafka replaces invalid UTF-8, such as a client id in a legacy encoding. The result must still fit a string field.
@@ -185,7 +185,7 @@ impl<'a> Field<'a> for Option<Str<'a>> {
         let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
         if let Cow::Owned(replaced) = &text {
             r.charge(replaced.len())?;
-            if replaced.len() > i16::MAX as usize {
+            if replaced.len() > STRING_BYTES_MAX {
                 return Err(WireError::BadUtf8);
             }
         }
@@ -206,19 +206,25 @@ impl<'a> Field<'a> for Str<'a> {
     fn decode(r: &mut Reader<'a>, cx: Cx) -> Result<Self, WireError> {
         <Option<Str<'a>>>::decode(r, cx)?.ok_or(WireError::UnexpectedNull("string"))
     }
-    /// Strings longer than 32,767 bytes, the limit of a two-byte length, are truncated at a character boundary.
+    /// A string longer than [`STRING_BYTES_MAX`] fails the writer, unless it is an error message.
     fn encode(&self, w: &mut Writer, cx: Cx) {
-        let mut text: &str = self;
-        if text.len() > i16::MAX as usize {
-            let mut end = i16::MAX as usize;
-            while !text.is_char_boundary(end) {
-                end -= 1;
-            }
-            text = &text[..end];
+        if self.len() > STRING_BYTES_MAX {
+            return encode_overlong(self, w, cx);
         }
-        encode_len(w, cx, true, Some(text.len()));
-        w.put(text.as_bytes());
+        encode_len(w, cx, true, Some(self.len()));
+        w.put(self.as_bytes());
     }
+}
+
+/// An error message may quote a long input. It is shortened visibly, so that the client still gets the error code.
+#[cold]
+fn encode_overlong(text: &str, w: &mut Writer, cx: Cx) {
+    const ELLIPSIS: &str = "...";
+    if !w.is_in_error_message() {
+        return w.fail(text.len());
+    }
+    let start = &text[..text.floor_char_boundary(STRING_BYTES_MAX - ELLIPSIS.len())];
+    Str::Owned(format!("{start}{ELLIPSIS}")).encode(w, cx);
 }
 
 impl<'a> Field<'a> for Option<Bytes<'a>> {

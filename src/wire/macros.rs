@@ -90,7 +90,7 @@ macro_rules! message {
                 $( $crate::message!(@encode self, w, cx, $field, $has, [$($tag)?]); )*
                 if cx.flexible {
                     let mut tagged: Vec<(u32, Vec<u8>)> = Vec::new();
-                    $( $crate::message!(@encode_tag self, tagged, cx, $field, $ty, $has, [$($tag)?], [$($default)?]); )*
+                    $( $crate::message!(@encode_tag self, w, tagged, cx, $field, $ty, $has, [$($tag)?], [$($default)?]); )*
                     tagged.sort_by_key(|(tag, _)| *tag);
                     w.uvarint(tagged.len() as u32);
                     for (tag, bytes) in &tagged {
@@ -177,24 +177,31 @@ macro_rules! message {
 
     (@encode $self:ident, $w:ident, $cx:ident, $field:ident, $has:expr, []) => {
         if $crate::wire::Versions::has(&($has), $cx.version) {
+            $crate::message!(@in_error_message $w, $field, true);
             $crate::wire::Field::encode(&$self.$field, $w, $cx);
+            $crate::message!(@in_error_message $w, $field, false);
             $crate::message!(@note_error $w, $field, $self.$field);
         }
     };
     (@encode $self:ident, $w:ident, $cx:ident, $field:ident, $has:expr, [$tag:literal]) => {};
 
+    (@in_error_message $w:ident, error_message, $is:expr) => { $w.set_in_error_message($is) };
+    (@in_error_message $w:ident, acknowledge_error_message, $is:expr) => { $w.set_in_error_message($is) };
+    (@in_error_message $w:ident, batch_index_error_message, $is:expr) => { $w.set_in_error_message($is) };
+    (@in_error_message $w:ident, $field:ident, $is:expr) => {};
+
     (@note_error $w:ident, error_code, $value:expr) => { $w.note_error_code($value) };
     (@note_error $w:ident, partition_error_code, $value:expr) => { $w.note_error_code($value) };
     (@note_error $w:ident, $field:ident, $value:expr) => {};
 
-    (@encode_tag $self:ident, $tagged:ident, $cx:ident, $field:ident, $ty:ty, $has:expr, [], [$($default:expr)?]) => {};
-    (@encode_tag $self:ident, $tagged:ident, $cx:ident, $field:ident, $ty:ty, $has:expr, [$tag:literal], [$($default:expr)?]) => {
+    (@encode_tag $self:ident, $w:ident, $tagged:ident, $cx:ident, $field:ident, $ty:ty, $has:expr, [], [$($default:expr)?]) => {};
+    (@encode_tag $self:ident, $w:ident, $tagged:ident, $cx:ident, $field:ident, $ty:ty, $has:expr, [$tag:literal], [$($default:expr)?]) => {
         if $crate::wire::Versions::has(&($has), $cx.version) {
             let default: $ty = $crate::message!(@default $ty $(, $default)?);
             if $self.$field != default {
                 let mut inner = $crate::wire::Writer::new();
                 $crate::wire::Field::encode_tagged(&$self.$field, &mut inner, $cx);
-                $tagged.push(($tag, inner.into_bytes()));
+                $tagged.push(($tag, $w.finish_tagged(inner)));
             }
         }
     };

@@ -14,6 +14,9 @@ pub use field::{Bytes, Cx, Field, FieldInfo, Records, Str, StructInfo, Versions,
 pub use read::{Reader, WireError};
 pub use write::{Chunk, Writer};
 
+/// The maximum length of a string in bytes. Kafka applies the limit of a two-byte length to compact strings too.
+pub const STRING_BYTES_MAX: usize = i16::MAX as usize;
+
 /// A top-level request or response.
 pub trait Message<'a>: Field<'a> + Default {
     /// Kafka's name for it, for instance `ProduceRequest`.
@@ -50,7 +53,7 @@ pub trait Message<'a>: Field<'a> + Default {
         Ok(message)
     }
 
-    /// Appends the message body to `writer`.
+    /// Appends the message body to `writer`. [`Writer::check`] tells whether it could be encoded.
     fn write(&self, writer: &mut Writer, version: i16) {
         self.encode(writer, Self::cx(version));
     }

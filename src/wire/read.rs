@@ -5,7 +5,7 @@ use std::fmt;
 /// The decoded values of a frame may use four times the frame's length in memory, plus this many bytes.
 const DECODED_SLACK_BYTES_MAX: usize = 32 << 20;
 
-/// An error decoding untrusted bytes.
+/// An error decoding untrusted bytes, or encoding a value that the format cannot hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WireError {
     /// The input ends in the middle of a value.

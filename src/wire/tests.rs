@@ -115,3 +115,41 @@ fn the_network_reader_accepts_what_kafka_accepts() {
     bytes.extend([3, 5, 0, 1, 8, 0, 0, 0, 0, 0, 0, 0, 1, 1, 8, 0, 0, 0, 0, 0, 0, 0, 2]);
     assert_eq!(Sample::read_prefix(&bytes, 2).map(|sample| sample.extra), Ok(2));
 }
+
+crate::message! {
+    Texts<'a>: key 98, versions 0..=1, flexible 1;
+    struct Texts<'a> {
+        error_message: Option<Str<'a>> [0.., null 0..],
+        name: Str<'a> [0..],
+        note: Str<'a> [1.., tag 0],
+    }
+}
+
+fn written(texts: &Texts<'_>, version: i16) -> Writer {
+    let mut w = Writer::new();
+    texts.write(&mut w, version);
+    w
+}
+
+#[test]
+fn a_string_that_is_too_long_fails_the_message() {
+    let (longest, overlong) = ("x".repeat(32_767), "x".repeat(32_768));
+    let named = |name: &str| Texts { name: name.to_owned().into(), ..Default::default() };
+    let tagged = Texts { note: overlong.as_str().into(), ..Default::default() };
+    for (texts, version) in [(named(&overlong), 0), (named(&overlong), 1), (tagged, 1)] {
+        let w = written(&texts, version);
+        assert_eq!(w.check(), Err(WireError::BadLength(32_768)));
+        assert!(w.as_bytes().is_empty() && w.clone().into_bytes().is_empty() && w.into_chunks().is_empty());
+    }
+    for version in 0..=1 {
+        let bytes = written(&named(&longest), version).into_bytes();
+        assert_eq!(Texts::read(&bytes, version).unwrap().name, longest);
+    }
+}
+
+#[test]
+fn only_an_error_message_is_shortened() {
+    let texts = Texts { error_message: Some(format!("a{}", "é".repeat(20_000)).into()), ..Default::default() };
+    let bytes = written(&texts, 0).into_bytes();
+    assert_eq!(Texts::read(&bytes, 0).unwrap().error_message.unwrap(), format!("a{}...", "é".repeat(16_381)));
+}

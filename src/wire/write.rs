@@ -1,5 +1,6 @@
 //! A message writer whose output can include ranges of segment files.
 
+use super::WireError;
 use crate::types::FileRange;
 
 /// A part of a frame that is ready to be sent.
@@ -26,12 +27,18 @@ impl Chunk {
 }
 
 /// Builds a message. All values are big-endian.
+///
+/// A value that cannot be encoded fails the writer. [`Writer::check`] then returns the error, and the output is empty,
+/// so that no reader can take it for a message.
 #[derive(Clone, Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
     file_ranges: Vec<(usize, FileRange)>,
     /// The error codes written, each with its number of occurrences.
     errors: Vec<(i16, u64)>,
+    /// The length of the first string that was too long.
+    overlong_bytes: Option<usize>,
+    is_in_error_message: bool,
 }
 
 impl Writer {
@@ -40,7 +47,37 @@ impl Writer {
     }
 
     pub fn with_capacity(bytes: usize) -> Self {
-        Writer { bytes: Vec::with_capacity(bytes), file_ranges: Vec::new(), errors: Vec::new() }
+        Writer { bytes: Vec::with_capacity(bytes), ..Writer::default() }
+    }
+
+    /// Checks that every value so far could be encoded.
+    ///
+    /// # Errors
+    /// [`WireError::BadLength`] with the length of a string that exceeds [`STRING_BYTES_MAX`](super::STRING_BYTES_MAX).
+    pub fn check(&self) -> Result<(), WireError> {
+        self.overlong_bytes.map_or(Ok(()), |bytes| Err(WireError::BadLength(bytes as i64)))
+    }
+
+    pub(super) fn fail(&mut self, string_bytes: usize) {
+        self.overlong_bytes.get_or_insert(string_bytes);
+    }
+
+    /// Marks the start or the end of an error message field. `message!` calls this.
+    #[doc(hidden)]
+    #[inline]
+    pub fn set_in_error_message(&mut self, is_inside: bool) {
+        self.is_in_error_message = is_inside;
+    }
+
+    pub(super) fn is_in_error_message(&self) -> bool {
+        self.is_in_error_message
+    }
+
+    /// Returns the bytes of a tagged field that was written to `inner`, and adopts its failure. `message!` calls this.
+    #[doc(hidden)]
+    pub fn finish_tagged(&mut self, inner: Writer) -> Vec<u8> {
+        self.overlong_bytes = self.overlong_bytes.or(inner.overlong_bytes);
+        inner.into_bytes()
     }
 
     /// Bytes written so far, file ranges included.
@@ -161,7 +198,7 @@ impl Writer {
 
     /// The bytes written, for messages without file ranges.
     pub fn as_bytes(&self) -> &[u8] {
-        &self.bytes
+        if self.overlong_bytes.is_some() { &[] } else { &self.bytes }
     }
 
     /// Returns the message as one buffer.
@@ -170,11 +207,14 @@ impl Writer {
     /// If the message contains a file range. Use [`Writer::into_chunks`] in that case.
     pub fn into_bytes(self) -> Vec<u8> {
         assert!(self.file_ranges.is_empty(), "a message with file ranges has no single buffer");
-        self.bytes
+        if self.overlong_bytes.is_some() { Vec::new() } else { self.bytes }
     }
 
     /// Returns the message as chunks, in order.
     pub fn into_chunks(mut self) -> Vec<Chunk> {
+        if self.overlong_bytes.is_some() {
+            return Vec::new();
+        }
         let mut chunks = Vec::with_capacity(self.file_ranges.len() * 2 + 1);
         for (at, range) in self.file_ranges.drain(..).rev() {
             let tail = self.bytes.split_off(at);

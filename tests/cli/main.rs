@@ -18,6 +18,7 @@ mod files;
 mod generated;
 mod group;
 mod group_live;
+mod long_strings;
 mod playground;
 mod push;
 mod queue;

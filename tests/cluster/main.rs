@@ -19,6 +19,7 @@ mod hostile;
 mod internal_apis;
 mod limits;
 mod lost_quorum;
+mod long_strings;
 mod network_threads;
 mod observability;
 mod open_files;

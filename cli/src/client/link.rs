@@ -5,7 +5,8 @@ use super::{DISCONNECTED, Settings, Stream, UNREACHABLE, probe};
 use crate::output::failure::Failure;
 use kq::api::Api;
 use kq::api::transfer_quorum_leader::TransferQuorumLeader;
-use kq::client::{Connection, Handshake, Login, LoginStep, Response, frame_length};
+use kq::client::{ClientError, Connection, Handshake, Login, LoginStep, Response, frame_length};
+use kq::wire::STRING_BYTES_MAX;
 use rustls::ClientConnection;
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -38,6 +39,9 @@ impl Link {
     /// # Errors
     /// Includes the address and the reason for the failure.
     pub fn open(host: &str, port: u16, settings: &Settings, deadline: Instant) -> Result<Link, Failure> {
+        if settings.client_id().len() > STRING_BYTES_MAX {
+            return Err(overlong(format!("client.id exceeds the limit of {STRING_BYTES_MAX} bytes")));
+        }
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         // A broker allows little time for the login, so an OAuth token is fetched before connecting.
         let sasl = settings.security.sasl_session(settings.client_id());
@@ -97,7 +101,7 @@ impl Link {
     /// Appends a request to the send buffer. [`Link::flush`] or [`Link::receive`] sends it.
     ///
     /// # Errors
-    /// If the broker does not support the API, or the write or a re-authentication fails.
+    /// If the broker does not support the API, a string is too long, or the write or a re-authentication fails.
     pub fn send<A: Api>(&mut self, request: &A::Request<'_>) -> Result<(), Failure> {
         self.send_up_to::<A>(request, i16::MAX)
     }
@@ -109,7 +113,10 @@ impl Link {
     pub fn send_up_to<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Failure> {
         self.renew_session()?;
         let frame = self.connection.request_up_to::<A>(request, version_max);
-        let frame = frame.map_err(|error| self.protocol_failure(&error))?;
+        let frame = frame.map_err(|error| match error {
+            ClientError::Wire { .. } => overlong(error.to_string()),
+            _ => self.protocol_failure(&error),
+        })?;
         tracing::trace!("{} <- {} ({} bytes)", self.address, A::NAME, frame.len());
         if self.out.is_empty() && frame.len() >= OUT_BYTES_MAX {
             return self.write(&frame);
@@ -345,9 +352,14 @@ impl Link {
         Failure::new(DISCONNECTED, format!("cannot {what} {}", self.address)).because(error)
     }
 
-    fn protocol_failure(&self, error: &kq::client::ClientError) -> Failure {
+    fn protocol_failure(&self, error: &ClientError) -> Failure {
         Failure::new("PROTOCOL", format!("{}: {error}", self.address))
     }
+}
+
+/// The failure for a string that no request can carry.
+fn overlong(message: String) -> Failure {
+    Failure::usage(message).hint("shorten it; this is a limit of Kafka's protocol")
 }
 
 fn is_timeout(error: &io::Error) -> bool {

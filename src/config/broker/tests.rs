@@ -475,3 +475,9 @@ proptest! {
         let _ = crate::config::TopicSettings::resolve(&BrokerSettings::default(), &one);
     }
 }
+
+#[test]
+fn a_setting_that_does_not_fit_in_a_registration_is_refused() {
+    let error = bad(&format!("broker.rack={}", "r".repeat(32_768)));
+    assert!(error.contains("broker.rack is longer than 32767 bytes"), "{error}");
+}
