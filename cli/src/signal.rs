@@ -3,8 +3,16 @@
 use crate::output::failure::Failure;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use std::ffi::c_int;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+
+/// Set together with any flag of [`stop_flag_on`].
+static STOPPING: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+
+/// Whether a signal has asked the command to stop. Long waits deep inside the client end early then.
+pub fn is_stopping() -> bool {
+    STOPPING.load(Ordering::Relaxed)
+}
 
 /// Returns a flag that Ctrl-C and SIGTERM set. A second Ctrl-C exits immediately.
 ///
@@ -24,6 +32,7 @@ pub fn stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
     // because `timeout` and a closing terminal may send their signals twice.
     signal_hook::flag::register_conditional_shutdown(SIGINT, 130, Arc::clone(&stop)).map_err(signal_error)?;
     register_signals(&stop, signals)?;
+    register_signals(&STOPPING, signals)?;
     Ok(stop)
 }
 

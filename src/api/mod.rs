@@ -103,6 +103,7 @@ pub mod write_txn_markers;
 
 pub(crate) use dispatch::finish_replies;
 pub use dispatch::{Context, Frame, dispatch};
+pub(crate) use throttle::read_throttle_time_ms;
 
 /// Bit set of all group operations (KIP-430): READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
 const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;

@@ -6,6 +6,7 @@
 mod field;
 mod mutations;
 
+pub(crate) use field::read_throttle_time_ms;
 pub(super) use mutations::{admit_deletion, admit_new_partitions, admit_new_topics};
 
 use super::add_partitions_to_txn::AddPartitionsToTxn;

@@ -1,8 +1,8 @@
 //! Protocol state of one connection: version negotiation and matching of responses to requests.
 
 use super::ClientError;
-use crate::api::Api;
 use crate::api::api_versions::{ApiVersions, ApiVersionsRequest};
+use crate::api::{Api, read_throttle_time_ms};
 use crate::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Message, Reader, WireError, Writer};
@@ -186,6 +186,13 @@ impl Connection {
     /// Number of requests awaiting a response.
     pub fn in_flight(&self) -> usize {
         self.pending.len()
+    }
+
+    /// For how long the broker reads no further request after this response (KIP-219), in milliseconds. `frame` has no
+    /// length prefix, and answers the in-flight request at `index`, counted from the oldest.
+    pub fn throttle_time_ms(&self, index: usize, frame: &[u8]) -> u32 {
+        let reported = self.pending.get(index).and_then(|due| read_throttle_time_ms(frame, due.api_key, due.version));
+        reported.and_then(|ms| u32::try_from(ms).ok()).unwrap_or(0)
     }
 
     /// Matches the next frame (without its length prefix) to the oldest in-flight request, which must be an `A`.

@@ -27,6 +27,7 @@ mod receiver;
 mod secure;
 mod server_scripts;
 mod share_group;
+mod throttled;
 mod topic;
 mod topology;
 mod transcript;

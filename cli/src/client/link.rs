@@ -1,8 +1,12 @@
 //! A blocking connection to one broker, with the TLS handshake, the SASL login and re-authentication.
+//!
+//! A broker that throttles a client stops reading its connection for the time that the response names (KIP-219).
+//! Requests wait in the socket meanwhile, and that time does not count against any timeout.
 
 use super::security::{SECURITY_PROTOCOL_MISMATCH, handshake_failure, unauthenticated};
 use super::{DISCONNECTED, Settings, Stream, UNREACHABLE, probe};
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, Kind};
+use crate::signal::is_stopping;
 use kq::api::Api;
 use kq::api::transfer_quorum_leader::TransferQuorumLeader;
 use kq::client::{ClientError, Connection, Handshake, Login, LoginStep, Response, frame_length};
@@ -19,6 +23,12 @@ const OUT_BYTES_MAX: usize = 1 << 20;
 const TLS_ALERT: [u8; 2] = [0x15, 0x03];
 /// A socket timeout cannot be zero.
 const SOCKET_TIMEOUT_MIN: Duration = Duration::from_millis(1);
+/// A blocked read or write looks for a signal at this interval.
+const SIGNAL_INTERVAL: Duration = Duration::from_millis(100);
+/// A command that is asked to stop still waits out a throttle this short, so that its last requests are answered.
+const STOPPING_THROTTLE_MAX: Duration = Duration::from_secs(2);
+/// Maximum size of one write. TLS accepts any amount at once, which would hide the progress of a large request.
+const WRITE_BYTES_MAX: usize = 256 << 10;
 
 /// A connection with negotiated API versions. Requests may be pipelined, and responses arrive in order.
 pub struct Link {
@@ -27,10 +37,12 @@ pub struct Link {
     unconfirmed: Option<(String, u16)>,
     reader: BufReader<Stream>,
     out: Vec<u8>,
-    /// Responses that were read ahead, to clear the connection for a re-authentication.
+    /// Responses that were read ahead, to clear the connection for a re-authentication or to explain a blocked write.
     read_ahead: VecDeque<Vec<u8>>,
     connection: Connection,
     request_timeout: Duration,
+    /// The broker reads no request before this time.
+    throttled_until: Instant,
 }
 
 impl Link {
@@ -48,7 +60,7 @@ impl Link {
         let login = sasl.as_ref().map(|session| session.start()).transpose()?;
         let socket = connect(host, port, &address, settings.connect_timeout, deadline)?;
         let _ = socket.set_nodelay(true);
-        let _ = socket.set_write_timeout(Some(settings.request_timeout));
+        let _ = socket.set_write_timeout(Some(SIGNAL_INTERVAL));
         let mut stream = Stream::new(socket, settings.security.tls_session(host)?);
         stream.sasl = sasl;
         let software = ("kq", env!("CARGO_PKG_VERSION"));
@@ -59,6 +71,7 @@ impl Link {
             read_ahead: VecDeque::new(),
             connection: Connection::new(settings.client_id(), software),
             request_timeout: settings.request_timeout,
+            throttled_until: Instant::now(),
             address,
         };
         if let Err(failure) = link.shake_hands(deadline) {
@@ -91,6 +104,11 @@ impl Link {
     /// Returns the protocol state: the broker's API versions and the requests in flight.
     pub fn connection(&self) -> &Connection {
         &self.connection
+    }
+
+    /// Returns the remaining time for which a quota keeps the broker from reading requests.
+    pub fn throttle_time(&self) -> Duration {
+        self.throttled_until.saturating_duration_since(Instant::now())
     }
 
     /// Detects kqd by TransferQuorumLeader, an API that only kqd supports.
@@ -152,19 +170,21 @@ impl Link {
     /// Returns the stream and its `host:port`, for callers that do their own I/O after version negotiation
     /// (benchmarks). No request may be in flight.
     pub fn into_stream(self) -> (Stream, String) {
+        let _ = self.reader.get_ref().socket().set_write_timeout(Some(self.request_timeout));
         (self.reader.into_inner(), self.address)
     }
 
     /// Receives the response to the oldest request in flight, which must be an `A`. Waits until `deadline`, but no
-    /// longer than `request.timeout.ms`.
+    /// longer than `request.timeout.ms`. The [throttle time](Link::throttle_time) is added to both.
     ///
     /// # Errors
-    /// On a timeout, a lost connection or a malformed response.
+    /// On a timeout, a lost connection or a malformed response, or if a signal ends the wait for a quota.
     pub fn receive<A: Api>(&mut self, deadline: Instant) -> Result<Response<A>, Failure> {
+        let deadline = deadline + self.throttle_time();
         self.flush()?;
         let frame = match self.read_ahead.pop_front() {
             Some(frame) => frame,
-            None => self.frame(deadline, A::NAME)?,
+            None => self.response(deadline, A::NAME)?,
         };
         self.unconfirmed = None;
         let answer = self.connection.answer::<A>(frame).map_err(|error| self.protocol_failure(&error))?;
@@ -201,9 +221,10 @@ impl Link {
     /// If the buffered requests cannot be sent, or the connection is broken.
     pub fn poll_response(&mut self, timeout: Duration) -> Result<bool, Failure> {
         self.flush()?;
-        if !self.read_ahead.is_empty() {
-            return Ok(true);
-        }
+        Ok(!self.read_ahead.is_empty() || self.has_input(timeout)?)
+    }
+
+    fn has_input(&mut self, timeout: Duration) -> Result<bool, Failure> {
         // Polling the socket would miss data that TLS has buffered, and would count records that hold none.
         self.set_read_deadline(Instant::now() + timeout);
         match self.reader.fill_buf().map(drop) {
@@ -235,7 +256,7 @@ impl Link {
             // With TLS 1.3, a broker rejects the client's certificate after the handshake. Its alert explains more
             // than the failed write.
             let written = self.write(&hello);
-            let frame = self.frame(deadline, "ApiVersions")?;
+            let frame = self.response(deadline, "ApiVersions")?;
             written?;
             match self.connection.negotiated(frame).map_err(|error| self.protocol_failure(&error))? {
                 Handshake::Ready => return Ok(()),
@@ -270,16 +291,70 @@ impl Link {
         let login = session.start()?;
         self.flush()?;
         while self.read_ahead.len() < self.connection.in_flight() {
-            let frame = self.frame(Instant::now() + self.request_timeout, "a request")?;
-            self.read_ahead.push_back(frame);
+            self.read_one_ahead()?;
         }
-        self.log_in(login, Instant::now() + self.request_timeout)
+        self.log_in(login, self.request_deadline(Instant::now()))
     }
 
-    fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
-        let stream = self.reader.get_mut();
-        let written = stream.write_all(bytes).and_then(|()| stream.flush());
-        written.map_err(|error| self.io_failure("send to", error))
+    fn read_one_ahead(&mut self) -> Result<(), Failure> {
+        let frame = self.response(self.request_deadline(Instant::now()), "a request")?;
+        self.read_ahead.push_back(frame);
+        Ok(())
+    }
+
+    /// The end of a wait that began at `start`.
+    fn request_deadline(&self, start: Instant) -> Instant {
+        start.max(self.throttled_until) + self.request_timeout
+    }
+
+    fn write(&mut self, mut bytes: &[u8]) -> Result<(), Failure> {
+        let mut progressed_at = Instant::now();
+        loop {
+            let stream = self.reader.get_mut();
+            let written = match bytes.len().min(WRITE_BYTES_MAX) {
+                0 => stream.flush().map(|()| 0),
+                length => stream.write(&bytes[..length]),
+            };
+            match written {
+                Ok(0) if bytes.is_empty() => return Ok(()),
+                Ok(0) => return Err(self.io_failure("send to", io::ErrorKind::WriteZero.into())),
+                Ok(length) => (bytes, progressed_at) = (&bytes[length..], Instant::now()),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if is_timeout(&error) => {
+                    // The response that announces a throttle may not have been read yet.
+                    while self.read_ahead.len() < self.connection.in_flight() && self.has_input(Duration::ZERO)? {
+                        self.read_one_ahead()?;
+                    }
+                    self.check_signal()?;
+                    if Instant::now() >= self.request_deadline(progressed_at) {
+                        return Err(self.io_failure("send to", error));
+                    }
+                }
+                Err(error) => return Err(self.io_failure("send to", error)),
+            }
+        }
+    }
+
+    /// Ends a long wait for a quota once the command is asked to stop. The connection is unusable afterwards.
+    fn check_signal(&self) -> Result<(), Failure> {
+        if !is_stopping() || self.throttle_time() <= STOPPING_THROTTLE_MAX {
+            return Ok(());
+        }
+        let message = format!("interrupted while {} was throttling this client", self.address);
+        let failure = Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", message) };
+        Err(failure.hint("the requests that were already sent may still take effect"))
+    }
+
+    /// Reads the response to the oldest request that has none yet, and notes its throttle time.
+    fn response(&mut self, deadline: Instant, what: &str) -> Result<Vec<u8>, Failure> {
+        let frame = self.frame(deadline, what)?;
+        let throttle_ms = self.connection.throttle_time_ms(self.read_ahead.len(), &frame);
+        if throttle_ms > 0 {
+            tracing::debug!("{} throttles this client for {throttle_ms} ms", self.address);
+            let until = Instant::now() + Duration::from_millis(throttle_ms.into());
+            self.throttled_until = self.throttled_until.max(until);
+        }
+        Ok(frame)
     }
 
     fn set_read_deadline(&self, deadline: Instant) {
@@ -306,16 +381,18 @@ impl Link {
     }
 
     fn fill(&mut self, mut bytes: &mut [u8], deadline: Instant, what: &str) -> Result<(), Failure> {
-        let end = deadline.min(Instant::now() + self.request_timeout);
+        let end = deadline.min(self.request_deadline(Instant::now()));
         while !bytes.is_empty() {
             if self.reader.buffer().is_empty() {
-                self.set_read_deadline(end);
+                let is_throttled = !self.throttle_time().is_zero();
+                self.set_read_deadline(if is_throttled { end.min(Instant::now() + SIGNAL_INTERVAL) } else { end });
             }
             match self.reader.read(bytes) {
                 Ok(0) => return Err(self.closed_failure(what)),
                 Ok(n) => bytes = &mut bytes[n..],
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if is_timeout(&error) => {
+                    self.check_signal()?;
                     if Instant::now() >= end {
                         return Err(Failure::timed_out(format!("{} did not respond to {what} in time", self.address)));
                     }

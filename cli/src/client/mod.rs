@@ -91,6 +91,8 @@ const NO_CONTROLLER_HINT: &str = "the cluster may have no active controller, whi
 pub struct Kafka {
     settings: Settings,
     deadline: Instant,
+    /// Set inside [`Kafka::with_timeout`], whose limit a quota does not extend.
+    is_deadline_fixed: bool,
     seed: Option<Link>,
     links: BTreeMap<NodeId, Link>,
     /// Cached cluster metadata.
@@ -101,7 +103,14 @@ impl Kafka {
     /// Creates a client without connecting.
     pub fn new(settings: Settings) -> Kafka {
         let deadline = Instant::now() + settings.timeout;
-        Kafka { settings, deadline, seed: None, links: BTreeMap::new(), cluster: Cluster::default() }
+        Kafka {
+            settings,
+            deadline,
+            is_deadline_fixed: false,
+            seed: None,
+            links: BTreeMap::new(),
+            cluster: Cluster::default(),
+        }
     }
 
     /// Creates a client for these bootstrap servers that ignores profiles, as an agent needs it.
@@ -155,14 +164,15 @@ impl Kafka {
 
     /// Runs `ask` with the deadline temporarily shortened to at most `most` from now.
     pub fn with_timeout<T>(&mut self, most: Duration, ask: impl FnOnce(&mut Kafka) -> T) -> T {
-        let whole = self.deadline;
-        self.deadline = whole.min(Instant::now() + most);
+        let (whole, was_fixed) = (self.deadline, self.is_deadline_fixed);
+        (self.deadline, self.is_deadline_fixed) = (whole.min(Instant::now() + most), true);
         let answer = ask(self);
-        self.deadline = whole;
+        (self.deadline, self.is_deadline_fixed) = (whole, was_fixed);
         answer
     }
 
-    /// Sends one request and waits for its response. If a reused connection is dead, reconnects once.
+    /// Sends one request and waits for its response. If a reused connection is dead, reconnects once. The time for
+    /// which a quota delays the request is added to the deadline.
     ///
     /// # Errors
     /// If no broker is reachable, or no response arrives.
@@ -180,13 +190,20 @@ impl Kafka {
         request: &A::Request<'_>,
         version_max: i16,
     ) -> Result<Response<A>, Failure> {
-        let deadline = self.deadline;
+        let (deadline, is_fixed) = (self.deadline, self.is_deadline_fixed);
         let mut reused = self.is_connected(to);
         loop {
             let link = self.link_with_fallback(to)?;
+            let throttle_time = link.throttle_time();
+            if is_fixed && !throttle_time.is_zero() && Instant::now() + throttle_time >= deadline {
+                return Err(Failure::timed_out(format!("{} is throttling this client", link.address())));
+            }
             let failure = match link.call_up_to::<A>(request, version_max, deadline) {
-                Err(failure) if is_no_response(&failure) => failure,
-                answer => return answer,
+                Err(failure) if is_no_response(&failure) || failure.kind == Kind::Interrupted => failure,
+                answer => {
+                    self.deadline += if is_fixed { Duration::ZERO } else { throttle_time };
+                    return answer;
+                }
             };
             let unconfirmed = link.unconfirmed_endpoint().filter(|_| failure.code == DISCONNECTED);
             // Drop the connection, so that a late response is not matched to the next request.
@@ -199,7 +216,8 @@ impl Kafka {
             if failure.code == DISCONNECTED && std::mem::take(&mut reused) {
                 continue;
             }
-            return Err(if A::AT == ServedBy::Controller { failure.hint(NO_CONTROLLER_HINT) } else { failure });
+            let may_lack_controller = A::AT == ServedBy::Controller && is_no_response(&failure);
+            return Err(if may_lack_controller { failure.hint(NO_CONTROLLER_HINT) } else { failure });
         }
     }
 

@@ -1,4 +1,4 @@
-//! Finds `throttle_time_ms` in an encoded response, so that handlers need not set it.
+//! Finds `throttle_time_ms` in an encoded response, so that handlers need not set it and clients need not decode it.
 
 use crate::api::api_versions::{ApiVersion, ApiVersions};
 use crate::api::offset_delete::OffsetDelete;
@@ -19,14 +19,23 @@ impl Visitor for ResponseSchema {
 
 /// The field's bytes in a response frame. `None` if this version has no such field, or if the frame has no body.
 pub(super) fn throttle_time_ms(frame: &mut [u8], key: i16, version: i16) -> Option<&mut [u8; 4]> {
+    let position = locate(frame, key, version)?;
+    frame.get_mut(position..)?.first_chunk_mut()
+}
+
+/// The field's value in a response frame, if it has the field.
+pub(crate) fn read_throttle_time_ms(frame: &[u8], key: i16, version: i16) -> Option<i32> {
+    Reader::new(frame.get(locate(frame, key, version)?..)?).i32().ok()
+}
+
+fn locate(frame: &[u8], key: i16, version: i16) -> Option<usize> {
     let fields = (visit(key, ResponseSchema)??.fields)();
     let (first, last) = fields.iter().find(|field| field.name == "throttle_time_ms")?.versions;
     if !(first..=last).contains(&version) {
         return None;
     }
     let cx = Cx { version, flexible: version >= find(key)?.flexible_from };
-    let position = position(frame, key, cx).ok()?;
-    frame.get_mut(position..)?.first_chunk_mut()
+    position(frame, key, cx).ok()
 }
 
 /// The field comes first in all responses but three.
@@ -87,6 +96,7 @@ mod tests {
             let mut frame = writer.into_bytes();
             let found = throttle_time_ms(&mut frame, M::KEY, version).map(|field| i32::from_be_bytes(*field));
             assert_eq!(found, (version >= first_version).then_some(77), "{} v{version}", M::NAME);
+            assert_eq!(read_throttle_time_ms(&frame, M::KEY, version), found);
             assert_eq!(throttle_time_ms(&mut frame[..4], M::KEY, version), None);
         }
     }
