@@ -4,10 +4,14 @@
 //! A value is bare if it is one plain word. Otherwise it is quoted, with the escapes of a Rust string literal, so that
 //! a client's text can neither break the line nor add a field.
 
+use ring::digest::{SHA256, digest};
+use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
 
-/// Longer values are truncated.
+/// Longer values are shortened.
 const VALUE_CHARS_MAX: usize = 512;
+/// The length of the hash that ends a shortened value.
+const HASH_BYTES: usize = 8;
 
 /// Builds a message.
 #[derive(Debug)]
@@ -21,13 +25,11 @@ impl LogMessage {
     /// Appends a field. `key` consists of lowercase letters and underscores.
     #[must_use]
     pub fn field(self, key: &str, value: impl Display) -> Self {
-        self.text_field(key, value.to_string())
+        self.text_field(key, &value.to_string())
     }
 
-    fn text_field(mut self, key: &str, mut value: String) -> Self {
-        if let Some((end, _)) = value.char_indices().nth(VALUE_CHARS_MAX) {
-            value.replace_range(end.., "...");
-        }
+    fn text_field(mut self, key: &str, value: &str) -> Self {
+        let value = shorten(value, VALUE_CHARS_MAX);
         let is_bare = !value.is_empty() && value.bytes().all(|b| b.is_ascii_graphic() && !b"\"\\=".contains(&b));
         let _ = if is_bare { write!(self.0, " {key}={value}") } else { write!(self.0, " {key}={value:?}") };
         self
@@ -36,6 +38,18 @@ impl LogMessage {
     pub fn finish(self) -> String {
         self.0
     }
+}
+
+/// Cuts a text after `chars_max` characters. `...` and a hash of the whole text follow, so that two long names with
+/// the same start stay different.
+pub(crate) fn shorten(text: &str, chars_max: usize) -> Cow<'_, str> {
+    let Some((end, _)) = text.char_indices().nth(chars_max) else { return Cow::Borrowed(text) };
+    let mut short = format!("{}...", &text[..end]);
+    let hash = digest(&SHA256, text.as_bytes());
+    for byte in &hash.as_ref()[..HASH_BYTES] {
+        let _ = write!(short, "{byte:02x}");
+    }
+    Cow::Owned(short)
 }
 
 /// Formats a list as one value: `1,2,3`.
@@ -118,7 +132,7 @@ fn take_quoted(text: &str) -> Option<(String, &str)> {
             other => value.push(other),
         }
     }
-    // The audit log marks a truncated name after its closing quote.
+    // The audit log of earlier releases marks a shortened name after its closing quote.
     match chars.as_str().strip_prefix("...") {
         Some(rest) => Some((value + "...", rest)),
         None => Some((value, chars.as_str())),
@@ -138,8 +152,13 @@ mod tests {
             let fields: Vec<_> = fields.iter().map(|(key, value)| (*key, value.as_str())).collect();
             assert_eq!((text, fields), ("group rebalanced", vec![("group", value), ("members", "2")]));
         }
-        let long = LogMessage::new("m").field("v", "x".repeat(600)).finish();
-        assert_eq!(long, format!("m v={}...", "x".repeat(VALUE_CHARS_MAX)));
+    }
+
+    #[test]
+    fn long_values_with_the_same_start_stay_different() {
+        let [one, other] = [600, 601].map(|length| LogMessage::new("m").field("v", "x".repeat(length)).finish());
+        assert_eq!(one, format!("m v={}...5130b33e6b87fbf5", "x".repeat(VALUE_CHARS_MAX)));
+        assert_ne!(one, other);
     }
 
     #[test]

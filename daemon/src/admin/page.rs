@@ -157,16 +157,16 @@ fn with_le_last(line: &str) -> Option<String> {
 }
 
 /// Escapes a label value, which the library leaves to its caller. The format has no escape for other control
-/// characters, so they appear as in a Rust literal.
+/// characters, so they appear as `\u{1b}`. So does the backslash of a literal `\u{`, which keeps two names apart.
 fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
+    for (at, c) in text.char_indices() {
         match c {
-            '\\' | '"' | '\n' => out.extend(c.escape_default()),
-            _ if c.is_control() => {
+            _ if (c.is_control() && c != '\n') || text[at..].starts_with("\\u{") => {
                 out.push('\\');
-                out.extend(c.escape_default());
+                out.extend(c.escape_unicode());
             }
+            '\\' | '"' | '\n' => out.extend(c.escape_default()),
             _ => out.push(c),
         }
     }
@@ -193,6 +193,13 @@ mod tests {
             "b 0.5",
         ];
         assert_eq!(page.encode().lines().collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn different_names_have_different_labels() {
+        let names = ["\u{1b}", r"\u{1b}", r"\u{5c}u{1b}", "\\\u{1b}", "\t", r"\t", "\r", r"\r", "\n", r"\n"];
+        assert_eq!(names.map(escape).into_iter().collect::<BTreeSet<_>>().len(), names.len());
+        assert_eq!(escape(r"domain\user"), r"domain\\user");
     }
 
     #[test]

@@ -16,7 +16,7 @@ pub(super) struct Line<'a> {
 }
 
 impl Line<'_> {
-    /// The line with its line break. Control characters in the message become spaces.
+    /// The line with its line break. In text, control characters in the message become spaces. JSON escapes them.
     pub fn format(self, is_json: bool) -> String {
         let (timestamp, level) = (timestamp(self.time_ms), level_name(self.level));
         if !is_json {
@@ -24,20 +24,20 @@ impl Line<'_> {
         }
         let object_of = |message: &str| -> Map<String, Value> {
             let members = [("timestamp", timestamp.as_str()), ("level", level), ("message", message)];
-            members.into_iter().map(|(key, text)| (key.to_owned(), Value::String(printable(text)))).collect()
+            members.into_iter().map(|(key, text)| (key.to_owned(), Value::from(text))).collect()
         };
         let (text, fields) = log_message::split(self.message);
         let mut object = object_of(text);
         for (key, value) in fields {
             let number = value.as_integer().filter(|_| !NAME_FIELDS.contains(&key));
-            let value = number.map_or_else(|| Value::String(printable(value.as_str())), Value::from);
+            let value = number.map_or_else(|| Value::from(value.as_str()), Value::from);
             // Free text from a client may look like fields. It must not replace the level or another field.
             if object.insert(key.to_owned(), value).is_some() {
                 object = object_of(self.message);
                 break;
             }
         }
-        format!("{}\n", Value::Object(object))
+        format!("{}\n", escape_controls(&Value::Object(object).to_string()))
     }
 
     /// Like [`Line::format`], with the message truncated so that the line has at most `bytes_max` bytes.
@@ -71,6 +71,18 @@ fn printable(text: &str) -> String {
     text.replace(char::is_control, " ")
 }
 
+/// Escapes the control characters that JSON allows in a string: DEL and the C1 range, which terminals interpret.
+fn escape_controls(json: &str) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for c in json.chars() {
+        match c.is_control() {
+            true => escaped.push_str(&format!("\\u{:04x}", u32::from(c))),
+            false => escaped.push(c),
+        }
+    }
+    escaped
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -86,13 +98,23 @@ mod tests {
     #[test]
     fn fields_become_json_members() {
         for (message, expected) in [
-            ("a \"b\"\n\u{9b}c", r#""a \"b\"  c""#),
-            (r#"led topic=7 partition=3 reason="a\u{1b}b""#, r#""led","topic":"7","partition":3,"reason":"a b""#),
+            ("a \"b\"\n\u{9b}c", r#""a \"b\"\n\u009bc""#),
+            (r#"led topic=7 partition=3 reason="a\u{1b}b""#, r#""led","topic":"7","partition":3,"reason":"a\u001bb""#),
             ("bad name level=DEBUG", r#""bad name level=DEBUG""#),
         ] {
             let start = r#"{"timestamp":"1970-01-01T00:00:00.000Z","level":"WARN","message":"#;
             let line = Line { time_ms: 0, level: Level::Warn, message };
             assert_eq!(line.format(true), format!("{start}{expected}}}\n"));
+        }
+    }
+
+    #[test]
+    fn json_keeps_a_name_as_it_is() {
+        for name in ["a b", "a\nb", "a\\nb", "a\tb", "a\0b", "a\u{7f}b", "a\u{85}b", "a\u{2028}b", "7"] {
+            let message = log_message::LogMessage::new("setting changed").field("name", name).finish();
+            let line = Line { time_ms: 0, level: Level::Info, message: &message }.format(true);
+            assert!(!line.trim_end().contains(char::is_control), "{line:?}");
+            assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["name"], name);
         }
     }
 

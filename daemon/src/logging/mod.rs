@@ -206,7 +206,7 @@ impl Logger {
         Ok(())
     }
 
-    /// Writes a message as one line. Line breaks and other control characters become spaces.
+    /// Writes a message as one line. Line breaks and other control characters become spaces, or escapes in JSON.
     pub fn write(&mut self, level: Level, message: &str) {
         if level < self.level.unwrap_or(Level::Info) {
             return;

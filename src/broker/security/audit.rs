@@ -2,6 +2,7 @@
 //! its own rate limit, so that a client cannot hide one by causing another.
 
 use crate::event::{Effect, Level};
+use crate::log_message::shorten;
 use crate::types::Millis;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,10 +21,7 @@ pub(crate) struct Quoted<'a>(pub &'a str);
 
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.char_indices().nth(NAME_CHARS_MAX) {
-            Some((end, _)) => write!(f, "{:?}...", &self.0[..end]),
-            None => write!(f, "{:?}", self.0),
-        }
+        write!(f, "{:?}", shorten(self.0, NAME_CHARS_MAX))
     }
 }
 
@@ -163,6 +161,9 @@ mod tests {
     #[test]
     fn names_are_escaped_and_truncated() {
         assert_eq!(Quoted("a\n\"\u{1b}").to_string(), r#""a\n\"\u{1b}""#);
-        assert_eq!(Quoted(&"é".repeat(300)).to_string(), format!("\"{}\"...", "é".repeat(NAME_CHARS_MAX)));
+        assert_eq!(
+            Quoted(&"é".repeat(300)).to_string(),
+            format!("\"{}...7250b66610f8b7db\"", "é".repeat(NAME_CHARS_MAX))
+        );
     }
 }
