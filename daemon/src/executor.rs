@@ -9,7 +9,7 @@ use crate::admin::reload::ConfigReader;
 use crate::cli::Options;
 use crate::disk::{Placeholders, RealDisk, RealFile, StorageWorkers};
 use crate::logging::{self, LogLimit};
-use crate::net::connection::ClientConnections;
+use crate::net::connection::{ClientConnection, ClientConnections};
 use crate::net::outbound::{FilePart, Part};
 use crate::net::peers::Peers;
 use crate::net::threads::NetworkThreads;
@@ -151,7 +151,7 @@ impl EffectExecutor {
                     Effect::Reply { conn, slot, chunks, throttle_ms } => self.reply(conn, slot, chunks, throttle_ms),
                     Effect::Close { conn, reason } => {
                         self.metrics.protocol_errors += 1;
-                        log_close(&reason);
+                        log_close(self.connections.get(conn).as_deref(), &reason);
                         self.connections.close(conn);
                     }
                     Effect::Again { conn, slot, peer, bytes } => redispatched.push((conn, slot, peer, bytes)),
@@ -378,7 +378,7 @@ impl EffectExecutor {
 }
 
 /// Logs why the core has closed a connection. The effect has no level, so the reason determines it.
-fn log_close(reason: &str) {
+fn log_close(link: Option<&ClientConnection>, reason: &str) {
     // A planned change of a leader or the controller causes these, and the client then reconnects.
     let is_routine =
         ["produce with acks=0 failed", "forwarded request timed out"].iter().any(|start| reason.starts_with(start));
@@ -389,5 +389,7 @@ fn log_close(reason: &str) {
     } else {
         (&INVALID_REQUESTS, Level::Warn)
     };
-    limit.log(level, &format!("closed a connection: {reason}"));
+    // The client may have disconnected while its request was waiting.
+    let message = link.map_or_else(|| format!("closed a connection: {reason}"), |link| link.close_message(reason));
+    limit.log(level, &message);
 }

@@ -30,7 +30,7 @@ pub(super) fn authenticate(
     check_frame(sessions, attempt, now, frame, out).map_err(|reason| {
         // Frames that were pipelined behind this one still arrive.
         sessions.close(frame.conn);
-        format!("{} on listener {}: {reason}", frame.peer.host, attempt.listener_name())
+        format!("on listener {}: {reason}", attempt.listener_name())
     })
 }
 

@@ -268,3 +268,22 @@ fn what_nodes_ask_of_each_other_is_not_served_to_clients() {
         }
     }
 }
+
+#[test]
+fn the_log_names_the_address_and_client_id_of_a_refused_client() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), &[]);
+    let mut outdated = broker.connect();
+    outdated.write_all(&frame::<Produce>(2, &Default::default(), 1)).unwrap();
+    assert!(closed(&mut outdated));
+    broker.wait_for_log(
+        "closed a connection from 127.0.0.1: Produce version 2 is not supported (supported versions: 3 to 13) \
+         client_id=cluster-test\n",
+    );
+    // This refusal comes before the request's header is read.
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[]), 0);
+    client.stream.write_all(&i32::MAX.to_be_bytes()).unwrap();
+    assert!(client.is_closed());
+    broker.wait_for_log("is not allowed (socket.request.max.bytes = 104857600) client_id=cluster-test\n");
+}

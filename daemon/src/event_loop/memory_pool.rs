@@ -49,16 +49,17 @@ impl EventLoop {
         }
         let now = self.executor.now;
         for (index, inbound) in self.inbounds.iter().enumerate() {
-            let Some(inbound) = inbound.as_ref().filter(|inbound| inbound.has_reservation()) else { continue };
+            if !inbound.as_ref().is_some_and(|inbound| inbound.has_reservation()) {
+                continue;
+            }
             let Some(link) = self.executor.connections.at(index) else { continue };
             // A connection that is muted by a quota or by its in-flight requests is not stalled.
             if !link.desired_interest(now).is_empty() && link.last_active.saturating_add(STALLED_MS) <= now {
-                let message = format!(
-                    "closed a connection from {}: its large request stalled for {STALLED_MS} ms while other \
-                     requests were waiting for memory (queued.max.request.bytes)",
-                    inbound.peer.host
+                let reason = format!(
+                    "its large request stalled for {STALLED_MS} ms while other requests were waiting for memory \
+                     (queued.max.request.bytes)"
                 );
-                STALLED_REQUESTS.log(Level::Warn, &message);
+                STALLED_REQUESTS.log(Level::Warn, &link.close_message(&reason));
                 self.disconnected.push(link.id);
             }
         }

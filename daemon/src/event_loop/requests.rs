@@ -138,6 +138,9 @@ impl EventLoop {
             match inbound.next(max) {
                 NextFrame::Partial => break,
                 NextFrame::Frame(slot, bytes) => {
+                    if slot == 0 {
+                        link.identify(inbound.bytes(bytes.clone()));
+                    }
                     let key = api_key(inbound.bytes(bytes.clone()), login_bytes_max.is_some());
                     link.out.reserve_slot(slot, key, now_us);
                     link.mark_active(now);
@@ -151,11 +154,8 @@ impl EventLoop {
                 }
                 NextFrame::BadLength(length) => {
                     let hint = hint_for(inbound.rest());
-                    let host = &inbound.peer.host;
-                    let message = format!(
-                        "closed a connection from {host}: a request of {length} bytes is not allowed \
-                         ({setting} = {max}){hint}"
-                    );
+                    let reason = format!("a request of {length} bytes is not allowed ({setting} = {max}){hint}");
+                    let message = link.close_message(&reason);
                     link.closing = true;
                     inbound.release(&mut self.buffers);
                     self.executor.metrics.protocol_errors += 1;

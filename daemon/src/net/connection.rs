@@ -4,7 +4,10 @@ use crate::net::admission::Admission;
 use crate::net::outbound::Outbound;
 use crate::net::transport::Transport;
 use kq::config::BrokerSettings;
+use kq::log_message::LogMessage;
 use kq::types::{ConnId, Millis};
+use kq::wire::Reader;
+use kq::wire::header::RequestHeader;
 use rustix::event::epoll::EventFlags;
 use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
@@ -44,9 +47,26 @@ pub struct ClientConnection {
     pub awaits_writable: bool,
     dirty: bool,
     progress_bytes: usize,
+    /// The client id of the first request, as a field of a log message. Empty if there is none.
+    client_id_field: String,
 }
 
 impl ClientConnection {
+    /// Takes the client id from the start of the first request, for [`ClientConnection::close_message`].
+    pub fn identify(&mut self, frame: &[u8]) {
+        // Both the API key and the version are small. Other bytes may be a secret that was sent in another protocol.
+        if let [0, _, 0, _, ..] = frame
+            && let Ok(RequestHeader { client_id: Some(id), .. }) = RequestHeader::decode(&mut Reader::new(frame), false)
+        {
+            self.client_id_field = LogMessage::new("").field("client_id", id).finish();
+        }
+    }
+
+    /// The log message for closing this connection. It names the client's address and id.
+    pub fn close_message(&self, reason: &str) -> String {
+        format!("closed a connection from {}: {reason}{}", self.ip, self.client_id_field)
+    }
+
     /// Whether more requests from this connection may be processed now.
     pub fn accepts_requests(&self, now: Millis) -> bool {
         self.admission >= Admission::Login && !self.closing && !self.out.is_full() && self.muted_until <= now
@@ -160,6 +180,7 @@ impl ClientConnections {
             awaits_writable: false,
             dirty: false,
             progress_bytes: 0,
+            client_id_field: String::new(),
         };
         if index == self.table.len() {
             self.table.push(Some(link));

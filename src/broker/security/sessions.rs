@@ -274,11 +274,10 @@ impl Sessions {
     /// Stops serving a connection whose login has failed. The effects in `response` and the close follow after
     /// `connection.failed.authentication.delay.ms`, which slows down clients that retry.
     pub fn close_after_delay(&mut self, attempt: Attempt<'_>, mut response: Vec<Effect<'static>>) {
-        let Attempt { state, conn, peer, .. } = attempt;
+        let Attempt { state, conn, .. } = attempt;
         let at = state.now.saturating_add(state.settings.security.failed_authentication_delay_ms.max(0));
         let reason = format!(
-            "SASL authentication of {} failed on listener {} (see the failed_login entries of the audit log)",
-            peer.host,
+            "SASL authentication failed on listener {} (see the failed_login entries of the audit log)",
             attempt.listener_name()
         );
         response.push(Effect::Close { conn, reason });
