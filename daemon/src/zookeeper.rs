@@ -3,6 +3,7 @@
 //!
 //! Requests are sent in order. An expired session is replaced by a new one, and requests made in between are dropped.
 
+mod old_tools;
 mod security;
 
 pub use security::zookeeper_connector;
@@ -20,7 +21,7 @@ use kq::types::{NodeId, Uuid};
 use security::{acls, explain, restrict_znodes, tls_failure};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -404,9 +405,11 @@ async fn run_session(
     let mut answers: FuturesUnordered<LocalFuture<'_, RequestOutcome>> = FuturesUnordered::new();
     let mut watches: FuturesUnordered<Abortable<LocalFuture<'_, String>>> = FuturesUnordered::new();
     let mut watched: BTreeMap<String, AbortHandle> = BTreeMap::new();
+    let mut old_tools = pin!(old_tools::watch(client));
     notify(session.clone());
     loop {
         tokio::select! {
+            () = &mut old_tools => {}
             state = state.changed() => match state {
                 SessionState::SyncConnected => notify(session.clone()),
                 SessionState::Disconnected | SessionState::ConnectedReadOnly => notify(ZkEvent::Silence),

@@ -21,6 +21,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use zookeeper_client::{Acls, Client, CreateMode};
 
 const JAR: &str = "/usr/share/java/zookeeper.jar";
 /// The ZooKeeper session timeout, after which an unresponsive controller is replaced.
@@ -463,4 +464,28 @@ fn directories_and_ensembles_that_do_not_belong_together_are_refused() {
     let (code, why) = run_to_exit(command(&dir.path().join("three"), &nobody));
     assert!(code == Some(1) && why.contains("did not respond within 300 ms"), "{why}");
     assert_eq!(Broker::run(command(&one, &["node.id=1", &connect]), &one).stop(), Some(0));
+}
+
+#[test]
+fn a_change_that_an_old_tool_writes_to_zookeeper_is_reported_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZooKeeper::start(dir.path());
+    let broker = Broker::start(dir.path(), &["node.id=1", &zookeeper.connect()]);
+    let paths = [
+        "/config/topics/orders",
+        "/brokers/topics/orders",
+        "/brokers/topics/billing",
+        "/admin/delete_topics/orders",
+        "/admin/reassign_partitions",
+    ];
+    tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+        let client = Client::connect(&format!("127.0.0.1:{}", zookeeper.port)).await.unwrap();
+        let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
+        for path in paths {
+            client.mkdir(&format!("/kq/test{path}"), &options).await.unwrap();
+            broker.wait_for_log(&format!(" znode={path}\n"));
+        }
+    });
+    assert_eq!(broker.server_log().matches("WARN  ignoring a change that a Kafka tool").count(), paths.len());
+    assert_eq!(broker.metric("kqd_log_messages_suppressed_total"), Some(0.0));
 }
