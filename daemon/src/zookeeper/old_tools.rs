@@ -1,5 +1,5 @@
-//! Warns when an old Kafka tool writes to ZooKeeper. With `--zookeeper`, such a tool reports success once it has written
-//! a znode, and expects the brokers to act on it. kqd never does.
+//! Warns when an old Kafka tool writes to ZooKeeper. With `--zookeeper`, such a tool reports success once it has
+//! written a znode, and expects the brokers to act on it. kqd never does.
 
 use super::RETRY_BACKOFF;
 use crate::logging::LogLimit;
