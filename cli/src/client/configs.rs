@@ -11,7 +11,6 @@ use kq::api::describe_configs::{
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
 };
-use kq::api::transfer_quorum_leader::TransferQuorumLeader;
 use kq::client::Retry;
 use kq::config::{Use, group_config, table, topic};
 use kq::error::ErrorCode;
@@ -258,9 +257,8 @@ impl Kafka {
         }
     }
 
-    /// Detects kqd by TransferQuorumLeader, an API that only kqd supports.
     fn is_kqd(&mut self) -> bool {
-        self.link(To::Any).is_ok_and(|link| link.connection().version_of::<TransferQuorumLeader>().is_ok())
+        self.link(To::Any).is_ok_and(|link| link.is_kqd())
     }
 
     /// Changes settings of one entity.

@@ -19,6 +19,8 @@ const LEADERLESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Minimum interval between warnings about those retries.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a poll waits while every leader throttles this client.
+const THROTTLED_POLL_WAIT: Duration = Duration::from_millis(100);
 /// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
@@ -173,8 +175,16 @@ impl Fetcher {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         self.send(kafka, ui)?;
         let mut answers: Vec<Response<Fetch>> = Vec::new();
+        let is_throttled = |link: &Link| !link.throttle_time().is_zero();
+        let are_all_throttled = self.in_flight.iter().filter_map(|leader| self.links.get(leader)).all(is_throttled);
+        let mut wait = if are_all_throttled { THROTTLED_POLL_WAIT } else { Duration::ZERO };
         for leader in std::mem::take(&mut self.in_flight) {
             let Some(link) = self.links.get_mut(&leader) else { continue };
+            // A throttled fetch stays in flight, so that the caller can read other leaders, send heartbeats and stop.
+            if is_throttled(link) && matches!(link.poll_response(std::mem::take(&mut wait)), Ok(false)) {
+                self.in_flight.insert(leader);
+                continue;
+            }
             match link.receive::<Fetch>(kafka.deadline()) {
                 Ok(answer) => answers.push(answer),
                 Err(failure) => {

@@ -14,7 +14,7 @@ use crate::client::console::Template;
 use crate::client::console::template::{Field, Piece};
 use crate::client::{Kafka, PRODUCE_VERSION_MAX, transactions};
 use crate::output::Ui;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, Kind};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
@@ -505,7 +505,8 @@ impl Sender {
     fn handle_disconnect(&mut self, ui: &mut Ui, leader: i32, failure: Failure) {
         let unanswered = self.connections.remove(&leader).into_iter().flat_map(|wire| wire.in_flight).flatten();
         self.to_retry.extend(unanswered);
-        let expired = |batch: &Batch| batch.sealed_at.elapsed() >= self.config.delivery_timeout;
+        let is_interrupted = failure.kind == Kind::Interrupted;
+        let expired = |batch: &Batch| is_interrupted || batch.sealed_at.elapsed() >= self.config.delivery_timeout;
         let again = std::mem::take(&mut self.to_retry);
         let (late, again): (Vec<_>, Vec<_>) = again.into_iter().partition(|(_, batch)| expired(batch));
         self.to_retry = again;

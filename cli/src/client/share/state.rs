@@ -4,7 +4,7 @@ use super::locks::{Locks, TopicIdPartition};
 use super::records::Acquisition;
 use crate::client::Settings;
 use crate::client::consumer::limits::Limits;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, Kind};
 use crate::password::random_bytes;
 use kq::client::Broker;
 use kq::error::ErrorCode;
@@ -33,7 +33,7 @@ const FATAL: [ErrorCode; 6] = [
 ];
 
 pub fn is_fatal(failure: &Failure) -> bool {
-    failure.is_authentication() || FATAL.iter().any(|code| failure.code == code.name())
+    failure.is_authentication() || failure.kind == Kind::Usage || FATAL.iter().any(|code| failure.code == code.name())
 }
 
 pub struct Shared {

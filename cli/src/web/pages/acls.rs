@@ -95,8 +95,10 @@ pub fn add(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     };
     // The hints name flags of `kq acl add`.
     let acls: Vec<Acl> = grant.acls().map_err(|failure| Failure { hint: None, ..failure })?.into_iter().collect();
+    let warning = kafka.check_principal(&principal)?.map(|warning| format!(" Note that {warning}."));
     kafka.create_acls(Bootstrap::Brokers, &acls)?;
     let notice = if acls.len() == 1 { "Added the ACL.".to_owned() } else { format!("Added {} ACLs.", acls.len()) };
+    let notice = notice + warning.as_deref().unwrap_or_default();
     Ok(Reply::redirect("acls", &[("q", principal.as_str())], &notice))
 }
 

@@ -9,7 +9,7 @@ mod offsets;
 use crate::client::groups::explain;
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, Link, Settings};
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, Kind};
 use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
@@ -306,7 +306,7 @@ impl Member {
         if self.link.is_none() {
             let id = match kafka.coordinator(&self.group) {
                 Ok(id) => id,
-                Err(failure) if is_denied(&failure) => return Err(failure),
+                Err(failure) if is_final(&failure) => return Err(failure),
                 Err(failure) => return Ok(CoordinatorReply::Failed(failure)),
             };
             let settings = Settings {
@@ -325,7 +325,7 @@ impl Member {
             JoinGroup::KEY | SyncGroup::KEY => self.timeouts.rebalance + JOIN_SLACK,
             _ => kafka.settings().request_timeout.min(self.timeouts.session),
         };
-        let time_limit = Instant::now() + time_limit;
+        let time_limit = Instant::now() + time_limit + link.throttle_time();
         let mut send = || {
             link.send_up_to::<A>(request, version_max)?;
             while !link.poll_response(POLL_INTERVAL)? {
@@ -345,7 +345,7 @@ impl Member {
                 self.link = None;
                 Ok(CoordinatorReply::Interrupted)
             }
-            Err(failure) if failure.code == "PROTOCOL" || failure.is_authentication() => Err(failure),
+            Err(failure) if failure.code == "PROTOCOL" || is_final(&failure) => Err(failure),
             Err(failure) => {
                 self.link = None;
                 Ok(CoordinatorReply::Failed(failure))
@@ -371,9 +371,11 @@ enum Attempt {
     Interrupted,
 }
 
-/// Whether the coordinator lookup failed because of the login or an ACL, which another attempt would not change.
-fn is_denied(failure: &Failure) -> bool {
-    failure.is_authentication() || failure.code == ErrorCode::GroupAuthorizationFailed.name()
+/// Whether a request failed because of the login, an ACL or an overlong name, which another attempt would not change.
+fn is_final(failure: &Failure) -> bool {
+    failure.is_authentication()
+        || failure.kind == Kind::Usage
+        || failure.code == ErrorCode::GroupAuthorizationFailed.name()
 }
 
 fn millis(time: Duration) -> i32 {
