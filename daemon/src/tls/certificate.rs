@@ -1,8 +1,11 @@
 //! The names in X.509 certificates: the subject as Java prints it, alternative names and the common name.
 
 use super::der;
+use rustls::CertificateError;
+use rustls::pki_types::ServerName;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::net::IpAddr;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
@@ -39,18 +42,52 @@ pub(super) fn alternative_names(certificate_der: &[u8]) -> BTreeSet<String> {
     general_names(&certificate).iter().map(ToString::to_string).collect()
 }
 
-/// Whether the most specific common name stands for `host`. As in Java, it counts only in a certificate that has no
-/// DNS name among its alternative names.
-pub(super) fn common_name_matches(certificate_der: &[u8], host: &str) -> bool {
-    let Some(certificate) = parse(certificate_der) else { return false };
-    if general_names(&certificate).iter().any(|name| matches!(name, GeneralName::DNSName(_))) {
-        return false;
+/// Checks that an alternative name, or optionally the [`fallback_hostname`], stands for `expected`.
+pub(super) fn check_hostname(
+    certificate_der: &[u8],
+    expected: &ServerName<'_>,
+    accepts_common_name: bool,
+) -> Result<(), CertificateError> {
+    let certificate = parse(certificate_der).ok_or(CertificateError::BadEncoding)?;
+    let (names, host) = (general_names(&certificate), expected.to_str());
+    let is_listed = names.iter().any(|name| match (name, expected) {
+        (GeneralName::DNSName(pattern), ServerName::DnsName(_)) => hostname_matches(pattern, &host),
+        (GeneralName::IPAddress(bytes), ServerName::IpAddress(ip)) => address(bytes) == Some(IpAddr::from(*ip)),
+        _ => false,
+    });
+    let is_common_name = accepts_common_name
+        && matches!(expected, ServerName::DnsName(_))
+        && fallback_hostname(&certificate).is_some_and(|pattern| hostname_matches(&pattern, &host));
+    if is_listed || is_common_name {
+        return Ok(());
     }
-    let Some(name) = certificate.subject().iter_common_name().last().and_then(text) else { return false };
-    match name.strip_prefix("*.") {
+    let presented = names.iter().filter_map(|name| match name {
+        GeneralName::DNSName(name) => Some(format!("DnsName({name:?})")),
+        GeneralName::IPAddress(bytes) => address(bytes).map(|ip| format!("IpAddress({ip})")),
+        _ => None,
+    });
+    Err(CertificateError::NotValidForNameContext { expected: expected.to_owned(), presented: presented.collect() })
+}
+
+/// The most specific common name, if there is no DNS name among the alternative names. Java takes it for one.
+pub(super) fn fallback_hostname(certificate: &X509Certificate<'_>) -> Option<String> {
+    if general_names(certificate).iter().any(|name| matches!(name, GeneralName::DNSName(_))) {
+        return None;
+    }
+    certificate.subject().iter_common_name().last().and_then(text)
+}
+
+fn hostname_matches(pattern: &str, host: &str) -> bool {
+    let host = host.strip_suffix('.').unwrap_or(host);
+    match pattern.strip_prefix("*.") {
         Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
-        None => name.eq_ignore_ascii_case(host),
+        None => pattern.eq_ignore_ascii_case(host),
     }
+}
+
+fn address(bytes: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
 fn general_names<'a>(certificate: &X509Certificate<'a>) -> Vec<GeneralName<'a>> {
@@ -58,7 +95,7 @@ fn general_names<'a>(certificate: &X509Certificate<'a>) -> Vec<GeneralName<'a>> 
     extension.map(|extension| extension.value.general_names.clone()).unwrap_or_default()
 }
 
-fn rfc2253(name: &X509Name<'_>) -> String {
+pub(super) fn rfc2253(name: &X509Name<'_>) -> String {
     let mut parts: Vec<String> =
         name.iter_rdn().map(|rdn| rdn.iter().map(format_attribute).collect::<Vec<_>>().join("+")).collect();
     parts.reverse();

@@ -27,9 +27,23 @@ pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsErr
     client(settings, &Stores::decode(settings, &StoreFiles::read(settings)?)?)
 }
 
+/// Like [`client_config`], but webpki must accept the server as well. A handshake with it explains the failures of a
+/// library that verifies with webpki.
+pub fn webpki_client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
+    client_with(settings, &Stores::decode(settings, &StoreFiles::read(settings)?)?, ServerVerifier::with_webpki)
+}
+
 pub(super) fn client(settings: &TlsSettings, stores: &Stores) -> Result<Arc<ClientConfig>, TlsError> {
+    client_with(settings, stores, std::convert::identity)
+}
+
+fn client_with(
+    settings: &TlsSettings,
+    stores: &Stores,
+    adapt: fn(ServerVerifier) -> ServerVerifier,
+) -> Result<Arc<ClientConfig>, TlsError> {
     let provider = provider(settings)?;
-    let verifier = ServerVerifier::new(stores, &provider, settings.verify_hostname)?;
+    let verifier = adapt(ServerVerifier::new(stores, &provider, settings.verify_hostname)?);
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(&provider))
         .map_err(failure)?

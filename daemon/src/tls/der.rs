@@ -1,6 +1,7 @@
-//! The little DER that is needed to unwrap and rewrap private keys.
+//! The little DER that is needed to unwrap and rewrap private keys, and to write trust anchors.
 
 pub(super) const INTEGER: u8 = 0x02;
+pub(super) const BIT_STRING: u8 = 0x03;
 pub(super) const OCTET_STRING: u8 = 0x04;
 pub(super) const OID: u8 = 0x06;
 pub(super) const SEQUENCE: u8 = 0x30;

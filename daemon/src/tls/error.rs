@@ -1,8 +1,9 @@
 //! TLS errors, and explanations of failed handshakes.
 
 use rustls::pki_types::UnixTime;
-use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
 use std::fmt;
+use std::sync::Arc;
 
 /// A key store, trust store or TLS setting that cannot be used. The message contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +16,11 @@ impl fmt::Display for TlsError {
 }
 
 impl std::error::Error for TlsError {}
+
+/// A reason to refuse a certificate for which rustls has no variant. `problem` continues "the peer's certificate".
+pub(super) fn refusal(problem: impl Into<String>) -> CertificateError {
+    CertificateError::Other(OtherError(Arc::new(TlsError(problem.into()))))
+}
 
 /// Explains a TLS failure in one line. "The peer" is the other side of the connection, whether client or server.
 pub fn explain(error: &Error) -> String {
@@ -37,7 +43,7 @@ pub fn explain(error: &Error) -> String {
 }
 
 fn explain_certificate(error: &CertificateError) -> String {
-    // The verifier's own error type is not exported, so its variants are recognized by name.
+    // Libraries that set up TLS themselves verify with webpki. Its errors are recognized by name.
     let is = |name: &str| matches!(error, CertificateError::Other(other) if format!("{other:?}").contains(name));
     let problem = match error {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
@@ -61,6 +67,7 @@ fn explain_certificate(error: &CertificateError) -> String {
             "has the wrong extended key usage (hint: a server needs serverAuth, a client clientAuth, and a node both)"
                 .into()
         }
+        CertificateError::Other(other) if other.0.is::<TlsError>() => other.0.to_string(),
         _ if is("UnsupportedCertVersion") => {
             "is X.509 v1, which is not supported (hint: issue it again with an extension such as subjectAltName)".into()
         }

@@ -2,6 +2,7 @@
 //!
 //! A connection has a [`Session`], which the event loop lends to other threads for the handshake and for bulk data.
 
+mod aws_lc;
 mod certificate;
 mod config;
 mod contexts;
@@ -10,16 +11,20 @@ mod error;
 mod jks;
 mod pem;
 mod pkcs12;
+mod rules;
 mod session;
 mod store;
 #[cfg(test)]
 pub(crate) mod tests;
+mod trust;
 mod verifier;
 
 pub use certificate::subject;
 pub use config::client_config;
 pub use error::{TlsError, explain};
+pub use verifier::verify_server_certificate;
 
+pub(crate) use config::webpki_client_config;
 pub(crate) use contexts::{Contexts, Target};
 pub(crate) use session::{Received, Session, failed_handshakes};
-pub(crate) use store::{load_identity, load_trusted};
+pub(crate) use store::{load_identity, load_trusted, webpki_roots};

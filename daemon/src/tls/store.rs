@@ -1,7 +1,7 @@
 //! Loads key stores and trust stores. A file's format is recognized by its content, whatever `ssl.*.type` says.
 
 use super::der::SEQUENCE;
-use super::{TlsError, certificate, jks, pem, pkcs12};
+use super::{TlsError, certificate, jks, pem, pkcs12, rules};
 use crate::input::{CONFIG_BYTES_MAX, read_bytes};
 use kq::config::security::{KeyStore, Secret, TlsSettings, TrustStore};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
@@ -98,6 +98,18 @@ pub fn load_trusted(store: Option<&TrustStore>) -> Result<Vec<CertificateDer<'st
     let Some(store) = store else { return system_certificates() };
     let files = StoreFiles::read(&TlsSettings { truststore: Some(store.clone()), ..TlsSettings::default() })?;
     decode_truststore(store, &files)
+}
+
+/// The certificates that a library which verifies with webpki may get. It lets all of them issue others, so only CAs
+/// stay, and self-signed server certificates, which it would not accept otherwise.
+pub fn webpki_roots(mut trusted: Vec<CertificateDer<'static>>) -> Vec<CertificateDer<'static>> {
+    trusted.retain(|der| {
+        certificate::parse(der).is_some_and(|parsed| {
+            let is_self_signed_server = !parsed.is_ca() && parsed.subject().as_raw() == parsed.issuer().as_raw();
+            is_self_signed_server || rules::check_anchor(&parsed).is_ok()
+        })
+    });
+    trusted
 }
 
 pub(super) fn system_certificates() -> Result<Vec<CertificateDer<'static>>, TlsError> {

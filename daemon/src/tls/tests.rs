@@ -1,6 +1,7 @@
 //! Tests of stores as `keytool` and `openssl` write them, certificate checks and reloads.
 
 mod connections;
+mod shapes;
 
 use super::store::{StoreFiles, Stores};
 use super::{Contexts, client_config, config, load_identity, load_trusted, subject};

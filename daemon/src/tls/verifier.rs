@@ -1,78 +1,78 @@
-//! Verifies certificates with the rules of Java that Kafka installations rely on: a certificate that is itself in the
-//! trust store is trusted, only a CA may issue others, and the common name can stand for the hostname.
+//! The certificate verifiers for rustls: the path, the hostname, and the signature of the handshake.
+//!
+//! The helpers of rustls parse the peer's certificate with webpki, which refuses X.509 v1 and critical policies. Only
+//! the public key is therefore passed to them.
 
+use super::rules::Role;
 use super::store::{Stores, system_certificates};
+use super::trust::Trust;
 use super::{TlsError, certificate};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
-use std::sync::Arc;
-use x509_parser::x509::X509Version;
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, RootCertStore, SignatureScheme,
+};
+use webpki::RawPublicKeyEntity;
 
 /// Verifies the certificates of servers.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     trust: Trust,
+    algorithms: WebPkiSupportedAlgorithms,
     verify_hostname: bool,
     /// Public CAs always write alternative names, so only a private trust store gets the fallback.
     accepts_common_name: bool,
+    /// If set, webpki must accept the certificate as well.
+    webpki_roots: Option<RootCertStore>,
 }
 
 /// Verifies the certificates of clients.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     trust: Trust,
-    /// `None` if the trust store holds no CA.
-    chains: Option<Arc<dyn ClientCertVerifier>>,
+    algorithms: WebPkiSupportedAlgorithms,
     /// Java clients send only a certificate whose chain has one of these issuers.
     issuers: Vec<DistinguishedName>,
     required: bool,
 }
 
-#[derive(Debug)]
-struct Trust {
-    certificates: Vec<CertificateDer<'static>>,
-    roots: Arc<RootCertStore>,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl Trust {
-    fn new(stores: &Stores, provider: &CryptoProvider) -> Result<Trust, TlsError> {
-        let certificates = stores.trusted.clone().map_or_else(system_certificates, Ok)?;
-        // Otherwise the owner of a trusted client certificate could issue one with any subject.
-        let may_issue = |der: &&CertificateDer<'static>| {
-            certificate::parse(der).is_some_and(|parsed| parsed.version() == X509Version::V1 || parsed.is_ca())
-        };
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates.iter().filter(may_issue).cloned());
-        Ok(Trust { certificates, roots: Arc::new(roots), algorithms: provider.signature_verification_algorithms })
+/// Checks a server's certificate as kqd and kq do at the time `now`. Each of `names` must be an alternative name.
+///
+/// # Errors
+/// Fails if no certificate in `trusted` vouches for it, or if it is not valid for that time or those names.
+pub fn verify_server_certificate(
+    certificate_der: &[u8],
+    trusted: Vec<CertificateDer<'static>>,
+    names: &[ServerName<'_>],
+    now: UnixTime,
+) -> Result<(), Error> {
+    Trust::new(trusted).verify(certificate_der, &[], Role::Server, now)?;
+    for name in names {
+        certificate::check_hostname(certificate_der, name, false)?;
     }
-
-    /// Whether the certificate itself is in the trust store. It must still be valid at `now`.
-    fn contains(&self, end_entity: &[u8], now: UnixTime) -> Result<bool, Error> {
-        if !self.certificates.iter().any(|trusted| trusted[..] == *end_entity) {
-            return Ok(false);
-        }
-        let parsed = certificate::parse(end_entity).ok_or(CertificateError::BadEncoding)?;
-        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-        if now > parsed.validity().not_after.timestamp() {
-            return Err(CertificateError::Expired.into());
-        }
-        if now < parsed.validity().not_before.timestamp() {
-            return Err(CertificateError::NotValidYet.into());
-        }
-        Ok(true)
-    }
+    Ok(())
 }
 
 impl ServerVerifier {
     pub fn new(stores: &Stores, provider: &CryptoProvider, verify_hostname: bool) -> Result<ServerVerifier, TlsError> {
-        let trust = Trust::new(stores, provider)?;
-        Ok(ServerVerifier { trust, verify_hostname, accepts_common_name: stores.trusted.is_some() })
+        Ok(ServerVerifier {
+            trust: trust(stores)?,
+            algorithms: provider.signature_verification_algorithms,
+            verify_hostname,
+            accepts_common_name: stores.trusted.is_some(),
+            webpki_roots: None,
+        })
+    }
+
+    /// Also refuses the certificates that webpki refuses.
+    pub fn with_webpki(self) -> ServerVerifier {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.trust.certificates().cloned());
+        ServerVerifier { webpki_roots: Some(roots), ..self }
     }
 }
 
@@ -85,17 +85,16 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let (parsed, trust) = (ParsedCertificate::try_from(end_entity)?, &self.trust);
-        if !trust.contains(end_entity, now)? {
-            verify_server_cert_signed_by_trust_anchor(&parsed, &trust.roots, intermediates, now, trust.algorithms.all)?;
+        self.trust.verify(end_entity, intermediates, Role::Server, now)?;
+        if self.verify_hostname {
+            certificate::check_hostname(end_entity, server_name, self.accepts_common_name)?;
         }
-        let matches_common_name = || {
-            self.accepts_common_name
-                && matches!(server_name, ServerName::DnsName(_))
-                && certificate::common_name_matches(end_entity, &server_name.to_str())
-        };
-        if self.verify_hostname && !matches_common_name() {
-            verify_server_name(&parsed, server_name)?;
+        if let Some(roots) = &self.webpki_roots {
+            let parsed = ParsedCertificate::try_from(end_entity)?;
+            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, self.algorithms.all)?;
+            if self.verify_hostname {
+                verify_server_name(&parsed, server_name)?;
+            }
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -106,7 +105,7 @@ impl ServerCertVerifier for ServerVerifier {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, signature, &self.trust.algorithms)
+        verify_tls12_signature_with_raw_key(message, &public_key(cert)?, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -115,21 +114,20 @@ impl ServerCertVerifier for ServerVerifier {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, signature, &self.trust.algorithms)
+        verify_tls13_signature_with_raw_key(message, &public_key(cert)?, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.algorithms.supported_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 
 impl ClientVerifier {
-    pub fn new(stores: &Stores, provider: &Arc<CryptoProvider>, required: bool) -> Result<ClientVerifier, TlsError> {
-        let trust = Trust::new(stores, provider)?;
-        let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&trust.roots), Arc::clone(provider));
-        let parsed = trust.certificates.iter().filter_map(|der| certificate::parse(der));
+    pub fn new(stores: &Stores, provider: &CryptoProvider, required: bool) -> Result<ClientVerifier, TlsError> {
+        let trust = trust(stores)?;
+        let parsed = trust.certificates().filter_map(|der| certificate::parse(der));
         let issuers = parsed.map(|parsed| DistinguishedName::from(parsed.subject().as_raw().to_vec())).collect();
-        Ok(ClientVerifier { trust, chains: chains.build().ok(), issuers, required })
+        Ok(ClientVerifier { trust, algorithms: provider.signature_verification_algorithms, issuers, required })
     }
 }
 
@@ -148,10 +146,8 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.trust.contains(end_entity, now)? {
-            return Ok(ClientCertVerified::assertion());
-        }
-        self.chains.as_ref().ok_or(CertificateError::UnknownIssuer)?.verify_client_cert(end_entity, intermediates, now)
+        self.trust.verify(end_entity, intermediates, Role::Client, now)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -160,7 +156,7 @@ impl ClientCertVerifier for ClientVerifier {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, signature, &self.trust.algorithms)
+        verify_tls12_signature_with_raw_key(message, &public_key(cert)?, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -169,10 +165,35 @@ impl ClientCertVerifier for ClientVerifier {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, signature, &self.trust.algorithms)
+        verify_tls13_signature_with_raw_key(message, &public_key(cert)?, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.algorithms.supported_schemes()
+        self.algorithms.supported_schemes()
     }
+}
+
+fn trust(stores: &Stores) -> Result<Trust, TlsError> {
+    stores.trusted.clone().map_or_else(system_certificates, Ok).map(Trust::new)
+}
+
+fn public_key(certificate_der: &[u8]) -> Result<SubjectPublicKeyInfoDer<'static>, CertificateError> {
+    let parsed = certificate::parse(certificate_der).ok_or(CertificateError::BadEncoding)?;
+    Ok(SubjectPublicKeyInfoDer::from(parsed.public_key().raw.to_vec()))
+}
+
+/// In TLS 1.2 a scheme does not fix the curve, so it can stand for several algorithms.
+fn verify_tls12_signature_with_raw_key(
+    message: &[u8],
+    key: &SubjectPublicKeyInfoDer<'_>,
+    signature: &DigitallySignedStruct,
+    supported: &WebPkiSupportedAlgorithms,
+) -> Result<HandshakeSignatureValid, Error> {
+    let key = RawPublicKeyEntity::try_from(key).map_err(|_| CertificateError::BadEncoding)?;
+    let mapping = supported.mapping.iter().find(|(scheme, _)| *scheme == signature.scheme);
+    let (_, algorithms) = mapping.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+    if algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signature.signature()).is_ok()) {
+        return Ok(HandshakeSignatureValid::assertion());
+    }
+    Err(CertificateError::BadSignature.into())
 }
