@@ -1,6 +1,7 @@
 //! Reads PKCS12 stores, and keys that are encrypted with the password schemes of PKCS12.
 
 use super::der::{self, CONTEXT_0, INTEGER, OCTET_STRING, OID, SEQUENCE};
+use super::rules::Parsed;
 use super::store::{Entries, WRONG_PASSWORD};
 use p12_keystore::error::Error;
 use p12_keystore::{CertificateBag, Pkcs12Archive};
@@ -27,16 +28,33 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<Entries, Stri
     let Some(key) = archive.keys.first() else { return Ok(entries) };
     entries.key = Some(PrivateKeyDer::Pkcs8(key.key.as_der().to_vec().into()));
     let key_id = key.local_key_id.as_ref().map(|id| &id.0);
-    let mut next = bags.iter().find(|bag| bag.local_key_id.as_ref() == key_id).or(bags.first());
-    while let Some(bag) = next {
-        entries.chain.push(to_der(bag));
-        next = bags.iter().find(|issuer| {
-            issuer.cert.subject() == bag.cert.issuer()
-                && bag.cert.subject() != bag.cert.issuer()
-                && !entries.chain.contains(&to_der(issuer))
-        });
+    if let Some(leaf) = bags.iter().find(|bag| bag.local_key_id.as_ref() == key_id).or(bags.first()) {
+        entries.chain = chain(leaf, bags);
     }
     Ok(entries)
+}
+
+/// The certificate and its issuers. A renewed CA leaves several certificates with one subject, so the signature
+/// decides, and among those that match, one that is valid now comes first.
+fn chain(leaf: &CertificateBag, bags: &[CertificateBag]) -> Vec<CertificateDer<'static>> {
+    let mut unused: Vec<Parsed<'_>> = bags.iter().filter_map(|bag| Parsed::new(bag.cert.as_der())).collect();
+    let mut chain = vec![to_der(leaf)];
+    let mut next = Parsed::new(leaf.cert.as_der());
+    while let Some(last) = next.take().filter(|last| !has_issued(last, last)) {
+        unused.retain(|other| other.der != last.der);
+        let issuers = (0..unused.len()).filter(|index| has_issued(&unused[*index], &last));
+        if let Some(index) = issuers.min_by_key(|index| !unused[*index].fields.validity().is_valid()) {
+            chain.push(unused[index].der.to_vec().into());
+            next = Some(unused.remove(index));
+        }
+    }
+    chain
+}
+
+/// The name has to suffice for an issuer whose key AWS-LC cannot use, because a peer may still support it.
+fn has_issued(issuer: &Parsed<'_>, signed: &Parsed<'_>) -> bool {
+    let (issuer, signed) = (&issuer.x509, &signed.x509);
+    signed.names_issuer(issuer) && (issuer.key_type().is_none() || signed.is_signed_by(issuer))
 }
 
 /// Decrypts a PKCS#8 key by wrapping it in a store. The library offers PBE-SHA1-3DES only for stores, and that scheme

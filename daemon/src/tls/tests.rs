@@ -207,6 +207,29 @@ fn stores_from_openssl() {
 }
 
 #[test]
+fn the_chain_of_a_pkcs12_store_follows_signatures() {
+    let (dir, root) = (Dir::new(), new_ca("root"));
+    let mut issuing = params("issuing", &[]);
+    issuing.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let (old, new) = (issue(issuing.clone(), Some(&root)), issue(issuing.clone(), Some(&root)));
+    issuing.not_after = rcgen::date_time_ymd(2001, 2, 3);
+    let expired = issuing.signed_by(new.issuer.key(), &root.issuer).unwrap().pem();
+    dir.write("server.pem", &issue(params("server", &["a"]), Some(&new)));
+    std::fs::write(dir.path("all.pem"), format!("{}{}{expired}{}", root.pem, old.pem, new.pem)).unwrap();
+    std::fs::write(dir.path("old.pem"), &old.pem).unwrap();
+    dir.run(
+        "for name in all old; do
+           openssl pkcs12 -export -in server.pem -certfile $name.pem -passout pass:secret -out $name.p12
+         done",
+    );
+    let secret = Some("secret");
+    assert_eq!(dir.chain("old.p12", secret, None), "CN=server");
+    assert_eq!(dir.chain("all.p12", secret, None), "CN=server CN=issuing CN=root");
+    let server = TlsSettings { keystore: Some(dir.keystore("all.p12", secret, None)), ..TlsSettings::default() };
+    assert_eq!(connect(&inline(None, &root), &server, "a"), "ok");
+}
+
+#[test]
 fn handshakes_check_issuer_hostname_and_expiry() {
     let (ca, other_ca) = (new_ca("ca"), new_ca("other"));
     let alice = issue(params("alice", &[]), Some(&ca));
