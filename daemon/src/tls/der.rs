@@ -32,6 +32,14 @@ pub(super) fn field(sequence: &[u8], index: usize) -> Option<&[u8]> {
     Some(split(fields)?.0)
 }
 
+/// The input without the line breaks and spaces that follow its first value.
+pub(super) fn trim_end(input: &[u8]) -> &[u8] {
+    match split(input) {
+        Some((_, rest)) if rest.trim_ascii().is_empty() => &input[..input.len() - rest.len()],
+        _ => input,
+    }
+}
+
 /// The content of the first value, and the bytes after that value.
 fn split(input: &[u8]) -> Option<(&[u8], &[u8])> {
     let (&[_, first], rest) = input.split_first_chunk::<2>()?;

@@ -14,13 +14,16 @@ const TRUSTED_CERTIFICATE: usize = 2;
 const TIMESTAMP_BYTES: usize = 8;
 /// A constant of the format that is hashed between the password and the store.
 const DIGEST_PHRASE: &[u8] = b"Mighty Aphrodite";
-const DAMAGED: &str = "the JKS file is truncated or damaged (hint: check it with keytool -list)";
+const DAMAGED: &str = "the JKS file is truncated or damaged (hint: check it with keytool -list, and copy it as binary)";
 
 /// Reads a store. As in Java, its digest is checked only if there is a `password`. The first key is decrypted if there
 /// is a `key_password`.
 pub(super) fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Entries, String> {
-    let (body, stored_digest) = bytes.split_last_chunk::<SHA1_OUTPUT_LEN>().ok_or(DAMAGED)?;
-    let (mut entries, protected_key) = Reader(body).entries().ok_or(DAMAGED)?;
+    let mut reader = Reader(bytes);
+    let (mut entries, protected_key) = reader.entries().ok_or(DAMAGED)?;
+    // Java ignores whatever follows the digest, such as a line break that a script has added.
+    let body = &bytes[..bytes.len() - reader.0.len()];
+    let stored_digest = reader.0.first_chunk::<SHA1_OUTPUT_LEN>().ok_or(DAMAGED)?;
     if password.is_some_and(|password| sha1(password, &[DIGEST_PHRASE, body]) != *stored_digest) {
         return Err(WRONG_PASSWORD.into());
     }

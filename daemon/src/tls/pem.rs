@@ -3,20 +3,36 @@
 use super::pkcs12;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use kq::config::text::strip_bom;
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 pub(super) const BEGIN: &str = "-----BEGIN ";
 
+/// The text of a file in UTF-8, UTF-16 or a legacy encoding. Only its ASCII characters matter.
+pub(super) fn text(bytes: &[u8]) -> String {
+    let mut converted = Vec::new();
+    let utf8 = match strip_bom(bytes) {
+        (Some(order), rest) => order.decode(rest, &mut converted).map_or(rest, |_| converted.as_slice()),
+        (None, rest) => rest,
+    };
+    normalize(&String::from_utf8_lossy(utf8))
+}
+
 /// All certificates, in order.
 pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let sections = sections(text).filter(|(label, _)| *label == "CERTIFICATE");
+    let text = normalize(text);
+    check_dashes(&text)?;
+    let sections = sections(&text).filter(|(label, _)| *label == "CERTIFICATE");
     sections.map(|(_, body)| decode(body).map(CertificateDer::from)).collect()
 }
 
 /// The first private key: PKCS#8, possibly encrypted, PKCS#1 or SEC1.
 pub(super) fn key(text: &str, password: Option<&str>) -> Result<Option<PrivateKeyDer<'static>>, String> {
-    let Some((label, body)) = sections(text).find(|(label, _)| label.ends_with("PRIVATE KEY")) else { return Ok(None) };
+    let text = normalize(text);
+    check_dashes(&text)?;
+    let section = sections(&text).find(|(label, _)| label.ends_with("PRIVATE KEY"));
+    let Some((label, body)) = section else { return Ok(None) };
     let bytes = || decode(body);
     let convert = "(hint: convert it with openssl pkcs8 -topk8)";
     Ok(Some(match label {
@@ -33,6 +49,28 @@ pub(super) fn key(text: &str, password: Option<&str>) -> Result<Option<PrivateKe
         }
         _ => return Err(format!("the key is not in PKCS#8, PKCS#1 or SEC1 format {convert}")),
     }))
+}
+
+/// Refuses a BEGIN line whose dashes were cut off or replaced, because its section would be skipped silently.
+pub(super) fn check_dashes(text: &str) -> Result<(), String> {
+    let is_dash = |c: char| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
+    for (at, word) in text.match_indices("BEGIN ") {
+        let (before, after) = (&text[..at], &text[at + word.len()..]);
+        let rest = after.trim_start_matches(|c: char| c.is_ascii_uppercase() || c == ' ');
+        let label = &after[..after.len() - rest.len()];
+        let is_marker = (label == "CERTIFICATE" || label.ends_with("PRIVATE KEY")) && rest.starts_with(is_dash);
+        if is_marker && !(before.ends_with("-----") && rest.starts_with("-----")) {
+            return Err("a BEGIN line has typographic or missing dashes (hint: write five hyphens on each side)".into());
+        }
+    }
+    Ok(())
+}
+
+/// Undoes the changes of web pages and editors: typographic spaces, invisible characters, and the NUL characters of
+/// UTF-16 without a byte order mark.
+fn normalize(text: &str) -> String {
+    let is_invisible = |c: char| matches!(c, '\0' | '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
+    text.chars().filter(|c| !is_invisible(*c)).map(|c| if c.is_whitespace() { ' ' } else { c }).collect()
 }
 
 /// The label of each section, and the text between that label and the next section.

@@ -19,7 +19,9 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<Entries, Stri
             "the PKCS12 file needs a password (hint: set ssl.keystore.password or ssl.truststore.password)".to_owned()
         }
         Error::MacError(_) => WRONG_PASSWORD.to_owned(),
-        other => format!("the PKCS12 file cannot be decoded: {other} (hint: check it with keytool -list)"),
+        other => format!(
+            "the PKCS12 file cannot be decoded: {other} (hint: check it with keytool -list, and copy it as binary)"
+        ),
     })?;
     let bags = &archive.certs;
     // Java trusts marked certificates and those of keys, but not the rest of a chain. OpenSSL marks none.

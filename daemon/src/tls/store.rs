@@ -1,13 +1,16 @@
 //! Loads key stores and trust stores. A file's format is recognized by its content, whatever `ssl.*.type` says.
 
-use super::der::SEQUENCE;
+use super::der::{self, SEQUENCE};
 use super::{TlsError, certificate, jks, pem, pkcs12, rules};
 use crate::input::{CONFIG_BYTES_MAX, read_bytes};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use kq::config::security::{KeyStore, Secret, TlsSettings, TrustStore};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -56,7 +59,11 @@ impl StoreFiles {
         let mut files = BTreeMap::new();
         for (kind, path) in paths {
             let bytes = read_bytes(Path::new(path), CONFIG_BYTES_MAX).map_err(|error| {
-                TlsError(format!("cannot read the {kind} {path}: {error} (hint: check the path and its permissions)"))
+                let hint = match error.kind() {
+                    ErrorKind::FileTooLarge => "check that it is the right file",
+                    _ => "check the path and its permissions",
+                };
+                TlsError(format!("cannot read the {kind} {path}: {error} (hint: {hint})"))
             })?;
             files.insert(path.clone(), bytes);
         }
@@ -125,14 +132,14 @@ fn decode_keystore(store: &KeyStore, files: &StoreFiles) -> Result<Identity, Tls
     let (name, entries) = match store {
         KeyStore::File { path, password, key_password } => {
             let key_password = expose(key_password).or(expose(password));
-            (path.as_str(), decode_file(files.bytes(path), expose(password), Keys::Read(key_password)))
+            (path.clone(), decode_file(files.bytes(path), expose(password), Keys::Read(key_password)))
         }
         KeyStore::Pem { key, chain, key_password } => {
-            ("in ssl.keystore.key", decode_pem(key.expose(), chain, expose(key_password)))
+            ("in ssl.keystore.key".to_owned(), decode_pem(key.expose(), chain, expose(key_password)))
         }
         KeyStore::PemFiles { key_path, chain_path, key_password } => {
-            let [key, chain] = [key_path, chain_path].map(|path| String::from_utf8_lossy(files.bytes(path)));
-            (key_path.as_str(), decode_pem(&key, &chain, expose(key_password)))
+            let [key, chain] = [key_path, chain_path].map(|path| pem::text(files.bytes(path)));
+            (format!("{key_path} with {chain_path}"), decode_pem(&key, &chain, expose(key_password)))
         }
     };
     entries.and_then(identity).map_err(|why| TlsError(format!("cannot use the key store {name}: {why}")))
@@ -170,14 +177,16 @@ fn decode_file(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<E
         return jks::read(bytes, password, key_password);
     }
     if matches!(bytes, [SEQUENCE, 0x80..=0x84, ..]) {
+        let bytes = der::trim_end(bytes);
         if certificate::parse(bytes).is_some() {
             return Ok(Entries { trusted: vec![bytes.to_vec().into()], ..Entries::default() });
         }
         return pkcs12::read(bytes, password);
     }
-    let text = String::from_utf8_lossy(bytes);
+    let text = pem::text(bytes);
     if !text.contains(pem::BEGIN) {
-        return Err("it is not in PEM, PKCS12 or JKS format (hint: convert it with keytool -importkeystore)".into());
+        pem::check_dashes(&text)?;
+        return Err(explain_unknown_format(&text));
     }
     if password.is_some_and(|password| !password.is_empty()) {
         return Err(
@@ -188,6 +197,25 @@ fn decode_file(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<E
         Keys::Skip => Ok(Entries { trusted: pem::certificates(&text)?, ..Entries::default() }),
         Keys::Read(key_password) => decode_pem(&text, &text, key_password),
     }
+}
+
+/// `text` is the file as [`pem::text`] reads it.
+fn explain_unknown_format(text: &str) -> String {
+    let compact: String = text.split_whitespace().collect();
+    let is_store = |bytes: &[u8]| bytes.starts_with(&jks::MAGIC) || matches!(bytes, [SEQUENCE, 0x80..=0x84, ..]);
+    // These are the first bytes of a store after an editor or a shell has read them as Latin-1 or as UTF-8.
+    let converted =
+        ["0\u{80}", "0\u{82}", "0\u{83}", "0\u{201a}", "0\u{fffd}", "þíþí", "\u{fffd}\u{fffd}\u{fffd}\u{fffd}"];
+    let (cause, hint) = if compact.is_empty() {
+        (": it is empty", "write the file again")
+    } else if STANDARD.decode(&compact).is_ok_and(|bytes| is_store(&bytes)) {
+        (": it is base64 without BEGIN and END lines", "decode it with base64 -d")
+    } else if converted.iter().any(|start| text.starts_with(*start)) {
+        (": it is a binary file that was saved as text", "copy the original again as binary")
+    } else {
+        ("", "convert it with keytool -importkeystore")
+    };
+    format!("it is not in PEM, PKCS12 or JKS format{cause} (hint: {hint})")
 }
 
 fn decode_pem(key: &str, chain: &str, key_password: Option<&str>) -> Result<Entries, String> {

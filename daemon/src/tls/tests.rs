@@ -139,10 +139,12 @@ fn stores_from_keytool() {
          k -genkeypair -keystore a.jks -storetype JKS -keypass keypass -keyalg EC -dname 'CN=localhost, O=a\\, b'
          k -importcert -keystore trust.jks -storetype JKS -file ca.pem -noprompt
          k -genkeypair -keystore b.p12 -storetype PKCS12 -keyalg RSA -keysize 2048 -dname CN=b
+         (cat a.jks; echo) > newline.jks
          head -c 300 a.jks > short.jks",
     );
     let (store, key) = (Some("storepass"), Some("keypass"));
     assert_eq!(dir.chain("a.jks", store, key), r"CN=localhost,O=a\, b");
+    assert_eq!(dir.chain("newline.jks", store, key), r"CN=localhost,O=a\, b");
     assert_has(&dir.chain("a.jks", key, key), "the password is wrong");
     assert_has(&dir.chain("a.jks", store, None), "check ssl.key.password");
     assert_has(&dir.chain("a.jks", None, None), "needs a password");
@@ -204,6 +206,60 @@ fn stores_from_openssl() {
     assert_has(&dir.chain("a.p12", None, None), "needs a password");
     assert_has(&dir.chain("absent", None, None), "cannot read the key store");
     assert_has(&dir.trusted("pkcs1.key", None), "holds no certificate");
+}
+
+#[test]
+fn a_pem_file_is_read_however_it_was_saved() {
+    let (dir, ca) = (Dir::new(), new_ca("ca"));
+    let own = issue(params("a", &[]), Some(&ca));
+    let text = format!("{}{}{}", own.issuer.key().serialize_pem(), own.pem, ca.pem);
+    let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<u8>>();
+    let little_endian = |bytes: Vec<u8>| bytes.chunks(2).flat_map(|pair| [pair[1], pair[0]]).collect::<Vec<u8>>();
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let variants = [
+        windows.clone().into_bytes(),
+        utf16(&windows),
+        little_endian(utf16(&windows)),
+        little_endian(utf16(&text)),
+        text.replace(' ', "\u{a0}").into_bytes(),
+        text.replace('\n', "\u{200b}\n\u{3000}").into_bytes(),
+        [b"# Z\xfcrich\n".as_slice(), text.as_bytes()].concat(),
+    ];
+    for (index, bytes) in variants.iter().enumerate() {
+        std::fs::write(dir.path("store"), bytes).unwrap();
+        assert_eq!([dir.chain("store", None, None), dir.trusted("store", None)], ["CN=a CN=ca"; 2], "{index}");
+    }
+    let typographic = ca.pem.replace("-----", "\u{2014}\u{2013}");
+    for damaged in [format!("{}{}", own.pem, &ca.pem[1..]), format!("{}{typographic}", own.pem), typographic] {
+        std::fs::write(dir.path("store"), damaged).unwrap();
+        assert_has(&dir.trusted("store", None), "typographic or missing dashes");
+    }
+}
+
+#[test]
+fn a_damaged_store_gets_its_cause() {
+    let dir = Dir::new();
+    dir.write("a.pem", &issue(params("a", &[]), None));
+    dir.run(
+        "openssl pkcs12 -export -in a.pem -passout pass:secret -out a.p12
+         (cat a.p12; echo) > newline
+         openssl base64 -in a.p12 -out base64
+         echo > blank
+         truncate -s 5M large",
+    );
+    let bytes = std::fs::read(dir.path("a.p12")).unwrap();
+    std::fs::write(dir.path("latin1"), bytes.iter().copied().map(char::from).collect::<String>()).unwrap();
+    std::fs::write(dir.path("marked"), [b"\xef\xbb\xbf".as_slice(), bytes.as_slice()].concat()).unwrap();
+    for (name, result) in [
+        ("newline", "CN=a"),
+        ("base64", "it is base64"),
+        ("blank", "it is empty"),
+        ("large", "larger than the limit of 4 MiB (hint: check that it is the right file)"),
+        ("latin1", "saved as text"),
+        ("marked", "saved as text"),
+    ] {
+        assert_has(&dir.chain(name, Some("secret"), None), result);
+    }
 }
 
 #[test]
