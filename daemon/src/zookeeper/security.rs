@@ -6,9 +6,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
 use kq::config::ZooKeeperSettings;
-use kq::config::security::{ClientSecurity, TlsSettings, ZooKeeperSecurity};
+use kq::config::security::{TlsSettings, ZooKeeperSecurity};
 use kq::meta::zookeeper::CLUSTER_ID;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::ParsedCertificate;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions, TlsOptions};
@@ -41,9 +42,18 @@ pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, St
 
 fn tls_options(settings: &TlsSettings) -> Result<TlsOptions, String> {
     let trusted = tls::load_trusted(settings.truststore.as_ref()).map_err(|error| error.to_string())?;
+    let trusted = tls::webpki_roots(trusted);
+    if trusted.is_empty() {
+        return Err("the trust store holds no CA with keyCertSign (hint: add the certificate of the CA)".to_owned());
+    }
     let mut options = TlsOptions::new().with_pem_ca(&certificates_pem(&trusted)).map_err(|error| error.to_string())?;
     if let Some(keystore) = &settings.keystore {
         let (chain, key) = tls::load_identity(keystore).map_err(|error| error.to_string())?;
+        if ParsedCertificate::try_from(&chain[0]).is_err() {
+            return Err("the ZooKeeper client cannot present a certificate that is X.509 v1 or has critical policies \
+                        (hint: issue it again with a non-critical extension such as subjectAltName)"
+                .to_owned());
+        }
         let label = match key {
             PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
             PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
@@ -72,7 +82,7 @@ fn pem(label: &str, der: &[u8]) -> String {
 /// The reason why the TLS handshake with the first reachable server fails, if it does. The library reports only a lost
 /// connection.
 pub fn tls_failure(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -> Option<String> {
-    let connector = blocking::Connector::new(&ClientSecurity { tls: Some(security.tls.clone()?), sasl: None }).ok()?;
+    let connector = blocking::Connector::with_tls(tls::webpki_client_config(security.tls.as_ref()?).ok()?);
     let (server, tcp) = settings.servers.iter().find_map(|server| {
         let address = server.to_socket_addrs().ok()?.next()?;
         Some((server, TcpStream::connect_timeout(&address, DIAGNOSIS_TIMEOUT).ok()?))

@@ -121,8 +121,10 @@ fn pem(lookup: &Lookup<'_>, name: &str) -> Result<Option<String>, ConfigError> {
 }
 
 /// Rewrites PEM text in its strict form. A properties file joins continued lines, and Kafka accepts the result.
-fn restore_line_breaks(mut rest: &str) -> Option<String> {
-    let mut pem = String::new();
+/// Fails if a certificate's first line is damaged, because that certificate would be lost.
+fn restore_line_breaks(text: &str) -> Option<String> {
+    let text = text.replace(char::is_whitespace, " ");
+    let (mut rest, mut pem) = (text.as_str(), String::new());
     while let Some((_, block)) = rest.split_once("-----BEGIN ") {
         let (label, block) = block.split_once("-----")?;
         let footer = format!("-----END {label}-----");
@@ -136,5 +138,18 @@ fn restore_line_breaks(mut rest: &str) -> Option<String> {
         pem.extend([footer.as_str(), "\n"]);
         rest = after;
     }
-    (!pem.is_empty()).then_some(pem)
+    let count = |text: &str| text.matches("BEGIN CERTIFICATE").count();
+    (!pem.is_empty() && count(&pem) == count(&text)).then_some(pem)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_inline_certificate_is_lost() {
+        let one = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        assert_eq!(restore_line_breaks(&format!("{one}{}", one.replace(' ', "\u{a0}"))), Some(one.repeat(2)));
+        assert_eq!(restore_line_breaks(&format!("{one}{}", &one[1..])), None);
+    }
 }

@@ -35,6 +35,11 @@ impl Connector {
         Ok(Connector { tls, sasl: security.sasl.clone().zip(secret) })
     }
 
+    /// A connector that performs only the TLS handshake.
+    pub fn with_tls(config: Arc<ClientConfig>) -> Connector {
+        Connector { tls: Some(config), sasl: None }
+    }
+
     /// Whether connections use TLS or SASL.
     pub fn is_secure(&self) -> bool {
         self.tls.is_some() || self.sasl.is_some()

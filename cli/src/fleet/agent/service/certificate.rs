@@ -8,11 +8,9 @@ use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE};
 use crate::output::failure::{Failure, Kind};
 use kq::config::Listener;
 use kq::config::security::{KeyStore, TlsSettings, TrustStore};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, ClientConnection, RootCertStore};
+use rustls::{ClientConfig, ClientConnection};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -159,15 +157,10 @@ fn check(authority: &str, key_store: &str, names: &BTreeSet<String>) -> Result<(
     let verify_after = |days: u64| -> Result<(), Box<dyn Error>> {
         // The parser's error is dropped, because it may quote the key.
         let der = CertificateDer::from_pem_slice(key_store.as_bytes()).map_err(|_| "it is not in PEM format")?;
-        let (certificate, mut roots) = (ParsedCertificate::try_from(&der)?, RootCertStore::empty());
-        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authority.as_bytes()).map_while(Result::ok));
-        let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms.all;
+        let trusted = CertificateDer::pem_slice_iter(authority.as_bytes()).map_while(Result::ok).collect();
+        let names = names.iter().map(|name| ServerName::try_from(name.as_str())).collect::<Result<Vec<_>, _>>()?;
         let time = UnixTime::since_unix_epoch(Duration::from_secs(UnixTime::now().as_secs() + days * 86_400));
-        verify_server_cert_signed_by_trust_anchor(&certificate, &roots, &[], time, algorithms)?;
-        for name in names {
-            verify_server_name(&certificate, &ServerName::try_from(name.as_str())?)?;
-        }
-        Ok(())
+        kqd::tls::verify_server_certificate(&der, trusted, &names, time).map_err(Into::into)
     };
     verify_after(0).map_err(|error| format!("the certificate is not valid: {error}"))?;
     verify_after(RENEWAL_DAYS).map_err(|_| format!("the certificate expires within {RENEWAL_DAYS} days"))
