@@ -2,12 +2,12 @@
 //! command line, which other users of the machine can see.
 
 use crate::output::failure::{Failure, Kind};
-use crate::output::printable;
+use crate::output::{Ui, printable};
 use kq::config::security::Secret;
 use ring::rand::{SecureRandom, SystemRandom};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 /// The longest password. A terminal's line can be four times as long, so a truncated line is always refused.
@@ -86,21 +86,26 @@ fn read_hidden(question: &str) -> Result<Secret, Failure> {
     read(line, SOURCE)
 }
 
-/// Reads and validates a password. Removes one line ending. Spaces are part of the password.
+/// Reads and validates a password, by the rules of [`kqd::input::read_secret_from`].
 pub fn read(input: impl Read, source: &str) -> Result<Secret, Failure> {
     let invalid = |why: &str| Failure::usage(format!("the password from {source} {why}"));
-    let mut bytes = Vec::new();
-    // Room for a line ending, and one more byte that reveals a longer input.
-    input.take(PASSWORD_BYTES_MAX as u64 + 3).read_to_end(&mut bytes).map_err(|error| unreadable(source, error))?;
-    let line = bytes.strip_suffix(b"\r\n").or_else(|| bytes.strip_suffix(b"\n")).unwrap_or(&bytes);
-    if line.len() > PASSWORD_BYTES_MAX {
-        return Err(invalid(&format!("is longer than {PASSWORD_BYTES_MAX} bytes")));
+    let too_long = || invalid(&format!("is longer than {PASSWORD_BYTES_MAX} bytes"));
+    match kqd::input::read_secret_from(input) {
+        Ok(password) if password.expose().len() > PASSWORD_BYTES_MAX => Err(too_long()),
+        Ok(password) => Ok(password),
+        Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(too_long()),
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(invalid("is empty")),
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            Err(Failure::usage(format!("cannot use the password from {source}: {error}")))
+        }
+        Err(error) => Err(unreadable(source, error)),
     }
-    match std::str::from_utf8(line) {
-        Err(_) => Err(invalid("is not UTF-8")),
-        Ok("") => Err(invalid("is empty")),
-        Ok(text) if text.contains(char::is_control) => Err(invalid("has several lines or a control character")),
-        Ok(text) => Ok(Secret::new(text)),
+}
+
+/// Warns if a secret starts or ends with a space, which is part of it but easy to miss. `what` names the secret.
+pub fn warn_about_spaces(ui: &Ui, what: &str, secret: &Secret) {
+    if secret.expose().trim_ascii() != secret.expose() {
+        ui.warn(format!("{what} starts or ends with a space, which is part of it"));
     }
 }
 
@@ -114,13 +119,16 @@ mod tests {
 
     #[test]
     fn a_password_is_one_line_of_text() {
-        for input in [" pä ss", " pä ss\n", " pä ss\r\n"] {
+        for input in [" pä ss", " pä ss\n", " pä ss\r\n", "\u{feff} pä ss\r\n\r\n"] {
             assert_eq!(read(input.as_bytes(), "a test").unwrap().expose(), " pä ss");
         }
         let invalid: [&[u8]; 4] = [b"", b"\n", b"a\nb\n", b"\xff"];
         for input in invalid {
             assert!(read(input, "a test").is_err(), "{input:?}");
         }
+        let pasted = read("a\u{a0}b".as_bytes(), "a test").unwrap_err().message;
+        assert!(pasted.starts_with("cannot use the password from a test: it contains a no-break space"), "{pasted}");
+        assert!(read(&[b'x'; 1024][..], "a test").is_ok() && read(&[b'x'; 1025][..], "a test").is_err());
         let endless = read(io::repeat(b'x'), "a test").unwrap_err();
         assert_eq!(endless.message, "the password from a test is longer than 1024 bytes");
     }

@@ -5,6 +5,7 @@ use crate::input;
 use kq::config::{Entry, excerpt, jaas};
 use kq::types::Uuid;
 use std::ffi::OsString;
+use std::io::ErrorKind;
 use std::path::Path;
 
 const PREFIX: &str = "KAFKA_";
@@ -134,10 +135,13 @@ fn setting(name: &str, value: &str, secrets_dir: &Path) -> Result<(String, Strin
     if key.ends_with(".location") {
         return Ok((key.to_owned(), path.display().to_string()));
     }
-    // The value is not shown, because it may be the password itself by mistake.
-    let password = input::read_config(&path)
-        .map_err(|error| format!("{name} must name a password file in {}: {error}", secrets_dir.display()))?;
-    Ok((key.to_owned(), password.trim().to_owned()))
+    match input::read_secret(&path) {
+        Ok(password) => Ok((key.to_owned(), password.expose().trim().to_owned())),
+        // A store's password may be empty.
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok((key.to_owned(), String::new())),
+        // The value is not shown, because it may be the password itself by mistake.
+        Err(error) => Err(format!("{name} must name a password file in {}: {error}", secrets_dir.display())),
+    }
 }
 
 /// One underscore stands for a dot, two for an underscore and three for a dash.
@@ -188,6 +192,10 @@ mod tests {
         let setting = |name: &str, value: &str| setting(name, value, dir.path());
         assert_eq!(setting("KAFKA_SSL_KEY_CREDENTIALS", "key"), Ok(("ssl.key.password".into(), "hunter2".into())));
         assert!(!setting("KAFKA_SSL_KEY_CREDENTIALS", "hunter2").unwrap_err().contains("hunter2"));
+        std::fs::write(dir.path().join("latin1"), b"a#\xe9b").unwrap();
+        assert!(setting("KAFKA_SSL_KEY_CREDENTIALS", "latin1").unwrap_err().contains("not UTF-8"));
+        std::fs::write(dir.path().join("blank"), "\n").unwrap();
+        assert_eq!(setting("KAFKA_SSL_KEY_CREDENTIALS", "blank"), Ok(("ssl.key.password".into(), String::new())));
         let (key, path) = setting("KAFKA_SSL_KEYSTORE_FILENAME", "a.jks").unwrap();
         assert_eq!(key, "ssl.keystore.location");
         assert_eq!(Path::new(&path), dir.path().join("a.jks"));

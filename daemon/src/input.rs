@@ -1,27 +1,64 @@
 //! Reads user-supplied files for `kqd` and `kq`, with size limits.
 
 use kq::config::provider::Environment;
-use kq::config::text::{Legacy, decode};
+use kq::config::security::Secret;
+use kq::config::text::{Legacy, decode, decode_secret};
+use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 /// Maximum size of a configuration file (properties, TOML or keys).
 pub const CONFIG_BYTES_MAX: u64 = 4 << 20;
+/// Maximum size of a file that holds one password, key or token.
+pub const SECRET_BYTES_MAX: u64 = 64 << 10;
 
 /// Reads a file or a pipe to its end.
 ///
 /// # Errors
 /// Fails if it cannot be read or is larger than `bytes_max`.
 pub fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
-    let file = std::fs::File::open(path)?;
-    let too_large =
-        || io::Error::new(ErrorKind::FileTooLarge, format!("it is larger than the limit of {} MiB", bytes_max >> 20));
+    let file = File::open(path)?;
     if file.metadata()?.len() > bytes_max {
-        return Err(too_large());
+        return Err(too_large(bytes_max));
     }
+    read_limited(file, bytes_max)
+}
+
+/// Like [`read_bytes`], for a stream.
+pub(crate) fn read_limited(input: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    file.take(bytes_max + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > bytes_max { Err(too_large()) } else { Ok(bytes) }
+    input.take(bytes_max + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > bytes_max { Err(too_large(bytes_max)) } else { Ok(bytes) }
+}
+
+fn too_large(bytes_max: u64) -> io::Error {
+    let limit = match bytes_max.trailing_zeros() {
+        20.. => format!("{} MiB", bytes_max >> 20),
+        10.. => format!("{} KiB", bytes_max >> 10),
+        _ => format!("{bytes_max} bytes"),
+    };
+    io::Error::new(ErrorKind::FileTooLarge, format!("it is larger than the limit of {limit}"))
+}
+
+/// Reads a file that holds one password, key or token, by the rules of [`decode_secret`].
+///
+/// # Errors
+/// Fails like [`read_secret_from`].
+pub fn read_secret(path: &Path) -> io::Result<Secret> {
+    read_secret_from(File::open(path)?)
+}
+
+/// Like [`read_secret`], for standard input or the value of a variable.
+///
+/// # Errors
+/// The kind is `FileTooLarge` beyond [`SECRET_BYTES_MAX`], `UnexpectedEof` for blank input, and `InvalidData` unless
+/// the input is one line of visible text. These messages start with "it" and never quote the input.
+pub fn read_secret_from(input: impl Read) -> io::Result<Secret> {
+    match decode_secret(&read_limited(input, SECRET_BYTES_MAX)?) {
+        Ok(text) if text.is_empty() => Err(io::Error::new(ErrorKind::UnexpectedEof, "it is empty")),
+        Ok(text) => Ok(Secret::new(text)),
+        Err(error) => Err(io::Error::new(ErrorKind::InvalidData, error)),
+    }
 }
 
 /// Reads a text file, removing any byte order mark and normalizing line endings to `\n`.
@@ -71,5 +108,9 @@ mod tests {
     fn endless_input_is_refused() {
         let error = read_config(Path::new("/dev/zero")).unwrap_err();
         assert_eq!(error.to_string(), "it is larger than the limit of 4 MiB");
+        let error = read_secret(Path::new("/dev/zero")).unwrap_err();
+        assert_eq!(error.to_string(), "it is larger than the limit of 64 KiB");
+        let error = read_bytes(Path::new("/dev/zero"), 1500).unwrap_err();
+        assert_eq!(error.to_string(), "it is larger than the limit of 1500 bytes");
     }
 }

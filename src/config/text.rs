@@ -91,6 +91,55 @@ pub fn decode(bytes: &[u8], legacy: Legacy) -> Result<String, ConfigError> {
     Ok(text)
 }
 
+/// Decodes a file that holds one password, key or token. Byte order marks, the line ending and blank lines are not part
+/// of it, but spaces on its line are. The result is empty if the file is blank.
+///
+/// # Errors
+/// Fails unless the file is one line of visible text. The message starts with "it" and never quotes the text.
+pub fn decode_secret(bytes: &[u8]) -> Result<String, ConfigError> {
+    let text = decode(bytes, Legacy::Refuse).map_err(|_| {
+        ConfigError::new("it is not UTF-8 text").hint("save it as UTF-8; write a binary key in hexadecimal or base64")
+    })?;
+    let mut lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim_ascii().is_empty());
+    let line = lines.next().unwrap_or_default();
+    if lines.next().is_some() {
+        return Err(ConfigError::new("it has several lines"));
+    }
+    // Emoji and Persian words contain joiners, so those count only at either end.
+    let is_joiner = |c: &char| matches!(c, '\u{200c}' | '\u{200d}');
+    let ends = line.chars().next().into_iter().chain(line.chars().next_back());
+    match line.chars().filter(|c| !is_joiner(c)).chain(ends).find_map(invisible_name) {
+        Some(name) => Err(ConfigError::new(format!("it contains {name}")).hint("remove it, or type the text again")),
+        None if line.contains(char::is_control) => Err(ConfigError::new("it contains a control character")),
+        None => Ok(line.to_owned()),
+    }
+}
+
+/// Names a character that looks like an ordinary space or like nothing, such as `a no-break space (U+00A0)`. Text that
+/// is copied from web pages and documents has them.
+pub fn invisible_name(c: char) -> Option<String> {
+    let name = match c {
+        '\u{feff}' => "a byte order mark",
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
+        '\u{ad}' => "a soft hyphen",
+        '\u{200b}'..='\u{200d}' | '\u{2060}' => "a zero-width character",
+        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => "a direction mark",
+        _ if c.is_whitespace() && !c.is_ascii() => "a typographic space",
+        _ => return None,
+    };
+    Some(format!("{name} (U+{:04X})", u32::from(c)))
+}
+
+/// Like [`invisible_name`], and also names the quotes that word processors substitute for `"` and `'`.
+pub fn typographic_name(c: char) -> Option<String> {
+    match c {
+        '\u{ab}' | '\u{bb}' | '\u{2018}'..='\u{201f}' | '\u{2032}' | '\u{2033}' | '\u{ff02}' | '\u{ff07}' => {
+            Some(format!("a typographic quote (U+{:04X})", u32::from(c)))
+        }
+        _ => invisible_name(c),
+    }
+}
+
 /// Finds line numbers without rescanning the text for each.
 #[derive(Clone, Debug)]
 pub struct LineIndex(Vec<usize>);
@@ -121,6 +170,35 @@ mod tests {
         }
         assert!(decode(&little[2..], Legacy::Latin1).is_err(), "UTF-16 without a mark");
         assert!(decode(&little[..9], Legacy::Latin1).is_err(), "half a character");
+    }
+
+    #[test]
+    fn a_secret_is_the_same_however_it_was_saved() {
+        let utf16: Vec<u8> = "\u{feff}pä ss\r\n".encode_utf16().flat_map(u16::to_be_bytes).collect();
+        assert_eq!(decode_secret(&utf16).as_deref(), Ok("pä ss"));
+        for text in ["pä ss", "pä ss\r", "\u{feff}pä ss\r\n", "\u{feff}\u{feff}pä ss", "\npä ss\n \t\n\n"] {
+            assert_eq!(decode_secret(text.as_bytes()).as_deref(), Ok("pä ss"), "{text:?}");
+        }
+        for text in ["", " a ", "“a”", "👨\u{200d}🔬"] {
+            assert_eq!(decode_secret(text.as_bytes()).as_deref(), Ok(text));
+        }
+    }
+
+    #[test]
+    fn a_secret_that_differs_from_its_appearance_is_refused() {
+        let cases: [(&[u8], &str); 8] = [
+            (b"a\nb", "it has several lines"),
+            (b"a#\xe9", "it is not UTF-8 text"),
+            (b"a\0b\0", "it is not UTF-8 text"),
+            (b"a\x1b", "it contains a control character"),
+            ("a\u{a0}b".as_bytes(), "it contains a no-break space (U+00A0)"),
+            ("a\u{3000}".as_bytes(), "it contains a typographic space (U+3000)"),
+            ("a\u{feff}b".as_bytes(), "it contains a byte order mark (U+FEFF)"),
+            ("a\u{200d}".as_bytes(), "it contains a zero-width character (U+200D)"),
+        ];
+        for (bytes, message) in cases {
+            assert_eq!(decode_secret(bytes).unwrap_err().message, message);
+        }
     }
 
     #[test]

@@ -140,6 +140,7 @@ impl CredentialArgs {
         result: &'static str,
     ) -> Result<(), Failure> {
         let password = self.password(ui)?;
+        password::warn_about_spaces(ui, "the password", &password);
         kafka.reset_deadline();
         kafka.set_credentials(Bootstrap::Brokers, credentials, &password)?;
         let generated = self.generate.then_some(password);
