@@ -6,7 +6,7 @@ use super::error::{ConfigError, excerpt};
 use super::parse::Entry;
 use super::provider::Environment;
 use super::security::Secret;
-use super::text::{Legacy, decode};
+use super::text::{Legacy, decode, find_invisible, is_typographic_quote, typographic_name};
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::path::Path;
@@ -39,6 +39,9 @@ pub type Sections = BTreeMap<String, Vec<LoginModule>>;
 /// Fails on a syntax error, or unless there is exactly one login module.
 pub fn parse_entry(text: &str) -> Result<LoginModule, ConfigError> {
     let mut parser = Parser { chars: text.chars().peekable(), line: 1, is_file: false };
+    if text.starts_with('"') && text.ends_with(";\"") {
+        return Err(parser.error("the whole value is in quotes"));
+    }
     let first = parser.token()?;
     let module = parser.login_module(first)?;
     match parser.token()? {
@@ -178,7 +181,11 @@ impl Parser<'_> {
                     let is_word = |c: &char| *c > ' ' && !is_symbol(*c) && !matches!(*c, '/' | '"' | '\'');
                     let mut word = String::from(first);
                     word.extend(std::iter::from_fn(|| self.chars.next_if(is_word)));
-                    return Ok(Token::Text(word));
+                    // Java takes these as letters, so they would join two options or become part of a password.
+                    return match word.chars().find_map(typographic_name) {
+                        Some(name) => Err(self.error(&format!("found {name}; use plain spaces and quotes"))),
+                        None => Ok(Token::Text(word)),
+                    };
                 }
             }
         }
@@ -196,14 +203,27 @@ impl Parser<'_> {
     }
 
     fn quoted(&mut self, quote: char) -> Result<String, ConfigError> {
-        let mut text = String::new();
-        loop {
+        let (mut text, mut unescaped) = (String::new(), String::new());
+        let is_closed = loop {
             match self.chars.next() {
-                None | Some('\n' | '\r') => return Err(self.error("a quoted value has no closing quote")),
+                None | Some('\n' | '\r') => break false,
                 Some('\\') => text.extend(self.escape()),
-                Some(c) if c == quote => return Ok(text),
-                Some(c) => text.push(c),
+                Some(c) if c == quote => break true,
+                Some(c) => {
+                    text.push(c);
+                    unescaped.push(c);
+                }
             }
+        };
+        // After a typographic closing quote, the value runs on to the end of the line or into the next option.
+        let suspects = if is_closed { unescaped.strip_suffix('=').unwrap_or_default() } else { unescaped.as_str() };
+        let wrong_quote = suspects.chars().find(|c| is_typographic_quote(*c)).and_then(typographic_name);
+        match wrong_quote.or_else(|| find_invisible(&unescaped)) {
+            Some(name) => {
+                Err(self.error(&format!("a quoted value contains {name}; replace it, or escape it with a backslash")))
+            }
+            None if is_closed => Ok(text),
+            None => Err(self.error("a quoted value has no closing quote")),
         }
     }
 
@@ -277,6 +297,27 @@ mod tests {
             let error = parse_file(text).unwrap_err().to_string();
             assert!(error.contains(why) && !error.contains("hunter2"), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn typographic_spaces_and_quotes_are_named() {
+        for (options, why) in [
+            ("u=\"a\"\u{a0}user_b=\"hunter2\"", "found a no-break space (U+00A0)"),
+            ("\u{3000} user_b=\"hunter2\"", "found a typographic space (U+3000)"),
+            ("\u{feff}user_b=\"hunter2\"", "found a byte order mark"),
+            ("p=“hunter2”", "found a typographic quote (U+201C)"),
+            ("p=\u{93}hunter2\u{94}", "found a typographic quote"),
+            ("p=\"hunter2”", "contains a typographic quote (U+201D)"),
+            ("p=\"hunter2” u=\"a\"", "contains a typographic quote (U+201D)"),
+            ("p=\"hunter2\u{200b}\"", "contains a zero-width character"),
+            ("p=\"my\u{a0}hunter2\"", "contains a no-break space"),
+        ] {
+            let error = parse_file(&format!("A {{\n a.B required {options};\n}};")).unwrap_err().to_string();
+            assert!(error.starts_with("line 2: ") && error.contains(why) && !error.contains("hunter2"), "{error}");
+        }
+        let module = parse_entry("a.B required /* “x”\u{a0} */ a=\"it’s\" b=\"x\\\u{a0}y\" c=é;").unwrap();
+        assert_eq!(options(&module), [("a", "it’s"), ("b", "x\u{a0}y"), ("c", "é")]);
+        assert_eq!(parse_entry("\"a.B required;\"").unwrap_err().message, "the whole value is in quotes");
     }
 
     #[test]

@@ -105,14 +105,19 @@ pub fn decode_secret(bytes: &[u8]) -> Result<String, ConfigError> {
     if lines.next().is_some() {
         return Err(ConfigError::new("it has several lines"));
     }
-    // Emoji and Persian words contain joiners, so those count only at either end.
-    let is_joiner = |c: &char| matches!(c, '\u{200c}' | '\u{200d}');
-    let ends = line.chars().next().into_iter().chain(line.chars().next_back());
-    match line.chars().filter(|c| !is_joiner(c)).chain(ends).find_map(invisible_name) {
+    match find_invisible(line) {
         Some(name) => Err(ConfigError::new(format!("it contains {name}")).hint("remove it, or type the text again")),
         None if line.contains(char::is_control) => Err(ConfigError::new("it contains a control character")),
         None => Ok(line.to_owned()),
     }
+}
+
+/// The [`invisible_name`] of a character in `text`, if it has one.
+pub(super) fn find_invisible(text: &str) -> Option<String> {
+    // Emoji and Persian words contain joiners, so those count only at either end.
+    let is_joiner = |c: &char| matches!(c, '\u{200c}' | '\u{200d}');
+    let ends = text.chars().next().into_iter().chain(text.chars().next_back());
+    text.chars().filter(|c| !is_joiner(c)).chain(ends).find_map(invisible_name)
 }
 
 /// Names a character that looks like an ordinary space or like nothing, such as `a no-break space (U+00A0)`. Text that
@@ -132,12 +137,33 @@ pub fn invisible_name(c: char) -> Option<String> {
 
 /// Like [`invisible_name`], and also names the quotes that word processors substitute for `"` and `'`.
 pub fn typographic_name(c: char) -> Option<String> {
-    match c {
-        '\u{ab}' | '\u{bb}' | '\u{2018}'..='\u{201f}' | '\u{2032}' | '\u{2033}' | '\u{ff02}' | '\u{ff07}' => {
-            Some(format!("a typographic quote (U+{:04X})", u32::from(c)))
-        }
-        _ => invisible_name(c),
+    match is_typographic_quote(c) {
+        true => Some(format!("a typographic quote (U+{:04X})", u32::from(c))),
+        false => invisible_name(c),
     }
+}
+
+pub(super) fn is_typographic_quote(c: char) -> bool {
+    // Windows-1252 has them at 0x91 to 0x94, which are control characters when a file is read as ISO 8859-1.
+    matches!(c, '\u{91}'..='\u{94}' | '\u{2018}'..='\u{201f}' | '«' | '»' | '′' | '″' | '＂' | '＇')
+}
+
+/// Extends a parser's message by the likely cause, if `text` has a trace of copying from a web page or a chat.
+pub fn with_pasted_cause(message: &str, text: &str) -> String {
+    let has_fence = text.lines().any(|line| line.trim_start().starts_with("```"));
+    match text.chars().find_map(typographic_name).or_else(|| has_fence.then(|| "a Markdown code fence".to_owned())) {
+        Some(cause) => format!("{message}; found {cause}"),
+        None => message.to_owned(),
+    }
+}
+
+/// Says why a configured name or secret that was rejected may not be the intended one, as in "is in quotes".
+pub fn suspicious_value(value: &str) -> Option<String> {
+    let is_quote = |c: char| matches!(c, '"' | '\'') || is_typographic_quote(c);
+    if value.starts_with(is_quote) && value.ends_with(is_quote) {
+        return Some("is in quotes, which are part of it".to_owned());
+    }
+    find_invisible(value).map(|name| format!("contains {name}"))
 }
 
 /// Finds line numbers without rescanning the text for each.
@@ -199,6 +225,16 @@ mod tests {
         for (bytes, message) in cases {
             assert_eq!(decode_secret(bytes).unwrap_err().message, message);
         }
+    }
+
+    #[test]
+    fn pasted_text_is_named() {
+        assert_eq!(with_pasted_cause("bad", "```json"), "bad; found a Markdown code fence");
+        assert_eq!(with_pasted_cause("bad", "a = “b”"), "bad; found a typographic quote (U+201C)");
+        assert_eq!(with_pasted_cause("bad", "a = é"), "bad");
+        assert_eq!(suspicious_value("\"a\"").as_deref(), Some("is in quotes, which are part of it"));
+        assert_eq!(suspicious_value("a\u{200b}b").as_deref(), Some("contains a zero-width character (U+200B)"));
+        assert_eq!(suspicious_value("it’s"), None);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Parses `sasl.scram.initial.users`: values of `kafka-storage format --add-scram`, separated by semicolons.
 
 use super::{InitialUser, Mechanism, Secret};
+use crate::config::text::{find_invisible, is_typographic_quote};
 use std::collections::BTreeMap;
 
 /// Kafka's limits for SCRAM. The minimum is also the default.
@@ -15,6 +16,14 @@ pub(super) fn parse(text: &str) -> Result<Vec<InitialUser>, String> {
     while !rest.is_empty() {
         let number = users.len() + 1;
         let (user, after) = parse_user(rest).map_err(|why| format!("Entry {number} {why}"))?;
+        for value in [user.name.as_str(), user.password.expose()] {
+            if value.starts_with(is_typographic_quote) && value.ends_with(is_typographic_quote) {
+                return Err(format!("Entry {number} has a name or password in typographic quotes"));
+            }
+            if let Some(name) = find_invisible(value) {
+                return Err(format!("Entry {number} has {name} in its name or password"));
+            }
+        }
         if users.iter().any(|other| other.mechanism == user.mechanism && other.name == user.name) {
             return Err(format!("Entry {number} repeats an earlier user and mechanism"));
         }

@@ -184,6 +184,8 @@ fn a_broken_setting_stops_the_start() {
         (format!("{SASL}sasl.enabled.mechanisms=PLAIN\nsasl.jaas.config={PLAIN} {LOGIN};"), "no PlainLoginModule"),
         (format!("{SASL}sasl.enabled.mechanisms=PLAIN\njava.security.auth.login.config=/j"), "is not read here"),
         (format!("{SASL}sasl.enabled.mechanisms=SCRAM-SHA-256\ndelegation.token.secret.key=hunter2"), "delegation"),
+        ("sasl.scram.initial.users=SCRAM-SHA-256=[name=a,password=“hunter2”]".to_owned(), "typographic quotes"),
+        ("sasl.scram.initial.users=SCRAM-SHA-256=[name=a,password=hunter2\u{a0}]".to_owned(), "a no-break space"),
         (OAUTH.to_owned(), "unsigned tokens"),
         (format!("{OAUTH}{jwks}=a:hunter@b"), "[hidden] for configuration sasl.oauthbearer.jwks.endpoint.url"),
         (format!("{OAUTH}{jwks}=file:/k"), "expected.issuer is not set"),

@@ -46,5 +46,11 @@ fn write_module(module: &LoginModule) -> String {
 }
 
 fn quote(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n").replace('\r', r"\r"))
+    let escape = |c: char| match c {
+        '\n' => r"\n".to_owned(),
+        '\r' => r"\r".to_owned(),
+        _ if matches!(c, '\\' | '"') || !c.is_ascii() => format!("\\{c}"),
+        _ => c.to_string(),
+    };
+    format!("\"{}\"", text.chars().map(escape).collect::<String>())
 }
