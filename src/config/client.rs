@@ -269,7 +269,7 @@ const OTHER_ADDRESS_KEYS: [&str; 4] =
 
 fn unused_by_prefix(name: &str) -> Option<Use> {
     let (_, why) = PREFIXES.iter().find(|(start, _)| name.starts_with(start))?;
-    (!OTHER_ADDRESS_KEYS.contains(&name)).then_some(Use::Accepted(why))
+    (name.is_ascii() && !OTHER_ADDRESS_KEYS.contains(&name)).then_some(Use::Accepted(why))
 }
 
 /// Suggests a known name for an unknown one.

@@ -1,5 +1,6 @@
 //! Configuration errors, with a location and a hint.
 
+use super::text::invisible_name;
 use std::fmt;
 
 /// A problem in a configuration.
@@ -51,13 +52,17 @@ pub fn excerpt(value: &str) -> String {
 }
 
 /// Like [`excerpt`], for an unknown setting name. A line of an inline private key is parsed as a name if the backslash
-/// before it is missing, so text that resembles base64 is hidden.
+/// before it is missing, so text that resembles base64 is hidden. Invisible characters are named.
 pub(super) fn name_excerpt(name: &str) -> String {
     const BASE64_CHARS_MIN: usize = 16;
     let has = |class: fn(&u8) -> bool| name.as_bytes().iter().any(class);
     let is_base64 = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'));
     let is_mixed = has(u8::is_ascii_uppercase) && has(u8::is_ascii_lowercase);
-    if is_base64 && is_mixed && name.len() >= BASE64_CHARS_MIN { "[hidden]".to_owned() } else { excerpt(name) }
+    if is_base64 && is_mixed && name.len() >= BASE64_CHARS_MIN {
+        return "[hidden]".to_owned();
+    }
+    let visible = |c: char| invisible_name(c).map_or_else(|| c.to_string(), |name| format!("<{name}>"));
+    excerpt(name).chars().map(visible).collect()
 }
 
 impl fmt::Display for ConfigError {

@@ -188,7 +188,7 @@ fn misspelled_listener_setting(key: &str) -> Option<ConfigError> {
     let suffixes = rest.match_indices('.').take(SCOPE_PARTS_MAX).map(|(at, _)| &rest[at + 1..]);
     let mut unknown = suffixes.take_while(|suffix| table::find(suffix).is_none());
     let near = unknown.find_map(|suffix| nearest(suffix, table::security_settings().map(|setting| setting.name)))?;
-    Some(ConfigError::new(format!("unknown setting {}", excerpt(key))).hint(format!("did you mean {near}?")))
+    Some(ConfigError::new(format!("unknown setting {}", name_excerpt(key))).hint(format!("did you mean {near}?")))
 }
 
 /// Checks a value. Returns the reason if the setting has no effect.

@@ -4,7 +4,7 @@
 use super::error::{ConfigError, excerpt};
 use super::parse::{Entry, parse_properties};
 use super::setting::list;
-use super::text::{Legacy, decode};
+use super::text::{Legacy, decode, with_pasted_cause};
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
@@ -121,14 +121,19 @@ impl<E: Environment> Providers<'_, E> {
             }
             Some("FileConfigProvider") => {
                 let entries = decode(&read(Path::new(path))?, Legacy::Latin1).and_then(|text| parse_properties(&text));
-                let found = entries.map_err(|error| error.to_string())?.into_iter().rfind(|entry| entry.key == key);
-                found.map(|entry| entry.value).ok_or_else(|| "the file has no such key".into())
+                let entries = entries.map_err(|error| error.to_string())?;
+                entries.iter().rfind(|entry| entry.key == key).map(|entry| entry.value.clone()).ok_or_else(|| {
+                    let similar = entries.iter().find(|entry| entry.key.contains(key));
+                    with_pasted_cause("the file has no such key", similar.map_or("", |entry| entry.key.as_str()))
+                })
             }
             Some("DirectoryConfigProvider") if path.is_empty() || key.contains('/') => {
                 Err("expected a directory and the name of a file in it".into())
             }
             Some("DirectoryConfigProvider") => {
-                String::from_utf8(read(&Path::new(path).join(key))?).map_err(|_| "the file is not UTF-8".into())
+                let text = decode(&read(&Path::new(path).join(key))?, Legacy::Refuse);
+                // A final line ending would end up inside the quotes of a JAAS option.
+                text.map(|text| text.trim_end_matches('\n').to_owned()).map_err(|error| error.to_string())
             }
             _ => Err(format!("kq has Kafka's env, file and directory providers, but cannot load {}", excerpt(class))),
         }
@@ -147,7 +152,7 @@ mod tests {
         }
 
         fn file(&self, _: &Path) -> Result<Vec<u8>, String> {
-            Ok(b"port: 9".to_vec())
+            Ok("\u{feff}port: 9\r\nuser\u{a0}= a\r\n".into())
         }
     }
 
@@ -169,7 +174,7 @@ mod tests {
     #[test]
     fn references_are_replaced() {
         assert_eq!(resolved("${env:GROUP}-${file:/a:port}").as_deref(), Ok("billing-9"));
-        assert_eq!(resolved("${dir:/secrets/kafka:x}").as_deref(), Ok("port: 9"));
+        assert_eq!(resolved("${dir:/secrets/kafka:x}").as_deref(), Ok("port: 9\nuser\u{a0}= a"));
         assert_eq!(resolved("${other:x} ${y} ${").as_deref(), Ok("${other:x} ${y} ${"));
     }
 
@@ -179,6 +184,7 @@ mod tests {
             ("${env:GONE}", "line 1: a: cannot resolve ${env:GONE}: the environment variable is not set"),
             ("${env:HIDDEN}", "allowlist.pattern"),
             ("${file:/a:host}", "no such key"),
+            ("${file:/a:user}", "no such key; found a no-break space"),
             ("${dir:/etc:x}", "allowed.paths"),
             ("${dir:/secrets/../etc:x}", "allowed.paths"),
             ("${vault:x}", "cannot load com.example.Vault"),

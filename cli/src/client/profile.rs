@@ -1,7 +1,7 @@
 //! Profiles: named clusters with their client settings, in `profiles.toml` under `~/.config/kq` (or `KQ_CONFIG_HOME`).
 
 use crate::output::failure::Failure;
-use kq::config::text::LineIndex;
+use kq::config::text::{LineIndex, with_pasted_cause};
 use kq::config::{client, excerpt};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -114,7 +114,7 @@ impl Profiles {
             let message = error.message().trim();
             let problem = match message.rsplit_once(", expected ").filter(|_| message.starts_with("invalid type")) {
                 Some((_, expected)) => format!("invalid type, expected {expected}"),
-                None => excerpt(message),
+                None => with_pasted_cause(&excerpt(message), text.lines().nth(line - 1).unwrap_or_default()),
             };
             Failure::usage(format!("{} is not a valid profiles file", path.display()))
                 .because(format!("line {line}: {problem}"))

@@ -5,6 +5,7 @@ use crate::output::failure::{Failure, Kind};
 use kq::client::{Login, LoginError};
 use kq::config::excerpt;
 use kq::config::security::{ClientSecurity, Credentials, OAuthClient, Secret};
+use kq::config::text::suspicious_value;
 use kq::error::ErrorCode;
 use kq::types::Millis;
 use ring::rand::{SecureRandom, SystemRandom};
@@ -110,9 +111,14 @@ impl SaslSession {
     pub fn failure(&self, address: &str, error: &LoginError) -> Failure {
         let mechanism = self.credentials.mechanism().name();
         let (user, hint) = match &self.credentials {
-            Credentials::Password { username, .. } => (
+            Credentials::Password { username, password, .. } => (
                 format!(" as {}", excerpt(username)),
-                format!("check the user name and password, and that the user has a {mechanism} credential"),
+                suspicious_value(username)
+                    .map(|why| format!("the user name {why}"))
+                    .or_else(|| suspicious_value(password.expose()).map(|why| format!("the password {why}")))
+                    .unwrap_or_else(|| {
+                        format!("check the user name and password, and that the user has a {mechanism} credential")
+                    }),
             ),
             Credentials::OAuth(_) => (String::new(), "check the token's issuer, audience and expiry".to_owned()),
         };
@@ -169,6 +175,15 @@ pub(super) fn handshake_failure(address: &str, error: &rustls::Error) -> Failure
 mod tests {
     use super::*;
     use kq::config::security::Mechanism;
+
+    #[test]
+    fn a_refused_login_points_out_a_password_in_quotes() {
+        let password = Secret::new("\"p\"");
+        let sasl = Some(Credentials::Password { mechanism: Mechanism::Plain, username: "u".into(), password });
+        let session = Security::new(ClientSecurity { tls: None, sasl }).unwrap().sasl_session("kq").unwrap();
+        let failure = session.failure("h:1", &LoginError::Refused("wrong password".to_owned()));
+        assert_eq!(failure.hint.as_deref(), Some("the password is in quotes, which are part of it"));
+    }
 
     #[test]
     fn a_session_is_renewed_before_it_expires_but_at_most_once_a_second() {

@@ -6,6 +6,7 @@ use crate::output::failure::{Failure, Kind};
 use crate::password;
 use crate::time::now_ms;
 use kq::config::security::{ClientSecurity, Credentials, Mechanism, Secret};
+use kq::config::text::with_pasted_cause;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, date_time_ymd,
@@ -90,8 +91,10 @@ impl Secrets {
         let read = |name: &str| kqd::input::read_config(&self.0.join(name)).map_err(|why| self.unusable(name, &why));
         let (key, certificate) = (read(AUTHORITY_KEY_FILE)?, read(AUTHORITY_FILE)?);
         // The parser's error is dropped, because it may quote the key.
-        let key = KeyPair::from_pem(&key).map_err(|_| self.unusable(AUTHORITY_KEY_FILE, &"it holds no PKCS#8 key"))?;
-        let issuer = Issuer::from_ca_cert_pem(&certificate, key).map_err(|why| self.unusable(AUTHORITY_FILE, &why))?;
+        let key = KeyPair::from_pem(&key)
+            .map_err(|_| self.unusable(AUTHORITY_KEY_FILE, &with_pasted_cause("it holds no PKCS#8 key", &key)))?;
+        let issuer = Issuer::from_ca_cert_pem(&certificate, key)
+            .map_err(|why| self.unusable(AUTHORITY_FILE, &with_pasted_cause(&why.to_string(), &certificate)))?;
         Ok(Authority { certificate, issuer })
     }
 

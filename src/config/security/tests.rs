@@ -296,6 +296,12 @@ fn an_oauth_client_takes_settings_and_jaas_options() {
 }
 
 #[test]
+fn an_invisible_character_in_a_name_is_shown() {
+    let warning = crate::config::client::warning("sasl.password\u{a0}").unwrap();
+    assert!(warning.starts_with("sasl.password<a no-break space (U+00A0)> is not a known client setting"), "{warning}");
+}
+
+#[test]
 fn a_client_falls_back_to_the_jaas_file_in_kafka_opts() {
     struct Shell;
 

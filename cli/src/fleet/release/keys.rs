@@ -5,6 +5,7 @@
 
 use crate::output::failure::Failure;
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
+use kq::config::text::with_pasted_cause;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -85,8 +86,8 @@ impl Keys {
 
     fn secret(&self) -> Result<SigningKey, Failure> {
         let path = self.secret_path();
-        let text = kqd::input::read_config(&path).map_err(|error| cannot("read", &path, &error))?;
-        let seed = unhex(text.trim()).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
+        let text = kqd::input::read_secret(&path).map_err(|error| cannot("read", &path, &error))?;
+        let seed = unhex(text.expose().trim()).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
         seed.map(|seed| SigningKey::from_bytes(&seed)).ok_or_else(|| {
             Failure::new("KEY", format!("{} is not a valid private key", path.display()))
                 .hint("restore the file, or remove it to generate a new key")
@@ -135,11 +136,13 @@ impl Keys {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             text => text.map_err(|error| cannot("read", &path, &error))?,
         };
-        let line = |line: &str| {
-            let (key, remark) = line.split_once(' ').unwrap_or((line, ""));
-            Ok((key.parse()?, remark.trim().to_owned()))
+        let parse = |(number, line): (usize, &str)| -> Result<(Key, String), Failure> {
+            let (key, remark) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+            let place = || with_pasted_cause(&format!("{}: line {number}", path.display()), key);
+            Ok((key.parse::<Key>().map_err(|failure| failure.because(place()))?, remark.trim().to_owned()))
         };
-        text.lines().map(str::trim).filter(|text| !text.is_empty() && !text.starts_with('#')).map(line).collect()
+        let lines = (1..).zip(text.lines().map(str::trim));
+        lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(parse).collect()
     }
 
     /// Adds a trusted key. Returns false if it was already trusted.
@@ -216,5 +219,20 @@ mod tests {
         assert_eq!(there.verify(b"text", &signature).unwrap(), key);
         assert!(there.distrust(key).unwrap() && !there.distrust(key).unwrap());
         assert!(there.verify(b"text", &signature).is_err());
+    }
+
+    #[test]
+    fn key_files_may_be_saved_by_any_editor() {
+        let dir = tempfile::tempdir().unwrap();
+        let keys = Keys::in_dir(dir.path().to_owned());
+        let (key, _) = keys.load_or_generate().unwrap();
+        let seed = fs::read_to_string(keys.secret_path()).unwrap();
+        fs::write(keys.secret_path(), format!("\u{feff}{} \r\n\r\n", seed.trim())).unwrap();
+        assert_eq!(keys.load_or_generate().unwrap(), (key, false));
+        fs::write(keys.trusted_path(), format!("\u{feff}{key}\tmine\r\n")).unwrap();
+        assert_eq!(keys.trusted().unwrap(), [(key, "mine".to_owned())]);
+        fs::write(keys.trusted_path(), format!("# keys\n{key}\u{200b} mine\n")).unwrap();
+        let cause = keys.trusted().unwrap_err().causes.concat();
+        assert!(cause.ends_with("trusted-keys: line 2; found a zero-width character (U+200B)"), "{cause}");
     }
 }
