@@ -4,7 +4,7 @@ use super::DISCONNECTED;
 use crate::output::failure::{Failure, Kind};
 use kq::client::{Login, LoginError};
 use kq::config::excerpt;
-use kq::config::security::{ClientSecurity, Credentials, OAuthClient, Secret};
+use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
 use kq::config::text::suspicious_value;
 use kq::error::ErrorCode;
 use kq::types::Millis;
@@ -31,6 +31,7 @@ const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 pub struct Security {
     config: ClientSecurity,
     tls: Option<Arc<rustls::ClientConfig>>,
+    token_options: Arc<EndpointOptions>,
     /// The latest token, and the time at which it was fetched.
     token: Arc<Mutex<Option<(Secret, Instant)>>>,
 }
@@ -43,7 +44,12 @@ impl Security {
     pub fn new(config: ClientSecurity) -> Result<Security, Failure> {
         let tls = config.tls.as_ref().map(kqd::tls::client_config).transpose();
         let tls = tls.map_err(|error| Failure::usage("cannot set up TLS").because(error))?;
-        Ok(Security { config, tls, token: Arc::default() })
+        Ok(Security { config, tls, token_options: Arc::default(), token: Arc::default() })
+    }
+
+    /// Sets the options for the OAuth token endpoint.
+    pub fn with_token_options(self, options: EndpointOptions) -> Security {
+        Security { token_options: Arc::new(options), ..self }
     }
 
     pub fn config(&self) -> &ClientSecurity {
@@ -61,13 +67,20 @@ impl Security {
     /// Creates the SASL state of a new connection, if SASL is configured.
     pub(super) fn sasl_session(&self, client_id: &str) -> Option<SaslSession> {
         let credentials = self.config.sasl.clone()?;
-        Some(SaslSession { credentials, token: Arc::clone(&self.token), client_id: client_id.into(), renew_at: None })
+        Some(SaslSession {
+            credentials,
+            token_options: Arc::clone(&self.token_options),
+            token: Arc::clone(&self.token),
+            client_id: client_id.into(),
+            renew_at: None,
+        })
     }
 }
 
 /// The SASL state of one connection.
 pub struct SaslSession {
     credentials: Credentials,
+    token_options: Arc<EndpointOptions>,
     token: Arc<Mutex<Option<(Secret, Instant)>>>,
     client_id: String,
     /// `None` before the first login, and if the session does not expire.
@@ -146,7 +159,7 @@ impl SaslSession {
         if let Some((token, _)) = latest.as_ref().filter(|(_, fetched_at)| fetched_at.elapsed() < reuse_max) {
             return Ok(token.clone());
         }
-        let token = kqd::oauth::fetch_token(client).map_err(|error| {
+        let token = kqd::oauth::fetch_token_with(client, &self.token_options).map_err(|error| {
             unauthenticated("OAUTH_TOKEN", "cannot get an OAuth token")
                 .because(error)
                 .hint("check sasl.oauthbearer.token.endpoint.url, the client id and the client secret")
@@ -174,7 +187,39 @@ pub(super) fn handshake_failure(address: &str, error: &rustls::Error) -> Failure
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::ConnectArgs;
+    use crate::client::Settings;
+    use crate::client::profile::Profiles;
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
     use kq::config::security::Mechanism;
+    use std::io::{BufRead, BufReader};
+    use std::net::TcpListener;
+
+    #[test]
+    fn the_token_request_follows_the_client_settings() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("sasl.oauthbearer.token.endpoint.url=http://{}/", listener.local_addr().unwrap());
+        let settings = [
+            "security.protocol=SASL_PLAINTEXT",
+            "sasl.mechanism=OAUTHBEARER",
+            "sasl.oauthbearer.client.id=my:app",
+            "sasl.oauthbearer.client.secret=a+b/c= é*~",
+            "sasl.oauthbearer.header.urlencode=true",
+            "sasl.login.retry.backoff.max.ms=0",
+            url.as_str(),
+        ];
+        let args = ConnectArgs { settings: settings.map(str::to_owned).into(), ..ConnectArgs::default() };
+        let settings = Settings::resolve(&args, None, &Profiles::default()).unwrap();
+        assert_eq!(settings.warnings, Vec::<String>::new());
+        let server = std::thread::spawn(move || {
+            let mut lines = BufReader::new(listener.accept().unwrap().0).lines().map(Result::unwrap);
+            lines.find_map(|line| line.strip_prefix("authorization: Basic ").map(str::to_owned))
+        });
+        assert!(settings.security.sasl_session("kq").unwrap().start().is_err(), "the endpoint does not answer");
+        let credentials = STANDARD.decode(server.join().unwrap().unwrap()).unwrap();
+        assert_eq!(String::from_utf8(credentials).unwrap(), "my%3Aapp:a%2Bb%2Fc%3D+%C3%A9*%7E");
+    }
 
     #[test]
     fn a_refused_login_points_out_a_password_in_quotes() {

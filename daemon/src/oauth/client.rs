@@ -1,58 +1,102 @@
 //! Obtains tokens with the client credentials grant (RFC 6749, section 4.4), and keeps a node's own tokens fresh.
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, ReadError, backoff, parse_json};
 use crate::runtime::clock::wall_us;
-use kq::config::security::{OAuthClient, Secret};
+use kq::config::BrokerSettings;
+use kq::config::security::{Credentials, EndpointOptions, OAuthClient, Secret};
+use kq::config::text::{decode_secret, suspicious_value};
 use kq::types::Millis;
 use reqwest::Url;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A token is replaced after this share of its remaining lifetime, as by Kafka's `sasl.login.refresh.window.factor`.
 const REFRESH_PERCENT: i64 = 80;
-/// The shortest interval between two token requests, and the first delay after a failure.
+/// The shortest interval between two token requests, unless the first one failed for a temporary reason.
 const REFRESH_MS_MIN: Millis = 1000;
 /// The longest interval. It also limits the outage after the identity provider withdraws a signing key.
 const REFRESH_MS_MAX: Millis = 300_000;
-/// The delay after a failed request doubles up to this limit.
-const RETRY_MS_MAX: Millis = 10_000;
 
-/// Requests an access token, or reads it from a `file:` URL. Blocks for up to 10 seconds, and must not be called from
-/// an asynchronous task.
+/// Calls [`fetch_token_with`] with the default options.
 ///
 /// # Errors
 /// Returns a one-line message that contains no secret.
 pub fn fetch_token(client: &OAuthClient) -> Result<Secret, String> {
-    let endpoint = Endpoint::parse("sasl.oauthbearer.token.endpoint.url", &client.token_endpoint_url)?;
-    let failed = |why: &str| {
-        format!(
-            "cannot get an OAuth token from {endpoint}: {why} (hint: check sasl.oauthbearer.token.endpoint.url and the \
-             client's credentials)"
-        )
-    };
-    let body = endpoint.read(|http, url| {
+    fetch_token_with(client, &EndpointOptions::default())
+}
+
+/// Requests an access token, or reads it from a `file:` URL. As in Kafka, a temporary failure is retried until the
+/// maximum backoff has passed. It blocks, and must not be called from an asynchronous task.
+///
+/// # Errors
+/// Returns a one-line message that contains no secret.
+pub fn fetch_token_with(client: &OAuthClient, options: &EndpointOptions) -> Result<Secret, String> {
+    let (start, mut failures) = (Instant::now(), 0);
+    loop {
+        let error = match request_token(client, options) {
+            Ok(token) => return Ok(token),
+            Err(error) => error,
+        };
+        let left = Duration::from_millis(options.retry_backoff_max_ms).saturating_sub(start.elapsed());
+        if !error.is_temporary || left.is_zero() {
+            return Err(error.message);
+        }
+        failures += 1;
+        thread::sleep(backoff(options, failures).min(left));
+    }
+}
+
+fn request_token(client: &OAuthClient, options: &EndpointOptions) -> Result<Secret, ReadError> {
+    let endpoint = Endpoint::parse("sasl.oauthbearer.token.endpoint.url", &client.token_endpoint_url)
+        .map_err(ReadError::permanent)?;
+    let body = endpoint.read(options, |http, url| {
+        let encode =
+            |text: &str| if options.urlencode_header { form_encode(url.clone(), text) } else { text.to_owned() };
         http.post(url.clone())
-            .basic_auth(&client.client_id, Some(client.client_secret.expose()))
+            .basic_auth(encode(&client.client_id), Some(encode(client.client_secret.expose())))
             .header(ACCEPT, "application/json")
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .body(request_form(url, client.scope.as_deref()))
+            .body(request_form(url.clone(), client.scope.as_deref()))
     });
-    let body = body.map_err(|why| failed(&why))?;
+    body.and_then(|body| parse_token(&endpoint, &body).map_err(ReadError::permanent)).map_err(|error| {
+        let hint = failure_hint(client, options);
+        let message = format!("cannot get an OAuth token from {endpoint}: {} (hint: {hint})", error.message);
+        ReadError { message, ..error }
+    })
+}
+
+fn parse_token(endpoint: &Endpoint, body: &[u8]) -> Result<Secret, String> {
     let token = match endpoint {
-        Endpoint::File(_) => String::from_utf8_lossy(&body).trim().to_owned(),
+        Endpoint::File(_) => decode_secret(body).map_err(|error| error.message)?,
         Endpoint::Http(_) => {
-            let response: Value = serde_json::from_slice(&body).map_err(|_| failed("the response is not JSON"))?;
+            let response = parse_json(body).map_err(|_| "the response is not JSON")?;
             let token = response["access_token"].as_str().or(response["id_token"].as_str());
-            token.ok_or_else(|| failed("the response has no access_token"))?.trim().to_owned()
+            token.ok_or("the response has no access_token")?.to_owned()
         }
     };
-    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(failed("the token is empty, or contains white space or control characters"));
+    match token.trim() {
+        "" => Err("the token is empty".to_owned()),
+        token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(Secret::new(token)),
+        _ => Err("the token contains white space, or characters other than visible ASCII".to_owned()),
     }
-    Ok(Secret::new(token))
+}
+
+fn failure_hint(client: &OAuthClient, options: &EndpointOptions) -> String {
+    const CHECK: &str = "check sasl.oauthbearer.token.endpoint.url and the client's credentials";
+    let (id, secret) = (client.client_id.as_str(), client.client_secret.expose());
+    // A provider that decodes the credentials changes these characters.
+    let is_altered = id.contains([':', '+', '%']) || secret.contains(['+', '%']);
+    match (suspicious_value(id), suspicious_value(secret)) {
+        (Some(why), _) => format!("{CHECK}; the client id {why}"),
+        (_, Some(why)) => format!("{CHECK}; the client secret {why}"),
+        _ if is_altered && !options.urlencode_header => {
+            format!("{CHECK}, which may need sasl.oauthbearer.header.urlencode=true")
+        }
+        _ => CHECK.to_owned(),
+    }
 }
 
 /// The body of a token request. A form is encoded like a query, so any URL serves as the encoder.
@@ -62,16 +106,32 @@ fn request_form(mut url: Url, scope: Option<&str>) -> String {
     url.query().unwrap_or_default().to_owned()
 }
 
+/// Encodes one value as [`request_form`] and Java's `URLEncoder` do.
+fn form_encode(mut url: Url, text: &str) -> String {
+    url.query_pairs_mut().clear().append_key_only(text);
+    url.query().unwrap_or_default().to_owned()
+}
+
 /// The newest token, or the reason why there is none. `None` until the first request ends.
 type Latest = Mutex<Option<Result<Secret, String>>>;
 
 /// The tokens with which this node logs in to other nodes. Each OAuth client has a thread, which starts on first use.
 #[derive(Debug, Default)]
 pub struct Tokens {
+    options: Vec<(OAuthClient, EndpointOptions)>,
     clients: Vec<(OAuthClient, Arc<Latest>)>,
 }
 
 impl Tokens {
+    pub fn new(settings: &BrokerSettings) -> Tokens {
+        let logins = [&settings.security.inter_broker.sasl, &settings.security.controller.sasl];
+        let options = logins.into_iter().filter_map(|login| match login {
+            Some(Credentials::OAuth(client)) => Some((client.clone(), settings.token_options(client))),
+            _ => None,
+        });
+        Tokens { options: options.collect(), clients: Vec::new() }
+    }
+
     /// Returns the current token without blocking, or `None` while the first request is in progress.
     ///
     /// # Errors
@@ -82,9 +142,11 @@ impl Tokens {
         }
         let latest: Arc<Latest> = Arc::default();
         let (settings, shared) = (client.clone(), Arc::downgrade(&latest));
+        let options = self.options.iter().find(|(known, _)| known == client);
+        let options = options.map(|(_, options)| options.clone()).unwrap_or_default();
         thread::Builder::new()
             .name("kqd-token".to_owned())
-            .spawn(move || refresh(&settings, &shared))
+            .spawn(move || refresh(&settings, &options, &shared))
             .map_err(|e| format!("cannot start the thread for OAuth tokens: {e}"))?;
         self.clients.push((client.clone(), latest));
         Ok(None)
@@ -92,30 +154,30 @@ impl Tokens {
 }
 
 /// Replaces the token before it expires, until [`Tokens`] is dropped.
-fn refresh(client: &OAuthClient, latest: &Weak<Latest>) {
-    let (mut valid_until, mut retry_ms) = (Millis::MIN, REFRESH_MS_MIN);
+fn refresh(client: &OAuthClient, options: &EndpointOptions, latest: &Weak<Latest>) {
+    let millis = |ms: Millis| Duration::from_millis(ms.unsigned_abs());
+    let (mut valid_until, mut failures) = (Millis::MIN, 0_u32);
     while let Some(shared) = latest.upgrade() {
-        let fetched = fetch_token(client);
+        let fetched = request_token(client, options);
         let now = wall_us() / 1000;
-        let delay_ms = match &fetched {
+        let delay = match &fetched {
             Ok(token) => {
-                (valid_until, retry_ms) = (expiry(token), REFRESH_MS_MIN);
-                refresh_delay_ms(valid_until, now)
+                (valid_until, failures) = (expiry(token), 0);
+                millis(refresh_delay_ms(valid_until, now))
             }
-            Err(why) => {
-                if retry_ms == REFRESH_MS_MIN {
-                    tracing::warn!("{why}; trying again");
+            Err(error) => {
+                if failures == 0 {
+                    tracing::warn!("{}; trying again", error.message);
                 }
-                let delay_ms = retry_ms;
-                retry_ms = (retry_ms * 2).min(RETRY_MS_MAX);
-                delay_ms
+                failures = failures.saturating_add(1);
+                backoff(options, failures).max(millis(if error.is_temporary { 0 } else { REFRESH_MS_MIN }))
             }
         };
         if fetched.is_ok() || now >= valid_until {
-            *shared.lock().unwrap_or_else(PoisonError::into_inner) = Some(fetched);
+            *shared.lock().unwrap_or_else(PoisonError::into_inner) = Some(fetched.map_err(|error| error.message));
         }
         drop(shared);
-        thread::sleep(Duration::from_millis(delay_ms.unsigned_abs()));
+        thread::sleep(delay);
     }
 }
 

@@ -1,23 +1,43 @@
 //! Reads an identity provider's `https:`, `http:` or `file:` URL, with limits on size and time.
 
+use crate::input::{read_bytes, read_limited};
+use kq::config::security::EndpointOptions;
+use kq::config::text::{Legacy, decode, with_pasted_cause};
 use reqwest::blocking::{Client, RequestBuilder};
 use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
+use serde_json::Value;
 use std::error::Error;
-use std::fmt;
-use std::io::Read;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 /// Maximum size of a key set, a token response or a token file.
 pub const BODY_BYTES_MAX: u64 = 1 << 20;
-/// Timeout of a whole request, from the hostname lookup to the end of the response.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The default read timeout. With the connect timeout, it limits a whole request from the hostname lookup on.
+const READ_TIMEOUT_MS: u64 = 10_000;
+/// The shortest delay before a retry, whatever the settings.
+const BACKOFF_MS_MIN: u64 = 10;
 
 /// The location of a key set or of tokens. It is displayed without credentials and query.
 pub enum Endpoint {
     File(PathBuf),
     Http(Url),
+}
+
+/// Why an endpoint gave no usable answer. The message contains no secret.
+#[derive(Debug)]
+pub struct ReadError {
+    pub message: String,
+    /// Whether the same request may succeed soon.
+    pub is_temporary: bool,
+}
+
+impl ReadError {
+    pub fn permanent(message: impl Into<String>) -> ReadError {
+        ReadError { message: message.into(), is_temporary: false }
+    }
 }
 
 impl Endpoint {
@@ -34,25 +54,34 @@ impl Endpoint {
         }
     }
 
-    /// Returns the content of the file, or the body of the response to `request`.
-    pub fn read(&self, request: impl FnOnce(&Client, Url) -> RequestBuilder) -> Result<Vec<u8>, String> {
+    /// Returns the content of the file, or the body of the response to `request`. It makes one attempt, and reads the
+    /// stores each time, so that a renewed CA needs no restart.
+    pub fn read(
+        &self,
+        options: &EndpointOptions,
+        request: impl FnOnce(&Client, Url) -> RequestBuilder,
+    ) -> Result<Vec<u8>, ReadError> {
         let url = match self {
-            Endpoint::File(path) => return crate::input::read_bytes(path, BODY_BYTES_MAX).map_err(|e| e.to_string()),
+            Endpoint::File(path) => {
+                return read_bytes(path, BODY_BYTES_MAX).map_err(|error| ReadError::permanent(error.to_string()));
+            }
             Endpoint::Http(url) => url,
         };
-        let client = http_client(url).map_err(|error| with_causes(&error))?;
-        let sent = request(&client, url.clone()).timeout(REQUEST_TIMEOUT).send();
-        let response = sent.map_err(|error| with_causes(&error.without_url()))?;
+        let client = http_client(url, options).map_err(ReadError::permanent)?;
+        let timeout_ms = options.read_timeout_ms.unwrap_or(READ_TIMEOUT_MS);
+        let timeout = Duration::from_millis(timeout_ms.saturating_add(options.connect_timeout_ms.unwrap_or(0)));
+        let sent = request(&client, url.clone()).timeout(timeout).send();
+        let response = sent.map_err(|error| connection_failure(&error.without_url()))?;
         let status = response.status();
-        let mut body = Vec::new();
-        response.take(BODY_BYTES_MAX + 1).read_to_end(&mut body).map_err(|error| with_causes(&error))?;
+        let body = read_limited(response, BODY_BYTES_MAX);
         if !status.is_success() {
-            return Err(describe_failure(status, &body));
+            let message = describe_failure(status, &body.unwrap_or_default());
+            return Err(ReadError { message, is_temporary: is_temporary(status) });
         }
-        if body.len() as u64 > BODY_BYTES_MAX {
-            return Err(format!("the response is larger than the limit of {} MiB", BODY_BYTES_MAX >> 20));
-        }
-        Ok(body)
+        body.map_err(|error| match error.kind() {
+            io::ErrorKind::FileTooLarge => ReadError::permanent(format!("cannot read the response: {error}")),
+            _ => connection_failure(&error),
+        })
     }
 }
 
@@ -65,18 +94,78 @@ impl fmt::Display for Endpoint {
     }
 }
 
-fn http_client(url: &Url) -> reqwest::Result<Client> {
+/// The delay before the next attempt, after `failures` in a row.
+pub fn backoff(options: &EndpointOptions, failures: u32) -> Duration {
+    let delay_ms = options.retry_backoff_ms.max(1).saturating_mul(2_u64.saturating_pow(failures.saturating_sub(1)));
+    Duration::from_millis(delay_ms.min(options.retry_backoff_max_ms).max(BACKOFF_MS_MIN))
+}
+
+/// Parses a response or a file, which may have a byte order mark.
+pub fn parse_json(bytes: &[u8]) -> Result<Value, String> {
+    let text = decode(bytes, Legacy::Refuse).map_err(|error| error.to_string())?;
+    if text.trim().is_empty() {
+        return Err("it is empty".to_owned());
+    }
+    serde_json::from_str(&text).map_err(|error| {
+        let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
+        match line.trim_start().starts_with(['/', '#']) {
+            true => format!("invalid JSON: line {} is a comment", error.line()),
+            false => with_pasted_cause(&format!("invalid JSON: {error}"), line),
+        }
+    })
+}
+
+fn http_client(url: &Url, options: &EndpointOptions) -> Result<Client, String> {
     // Credentials go to the configured host only, and a redirect cannot downgrade https to http.
-    let builder =
-        Client::builder().user_agent(concat!("kq/", env!("CARGO_PKG_VERSION"))).redirect(Policy::none()).no_proxy();
-    // A machine without CA certificates can still use an http URL.
-    if url.scheme() == "http" { builder.tls_certs_only([]).build() } else { builder.build() }
+    let builder = Client::builder()
+        .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
+        .redirect(Policy::none())
+        .no_proxy()
+        .connect_timeout(options.connect_timeout_ms.map(Duration::from_millis));
+    let builder = match &options.tls {
+        // A machine without CA certificates can still use an http URL.
+        _ if url.scheme() == "http" => builder.tls_certs_only([]),
+        Some(settings) => {
+            let config = crate::tls::client_config(settings)
+                .map_err(|error| format!("cannot use the ssl.* options of the JAAS entry: {error}"))?;
+            builder.tls_backend_preconfigured(Arc::unwrap_or_clone(config))
+        }
+        None => builder,
+    };
+    builder.build().map_err(|error| with_causes(&error))
+}
+
+/// Kafka's client retries every status but the ones that it knows to be final. Redirects are not followed.
+fn is_temporary(status: StatusCode) -> bool {
+    !matches!(status.as_u16(), 300..=407 | 409..=415 | 501 | 505)
+}
+
+fn connection_failure(error: &(dyn Error + 'static)) -> ReadError {
+    let message = with_causes(error);
+    match tls_error(error) {
+        Some(rustls::Error::InvalidCertificate(_)) => {
+            ReadError::permanent(format!("{message}; a private CA goes in the JAAS option ssl.truststore.location"))
+        }
+        Some(_) => ReadError::permanent(message),
+        None => ReadError { message, is_temporary: true },
+    }
+}
+
+fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+    if let Some(found) = error.downcast_ref::<rustls::Error>() {
+        return Some(found);
+    }
+    // The source of an I/O error is not the error that it wraps, but the source of that one.
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        Some(wrapped) => tls_error(wrapped),
+        None => tls_error(error.source()?),
+    }
 }
 
 /// The HTTP status, with the error code of RFC 6749, section 5.2. The rest of the body may repeat a secret.
 fn describe_failure(status: StatusCode, body: &[u8]) -> String {
     const CODE_BYTES_MAX: usize = 40;
-    let body: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let body: Value = serde_json::from_slice(body).unwrap_or_default();
     let is_code = |code: &&str| code.len() <= CODE_BYTES_MAX && code.bytes().all(|b| matches!(b, b'a'..=b'z' | b'_'));
     match body["error"].as_str().filter(is_code) {
         Some(code) => format!("HTTP status {status}: {code}"),

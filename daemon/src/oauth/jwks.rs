@@ -1,31 +1,24 @@
-//! An identity provider's signing keys (RFC 7517), which a thread refreshes.
+//! An identity provider's signing keys, which a thread refreshes.
 
-use super::endpoint::Endpoint;
-use jsonwebtoken::{Algorithm, DecodingKey};
+use super::endpoint::{Endpoint, backoff};
+use super::jwk::{self, SigningKey};
+use jsonwebtoken::{DecodingKey, Header};
+use kq::config::security::EndpointOptions;
 use kq::types::Millis;
 use reqwest::header::ACCEPT;
-use serde_json::Value;
+use std::collections::VecDeque;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// The shortest interval between refreshes for an unknown key id, which any client can cause.
-const FORCED_REFRESH_MS_MIN: u64 = 60_000;
-/// The shortest interval between periodic refreshes.
-const REFRESH_MS_MIN: Millis = 1000;
-/// The delay after a failed refresh, unless the regular interval is shorter.
-const RETRY_BACKOFF: Duration = Duration::from_secs(10);
-/// How many keys are tried for a token without a key id. Signatures are verified on the event loop.
-const CANDIDATE_KEYS_MAX: usize = 4;
-
-#[derive(Debug)]
-struct SigningKey {
-    id: Option<String>,
-    /// The only algorithm for which the key may be used, if it names one.
-    algorithm: Option<Algorithm>,
-    key: DecodingKey,
-}
+/// How long the same key id or token cannot force another refresh, as in Kafka.
+const SAME_CAUSE_MS: u64 = 60_000;
+/// How many causes are remembered. A forgotten one only forces a refresh earlier.
+const CAUSES_MAX: usize = 64;
+/// The shortest interval between periodic refreshes, and between forced ones, which any client can cause.
+const REFRESH_MS_MIN: u64 = 1000;
 
 /// The keys of one JWKS URL.
 #[derive(Debug)]
@@ -33,97 +26,88 @@ pub struct KeySet {
     keys: Arc<Mutex<Vec<SigningKey>>>,
     /// Wakes the thread, which ends when this sender is dropped.
     refresh: SyncSender<()>,
-    last_forced_refresh: Mutex<Option<Millis>>,
+    /// The hash and the time of each recent cause of a forced refresh, oldest first.
+    causes: Mutex<VecDeque<(u64, Millis)>>,
+    hasher: RandomState,
 }
 
 impl KeySet {
-    /// Loads the keys, and starts the thread that refreshes them.
-    pub fn start(url: &str, refresh_ms: Millis) -> Result<KeySet, String> {
+    /// Loads the keys, and starts the thread that refreshes them. As in Kafka, the first load is not retried.
+    pub fn start(url: &str, refresh_ms: Millis, options: EndpointOptions) -> Result<KeySet, String> {
         let endpoint = Endpoint::parse("sasl.oauthbearer.jwks.endpoint.url", url)?;
-        let keys = Arc::new(Mutex::new(load(&endpoint)?));
+        let keys = Arc::new(Mutex::new(load(&endpoint, &options)?));
         let (refresh, requests) = sync_channel(1);
-        let interval = Duration::from_millis(refresh_ms.max(REFRESH_MS_MIN).unsigned_abs());
+        let interval = Duration::from_millis(refresh_ms.unsigned_abs().max(REFRESH_MS_MIN));
         let shared = Arc::clone(&keys);
         thread::Builder::new()
             .name("kqd-jwks".to_owned())
-            .spawn(move || keep_fresh(&endpoint, interval, &requests, &shared))
+            .spawn(move || keep_fresh(&endpoint, &options, interval, &requests, &shared))
             .map_err(|e| format!("cannot start the thread for the JWKS: {e}"))?;
-        Ok(KeySet { keys, refresh, last_forced_refresh: Mutex::new(None) })
+        Ok(KeySet { keys, refresh, causes: Mutex::default(), hasher: RandomState::new() })
     }
 
     /// The keys that may have signed a token with this header.
-    pub fn candidates(&self, id: Option<&str>, algorithm: Algorithm) -> Vec<DecodingKey> {
-        let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
-        keys.iter()
-            .filter(|key| id.is_none() || key.id.as_deref() == id)
-            .filter(|key| key.key.family() == algorithm.family() && key.algorithm.is_none_or(|only| only == algorithm))
-            .take(CANDIDATE_KEYS_MAX)
-            .map(|key| key.key.clone())
-            .collect()
+    pub fn candidates(&self, header: &Header) -> Vec<DecodingKey> {
+        jwk::candidates(&self.keys.lock().unwrap_or_else(PoisonError::into_inner), header)
     }
 
-    /// Starts a refresh in the background, unless one was forced within the last minute. Returns whether it did.
-    pub fn force_refresh(&self, wall_clock: Millis) -> bool {
-        let mut last = self.last_forced_refresh.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.is_some_and(|at| at.abs_diff(wall_clock) < FORCED_REFRESH_MS_MIN) {
+    /// Requests a refresh in the background, unless the same `cause` did within the last minute. Returns whether it did.
+    pub fn force_refresh(&self, cause: &str, wall_clock: Millis) -> bool {
+        let hash = self.hasher.hash_one(cause);
+        let mut causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);
+        if causes.iter().any(|(known, at)| *known == hash && at.abs_diff(wall_clock) < SAME_CAUSE_MS) {
             return false;
         }
-        *last = Some(wall_clock);
+        if causes.len() == CAUSES_MAX {
+            causes.pop_front();
+        }
+        causes.push_back((hash, wall_clock));
         // A full channel means that a refresh is already pending.
         let _ = self.refresh.try_send(());
         true
     }
 }
 
-fn keep_fresh(endpoint: &Endpoint, interval: Duration, requests: &Receiver<()>, keys: &Mutex<Vec<SigningKey>>) {
-    let (mut delay, mut is_failing) = (interval, false);
-    while requests.recv_timeout(delay) != Err(RecvTimeoutError::Disconnected) {
-        match load(endpoint) {
+fn keep_fresh(
+    endpoint: &Endpoint,
+    options: &EndpointOptions,
+    interval: Duration,
+    requests: &Receiver<()>,
+    keys: &Mutex<Vec<SigningKey>>,
+) {
+    let (mut failures, mut next_forced) = (0_u32, Instant::now());
+    loop {
+        match requests.recv_timeout(if failures == 0 { interval } else { backoff(options, failures).min(interval) }) {
+            Ok(()) => {
+                // A request is delayed and never dropped. One load serves all that arrive before it starts.
+                thread::sleep(next_forced.saturating_duration_since(Instant::now()));
+                let _ = requests.try_recv();
+                next_forced = Instant::now() + Duration::from_millis(REFRESH_MS_MIN);
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+        match load(endpoint, options) {
             Ok(loaded) => {
                 *keys.lock().unwrap_or_else(PoisonError::into_inner) = loaded;
-                if is_failing {
+                if failures > 0 {
                     tracing::info!("loaded the JWKS from {endpoint} again");
                 }
-                (delay, is_failing) = (interval, false);
+                failures = 0;
             }
             Err(why) => {
-                if !is_failing {
+                if failures == 0 {
                     tracing::warn!("{why}; the previous keys stay in use");
                 }
-                (delay, is_failing) = (interval.min(RETRY_BACKOFF), true);
+                failures = failures.saturating_add(1);
             }
         }
     }
 }
 
-fn load(endpoint: &Endpoint) -> Result<Vec<SigningKey>, String> {
-    let body = endpoint.read(|http, url| http.get(url).header(ACCEPT, "application/json"));
-    body.and_then(|body| parse(&body)).map_err(|why| {
+fn load(endpoint: &Endpoint, options: &EndpointOptions) -> Result<Vec<SigningKey>, String> {
+    let body = endpoint.read(options, |http, url| http.get(url).header(ACCEPT, "application/json"));
+    body.map_err(|error| error.message).and_then(|body| jwk::parse(&body)).map_err(|why| {
         format!("cannot load the JWKS from {endpoint}: {why} (hint: check sasl.oauthbearer.jwks.endpoint.url)")
     })
-}
-
-fn parse(json: &[u8]) -> Result<Vec<SigningKey>, String> {
-    let set: Value = serde_json::from_slice(json).map_err(|error| format!("invalid JSON: {error}"))?;
-    let keys: Vec<SigningKey> = set["keys"].as_array().into_iter().flatten().filter_map(signing_key).collect();
-    if keys.is_empty() {
-        return Err("it has no RSA, P-256 or P-384 key for signatures".to_owned());
-    }
-    Ok(keys)
-}
-
-/// Returns `None` for a key of another type or purpose, which RFC 7517, section 5, says to ignore.
-fn signing_key(jwk: &Value) -> Option<SigningKey> {
-    let text = |name: &str| jwk[name].as_str();
-    let may_verify = jwk["key_ops"].as_array().is_none_or(|all| all.iter().any(|operation| operation == "verify"));
-    if !may_verify || text("use").is_some_and(|purpose| purpose != "sig") {
-        return None;
-    }
-    let key = match (text("kty")?, text("crv")) {
-        ("RSA", _) => DecodingKey::from_rsa_components(text("n")?, text("e")?),
-        ("EC", Some("P-256" | "P-384")) => DecodingKey::from_ec_components(text("x")?, text("y")?),
-        _ => return None,
-    };
-    let algorithm = text("alg").map(str::parse::<Algorithm>).transpose().ok()?;
-    Some(SigningKey { id: text("kid").map(str::to_owned), algorithm, key: key.ok()? })
 }

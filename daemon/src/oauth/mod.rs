@@ -2,13 +2,14 @@
 
 mod client;
 mod endpoint;
+mod jwk;
 mod jwks;
 mod signature;
 #[cfg(test)]
 mod tests;
 mod validator;
 
-pub use client::fetch_token;
+pub use client::{fetch_token, fetch_token_with};
 
 pub(crate) use client::Tokens;
 pub(crate) use validator::start_validator;

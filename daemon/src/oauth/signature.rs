@@ -5,9 +5,9 @@ use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::signature::{Error as SignatureError, Verifier};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Validation};
 use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384,
+    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384,
     RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256, RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512,
-    RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
+    RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
 
 /// Whether tokens may be signed with this algorithm.
 pub fn is_supported(algorithm: Algorithm) -> bool {
-    matches!(algorithm.family(), AlgorithmFamily::Rsa | AlgorithmFamily::Ec)
+    matches!(algorithm.family(), AlgorithmFamily::Rsa | AlgorithmFamily::Ec | AlgorithmFamily::Ed)
 }
 
 /// Returns the claims of a token that `key` has signed. The claims themselves are not checked, because the library
@@ -61,9 +61,10 @@ impl Verifier<Vec<u8>> for RingVerifier {
                 key.verify(parameters, message, signature)
             }
             DecodingKeyKind::SecretOrDer(point) => {
-                let curve = match self.algorithm {
+                let curve: &'static dyn VerificationAlgorithm = match self.algorithm {
                     Algorithm::ES256 => &ECDSA_P256_SHA256_FIXED,
                     Algorithm::ES384 => &ECDSA_P384_SHA384_FIXED,
+                    Algorithm::EdDSA => &ED25519,
                     _ => return Err(SignatureError::new()),
                 };
                 UnparsedPublicKey::new(curve, point).verify(message, signature)
@@ -86,6 +87,6 @@ fn rsa_parameters(algorithm: Algorithm) -> Option<&'static RsaParameters> {
 }
 
 /// Some providers publish a modulus with the sign byte of Java's `BigInteger`, which ring rejects.
-fn without_leading_zeros(number: &[u8]) -> &[u8] {
+pub fn without_leading_zeros(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }

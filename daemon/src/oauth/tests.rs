@@ -1,24 +1,29 @@
 //! Tests of token validation and token requests, with keys made at run time and a local HTTP server.
 
 use super::client::{expiry, refresh_delay_ms};
-use super::endpoint::BODY_BYTES_MAX;
+use super::endpoint::{BODY_BYTES_MAX, backoff};
+use super::jwks::KeySet;
 use super::*;
 use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kq::config::BrokerSettings;
-use kq::config::security::{ListenerSecurity, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret};
+use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
+use kq::config::security::{
+    Credentials, EndpointOptions, ListenerSecurity, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret,
+};
+use kq::config::{BrokerSettings, parse_properties};
 use kq::security::sasl::TokenValidator;
 use kq::types::Millis;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature::{
-    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, KeyPair, RSA_PKCS1_SHA256,
-    RSA_PKCS1_SHA384, RSA_PKCS1_SHA512, RSA_PSS_SHA256, RSA_PSS_SHA384, RSA_PSS_SHA512, RsaEncoding, RsaKeyPair,
-    RsaPublicKeyComponents,
+    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair,
+    RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512, RSA_PSS_SHA256, RSA_PSS_SHA384, RSA_PSS_SHA512, RsaEncoding,
+    RsaKeyPair, RsaPublicKeyComponents,
 };
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -71,19 +76,22 @@ impl Issuer {
 fn serve(responses: Vec<(&'static str, String)>) -> (String, JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/oauth?key=hidden", listener.local_addr().unwrap());
-    let answer = move |(status, body): (&'static str, String)| {
-        let mut stream = BufReader::new(listener.accept().unwrap().0);
-        let mut request = String::new();
-        while stream.read_line(&mut request).unwrap() > 2 {}
-        let length = request.lines().find_map(|line| line.strip_prefix("content-length: "));
-        let length = length.map_or(0, |length| length.parse::<u64>().unwrap());
-        stream.by_ref().take(length).read_to_string(&mut request).unwrap();
-        let response = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        // The client does not read an oversized response to its end.
-        let _ = stream.get_mut().write_all(response.as_bytes());
-        request
-    };
-    (url, thread::spawn(move || responses.into_iter().map(answer).collect()))
+    let next = move |(status, body): (&str, String)| answer(listener.accept().unwrap().0, status, &body).unwrap();
+    (url, thread::spawn(move || responses.into_iter().map(next).collect()))
+}
+
+/// Answers one request, and returns it.
+fn answer(stream: impl Read + Write, status: &str, body: &str) -> io::Result<String> {
+    let mut stream = BufReader::new(stream);
+    let mut request = String::new();
+    while stream.read_line(&mut request)? > 2 {}
+    let length = request.lines().find_map(|line| line.strip_prefix("content-length: "));
+    let length = length.map_or(0, |length| length.parse::<u64>().unwrap());
+    stream.by_ref().take(length).read_to_string(&mut request)?;
+    let response = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    // The client does not read an oversized response to its end.
+    let _ = stream.get_mut().write_all(response.as_bytes());
+    Ok(request)
 }
 
 /// Starts the validator of a broker whose listener 1 has OAUTHBEARER.
@@ -191,7 +199,16 @@ fn every_rsa_algorithm_is_supported() {
     let key = RsaKeyPair::from_der(&der).or_else(|_| RsaKeyPair::from_pkcs8(&der)).unwrap();
     let public = RsaPublicKeyComponents::<Vec<u8>>::from(key.public());
     let with_sign_byte = [&[0u8][..], &public.n[..]].concat();
-    let validator = validator(&[json!({ "kty": "RSA", "n": encode(with_sign_byte), "e": encode(&public.e) })]);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), &der).unwrap();
+    let arguments = ["req", "-x509", "-subj", "/CN=idp", "-outform", "DER", "-keyform", "DER", "-key"];
+    let certificate = std::process::Command::new("openssl").args(arguments).arg(file.path()).output().unwrap().stdout;
+    let validators = [
+        json!({ "kty": "RSA", "n": encode(with_sign_byte), "e": encode(&public.e) }),
+        json!({ "kty": "RSA", "n": STANDARD.encode(&public.n), "e": "AAEAAQ==" }),
+        json!({ "kty": "RSA", "x5c": [STANDARD.encode(certificate)] }),
+    ]
+    .map(|jwk| validator(&[jwk]));
     let algorithms: [(&str, &'static dyn RsaEncoding); 6] = [
         ("RS256", &RSA_PKCS1_SHA256),
         ("RS384", &RSA_PKCS1_SHA384),
@@ -206,22 +223,106 @@ fn every_rsa_algorithm_is_supported() {
             key.sign(encoding, &SystemRandom::new(), message, &mut signature).unwrap();
             signature
         });
-        assert_eq!(outcome(&validator, &token, NOW), "alice for 600 s", "{name}");
+        for validator in &validators {
+            assert_eq!(outcome(validator, &token, NOW), "alice for 600 s", "{name}");
+        }
     }
 }
 
 #[test]
-fn an_unknown_key_id_reloads_the_jwks_once_a_minute() {
+fn keys_are_accepted_as_providers_write_them() {
+    let issuer = Issuer::new("ES256", "a");
+    let x = &issuer.key.public_key().as_ref()[1..33];
+    let others = [
+        json!({ "kty": "RSA", "kid": "a", "use": "enc", "alg": "RSA-OAEP", "n": "AQAB", "e": "AQAB" }),
+        json!({ "kty": "EC", "kid": "a", "crv": "P-521", "x": "AA", "y": "AA" }),
+        json!({ "kty": "AKP", "kid": "a", "alg": "ML-DSA-44" }),
+        json!({ "kty": "EC", "kid": "a", "crv": "P-256", "x": "?" }),
+        json!("not a key"),
+    ];
+    for (name, value, is_accepted) in [
+        ("x", json!(URL_SAFE.encode(x)), true),
+        ("x", json!(STANDARD.encode(x)), true),
+        ("x", json!(encode([&[0][..], x].concat())), true),
+        ("kid", Value::Null, true),
+        ("alg", json!("SHA256withECDSA"), true),
+        ("use", json!(""), true),
+        ("key_ops", json!(["sign", "verify"]), true),
+        ("x5c", json!(["AAAA"]), true),
+        ("kid", json!("b"), false),
+        ("alg", json!("ES384"), false),
+        ("alg", json!("ECDH-ES"), false),
+        ("key_ops", json!(["encrypt"]), false),
+    ] {
+        let mut jwk = issuer.jwk();
+        jwk[name] = value;
+        let keys = [&others[..], &[Issuer::new("ES256", "c").jwk(), jwk.clone()][..]].concat();
+        assert_eq!(validator(&keys).validate(1, &issuer.sign(&claims()), NOW).is_ok(), is_accepted, "{jwk}");
+    }
+}
+
+#[test]
+fn a_coordinate_may_lack_its_leading_zero() {
+    let has_zero = |issuer: &Issuer| issuer.key.public_key().as_ref()[1] == 0;
+    let issuer = std::iter::repeat_with(|| Issuer::new("ES256", "a")).find(has_zero).unwrap();
+    let mut jwk = issuer.jwk();
+    jwk["x"] = json!(encode(&issuer.key.public_key().as_ref()[2..33]));
+    assert_eq!(outcome(&validator(&[jwk]), &issuer.sign(&claims()), NOW), "alice for 600 s");
+}
+
+#[test]
+fn a_token_may_name_an_ed25519_key_by_its_thumbprint() {
+    let key = |seed: u8| Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap();
+    let jwk = |seed: u8| json!({ "kty": "OKP", "crv": "Ed25519", "x5t": seed.to_string(), "x": encode(key(seed).public_key()) });
+    let validator = validator(&[1, 2, 3, 4, 5, 6].map(jwk));
+    let token =
+        token(&json!({ "alg": "EdDSA", "x5t": "6" }), &claims(), |message| key(6).sign(message).as_ref().to_vec());
+    assert_eq!(outcome(&validator, &token, NOW), "alice for 600 s");
+}
+
+fn jwks(issuer: &Issuer) -> (&'static str, String) {
+    ("200 OK", json!({ "keys": [issuer.jwk()] }).to_string())
+}
+
+#[test]
+fn a_stale_key_id_does_not_delay_a_rotation() {
+    let [stale, old, new] = ["stale", "old", "new"].map(|id| Issuer::new("ES256", id));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), format!("\u{feff}{}\r\n", jwks(&old).1)).unwrap();
+    let validator = start(&format!("file://{}", file.path().display())).unwrap();
+    assert!(outcome(&validator, &stale.sign(&claims()), NOW).ends_with("reloading the JWKS"));
+    assert!(outcome(&validator, &stale.sign(&claims()), NOW + 59_999).ends_with("key id and algorithm"));
+    assert!(outcome(&validator, &stale.sign(&claims()), NOW + 60_000).ends_with("reloading the JWKS"));
+    std::fs::write(file.path(), jwks(&new).1).unwrap();
+    let token = new.sign(&claims());
+    wait_until(|| validator.validate(1, &token, NOW + 60_000).is_ok());
+}
+
+#[test]
+fn a_key_that_is_replaced_under_its_id_is_reloaded() {
+    let (old, new) = (Issuer::new("ES256", "a"), Issuer::new("ES256", "a"));
+    let validator = start(&serve(vec![jwks(&old), jwks(&new)]).0).unwrap();
+    let token = new.sign(&claims());
+    wait_until(|| validator.validate(1, &token, NOW).is_ok());
+}
+
+fn options(change: impl FnOnce(&mut EndpointOptions)) -> EndpointOptions {
+    let mut options = EndpointOptions::default();
+    change(&mut options);
+    options
+}
+
+#[test]
+fn a_failed_reload_is_retried_with_backoff() {
     let (old, new) = (Issuer::new("ES256", "old"), Issuer::new("ES256", "new"));
-    let jwks = |issuer: &Issuer| ("200 OK", json!({ "keys": [issuer.jwk()] }).to_string());
-    let (url, server) = serve(vec![jwks(&old), jwks(&new), jwks(&new)]);
-    let validator = start(&url).unwrap();
-    let (old, new) = (old.sign(&claims()), new.sign(&claims()));
-    assert!(outcome(&validator, &new, NOW).ends_with("reloading the JWKS"));
-    wait_until(|| validator.validate(1, &new, NOW).is_ok());
-    assert!(outcome(&validator, &old, NOW + 59_999).ends_with("key id and algorithm"));
-    assert!(outcome(&validator, &old, NOW + 60_000).ends_with("reloading the JWKS"));
+    let (url, server) = serve(vec![jwks(&old), ("503 Service Unavailable", String::new()), jwks(&new)]);
+    let keys = KeySet::start(&url, 3_600_000, EndpointOptions::default()).unwrap();
+    assert!(keys.force_refresh("new", NOW));
+    let header = jsonwebtoken::decode_header(new.sign(&claims())).unwrap();
+    wait_until(|| keys.candidates(&header).len() == 1);
     assert_eq!(server.join().unwrap().len(), 3);
+    let delays = [1, 2, 3, 8, u32::MAX].map(|failures| backoff(&EndpointOptions::default(), failures).as_millis());
+    assert_eq!(delays, [100, 200, 400, 10_000, 10_000]);
 }
 
 #[test]
@@ -230,6 +331,9 @@ fn an_unusable_jwks_stops_the_start() {
         ("404 Not Found", String::new(), "HTTP status 404"),
         ("302 Found", String::new(), "redirects are not followed"),
         ("200 OK", "<html>".to_owned(), "invalid JSON"),
+        ("200 OK", "```json\n{}".to_owned(), "found a Markdown code fence"),
+        ("200 OK", "// keys\n{}".to_owned(), "line 1 is a comment"),
+        ("200 OK", r#"{"jwks_uri":"x"}"#.to_owned(), "discovery document"),
         ("200 OK", r#"{"keys":[]}"#.to_owned(), "it has no RSA"),
         ("200 OK", " ".repeat(BODY_BYTES_MAX as usize + 1), "larger than the limit"),
     ] {
@@ -263,10 +367,94 @@ fn a_token_is_requested_with_the_client_credentials_grant() {
 }
 
 #[test]
+fn a_token_request_is_retried_only_after_a_temporary_failure() {
+    let failure = |status: &'static str| (status, String::new());
+    let (url, server) = serve(vec![
+        failure("503 Service Unavailable"),
+        failure("429 Too Many Requests"),
+        ("200 OK", r#"{"access_token":"a.b.c"}"#.to_owned()),
+        failure("404 Not Found"),
+        failure("500 Internal Server Error"),
+    ]);
+    let client = oauth_client(&url);
+    assert_eq!(fetch_token_with(&client, &options(|o| o.retry_backoff_ms = 1)).unwrap().expose(), "a.b.c");
+    assert!(fetch_token(&client).unwrap_err().contains("status 404"));
+    assert!(fetch_token_with(&client, &options(|o| o.retry_backoff_max_ms = 0)).unwrap_err().contains("status 500"));
+    assert_eq!(server.join().unwrap().len(), 5);
+}
+
+#[test]
+fn a_silent_endpoint_is_tried_again_after_the_read_timeout() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let client = oauth_client(&format!("http://{}/", listener.local_addr().unwrap()));
+    thread::spawn(move || {
+        let _unanswered = listener.accept().unwrap();
+        for stream in listener.incoming() {
+            let _ = answer(stream.unwrap(), "200 OK", r#"{"access_token":"a.b.c"}"#);
+        }
+    });
+    // With the default timeout, the first attempt would use up all the time for retries.
+    assert_eq!(fetch_token_with(&client, &options(|o| o.read_timeout_ms = Some(300))).unwrap().expose(), "a.b.c");
+}
+
+/// Answers every request over TLS with `body`. Returns the port and the CA's certificate.
+fn serve_tls(body: String) -> (u16, String) {
+    let mut params = rcgen::CertificateParams::default();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    params.distinguished_name.push(rcgen::DnType::CommonName, "private CA");
+    let (ca_key, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let ca = params.self_signed(&ca_key).unwrap().pem();
+    let leaf = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
+    let leaf = leaf.signed_by(&key, &rcgen::Issuer::new(params, ca_key)).unwrap();
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![leaf.der().clone()], PrivatePkcs8KeyDer::from(key.serialize_der()).into());
+    let (config, listener) = (Arc::new(config.unwrap()), TcpListener::bind("127.0.0.1:0").unwrap());
+    let port = listener.local_addr().unwrap().port();
+    thread::spawn(move || {
+        for stream in listener.incoming() {
+            let session = ServerConnection::new(Arc::clone(&config)).unwrap();
+            let _ = answer(StreamOwned::new(session, stream.unwrap()), "200 OK", &body);
+        }
+    });
+    (port, ca)
+}
+
+#[test]
+fn a_node_trusts_the_private_ca_in_its_jaas_options() {
+    let issuer = Issuer::new("ES256", "a");
+    let token = issuer.sign(&claims());
+    let (port, ca) = serve_tls(json!({ "keys": [issuer.jwk()], "access_token": token }).to_string());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let text = format!(
+        "listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=OAUTHBEARER\n\
+         sasl.mechanism.inter.broker.protocol=OAUTHBEARER\n\
+         sasl.oauthbearer.expected.issuer=idp\nsasl.oauthbearer.expected.audience=kafka\n\
+         sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:{port}/\n\
+         sasl.oauthbearer.token.endpoint.url=https://127.0.0.1:{port}/\n\
+         listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=\
+         org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required clientId=a clientSecret=b \
+         ssl.truststore.type=PEM ssl.truststore.location='{}';",
+        file.path().display()
+    );
+    let (settings, _) = BrokerSettings::load(&parse_properties(&text).unwrap()).unwrap();
+    std::fs::write(file.path(), serve_tls(String::new()).1).unwrap();
+    let why = start_validator(&settings).unwrap_err();
+    assert!(why.contains("a private CA goes in the JAAS option"), "{why}");
+    std::fs::write(file.path(), ca).unwrap();
+    assert!(start_validator(&settings).unwrap().unwrap().validate(0, &token, NOW).is_ok());
+    let Some(Credentials::OAuth(client)) = &settings.security.inter_broker.sasl else { panic!("no OAuth client") };
+    let mut tokens = Tokens::new(&settings);
+    wait_until(|| tokens.current(client) == Ok(Some(Secret::new(token.as_str()))));
+}
+
+#[test]
 fn a_node_gets_its_token_in_the_background_and_replaces_it_early() {
     let token = Secret::new(Issuer::new("ES256", "a").sign(&claims()));
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), format!("{}\n", token.expose())).unwrap();
+    std::fs::write(file.path(), format!("\u{feff}{}\r\n", token.expose())).unwrap();
     let (mut tokens, client) = (Tokens::default(), oauth_client(&format!("file:{}", file.path().display())));
     assert_eq!(tokens.current(&client), Ok(None));
     wait_until(|| tokens.current(&client) == Ok(Some(token.clone())));

@@ -24,10 +24,15 @@ pub fn start_validator(settings: &BrokerSettings) -> Result<Option<Arc<dyn Token
     let mut listeners: BTreeMap<usize, (OAuthSettings, Arc<KeySet>)> = BTreeMap::new();
     for (index, listener) in settings.security.listeners.iter().enumerate() {
         let Some(oauth) = listener.sasl.as_ref().and_then(|sasl| sasl.oauth.as_ref()) else { continue };
-        let is_same = |other: &OAuthSettings| other.jwks_url == oauth.jwks_url && other.refresh_ms == oauth.refresh_ms;
-        let keys = match listeners.values().find(|(other, _)| is_same(other)) {
-            Some((_, keys)) => Arc::clone(keys),
-            None => Arc::new(KeySet::start(&oauth.jwks_url, oauth.refresh_ms)?),
+        let options = settings.jwks_options(index);
+        let shared = listeners.iter().find(|(at, (other, _))| {
+            other.jwks_url == oauth.jwks_url
+                && other.refresh_ms == oauth.refresh_ms
+                && settings.jwks_options(**at) == options
+        });
+        let keys = match shared {
+            Some((_, (_, keys))) => Arc::clone(keys),
+            None => Arc::new(KeySet::start(&oauth.jwks_url, oauth.refresh_ms, options)?),
         };
         listeners.insert(index, (oauth.clone(), keys));
     }
@@ -41,14 +46,20 @@ impl TokenValidator for JwtValidator {
     fn validate(&self, listener: usize, token: &str, wall_clock: Millis) -> Result<ValidToken, String> {
         let (settings, keys) = self.listeners.get(&listener).ok_or("the listener has no JWKS")?;
         let header = jsonwebtoken::decode_header(token).ok().filter(|header| is_supported(header.alg));
-        let header = header.ok_or("the token is not a JWT that is signed with RSA, ES256 or ES384")?;
-        let candidates = keys.candidates(header.kid.as_deref(), header.alg);
-        if candidates.is_empty() {
-            let refresh = if keys.force_refresh(wall_clock) { "; reloading the JWKS" } else { "" };
-            return Err(format!("the JWKS has no key with the token's key id and algorithm{refresh}"));
+        let header = header.ok_or("the token is not a JWT that is signed with RSA, ES256, ES384 or Ed25519")?;
+        let candidates = keys.candidates(&header);
+        if let Some(claims) = candidates.iter().find_map(|key| verified_claims(token, header.alg, key)) {
+            return check_claims(&claims, settings, wall_clock);
         }
-        let claims = candidates.iter().find_map(|key| verified_claims(token, header.alg, key));
-        check_claims(&claims.ok_or("the token's signature is not valid")?, settings, wall_clock)
+        // A provider may also replace a key under the same id, or use no ids. Then only the token shows the rotation.
+        let (why, cause) = match candidates.is_empty() {
+            true => {
+                ("the JWKS has no key with the token's key id and algorithm", header.kid.as_deref().unwrap_or(token))
+            }
+            false => ("the token's signature is not valid", token),
+        };
+        let refresh = if keys.force_refresh(cause, wall_clock) { "; reloading the JWKS" } else { "" };
+        Err(format!("{why}{refresh}"))
     }
 }
 

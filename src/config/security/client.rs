@@ -2,7 +2,10 @@
 
 use super::lookup::{Lookup, Source};
 use super::sasl::{self, JAAS_CONFIG};
-use super::{ClientSecurity, Credentials, KeyStore, Mechanism, TlsSettings, ZooKeeperSecurity, tls, zookeeper};
+use super::{
+    ClientSecurity, Credentials, EndpointOptions, KeyStore, Mechanism, TlsSettings, ZooKeeperSecurity, endpoint, tls,
+    zookeeper,
+};
 use crate::config::error::ConfigError;
 use crate::config::jaas;
 use crate::config::listener::SecurityProtocol;
@@ -42,12 +45,23 @@ impl ClientSecurity {
     /// # Errors
     /// Also fails if that file cannot be read.
     pub fn from_entries_in(entries: &[Entry], environment: &impl Environment) -> Result<ClientSecurity, ConfigError> {
+        ClientSecurity::with_token_options(entries, environment).map(|(security, _)| security)
+    }
+
+    /// Like [`ClientSecurity::from_entries_in`], and also returns the options for the OAuth token endpoint.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn with_token_options(
+        entries: &[Entry],
+        environment: &impl Environment,
+    ) -> Result<(ClientSecurity, EndpointOptions), ConfigError> {
         let value = |name: &str| entries.iter().rfind(|entry| entry.key == name).map_or("", |entry| entry.value.trim());
         let has_sasl = SecurityProtocol::from_name(value(PROTOCOL)).is_some_and(SecurityProtocol::has_sasl);
         if has_sasl && value(JAAS_CONFIG).is_empty() && value(USERNAME).is_empty() {
-            return read(&with_jaas_file(entries, environment)?, client);
+            return read(&with_jaas_file(entries, environment)?, client_and_options);
         }
-        read(entries, client)
+        read(entries, client_and_options)
     }
 }
 
@@ -102,6 +116,17 @@ fn client(lookup: &Lookup<'_>) -> Result<ClientSecurity, ConfigError> {
         tls: protocol.has_tls().then(|| tls_settings(lookup)).transpose()?,
         sasl: protocol.has_sasl().then(|| credentials(lookup)).transpose()?,
     })
+}
+
+fn client_and_options(lookup: &Lookup<'_>) -> Result<(ClientSecurity, EndpointOptions), ConfigError> {
+    let security = client(lookup)?;
+    let is_oauth = matches!(security.sasl, Some(Credentials::OAuth(_)));
+    let mut options = if is_oauth { endpoint::token_options(lookup)? } else { EndpointOptions::default() };
+    // Retries end with the command's time limit.
+    if let Ok(limit_ms) = lookup.number::<u64>("default.api.timeout.ms") {
+        options.retry_backoff_max_ms = options.retry_backoff_max_ms.min(limit_ms);
+    }
+    Ok((security, options))
 }
 
 fn tls_settings(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {

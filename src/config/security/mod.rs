@@ -4,6 +4,7 @@
 
 mod classes;
 mod client;
+mod endpoint;
 mod initial_users;
 mod lookup;
 mod node;
@@ -14,6 +15,7 @@ mod tests;
 mod tls;
 mod zookeeper;
 
+pub use endpoint::EndpointOptions;
 pub use principal_rules::PrincipalRules;
 
 use super::listener::SecurityProtocol;

@@ -5,8 +5,8 @@
 
 use super::lookup::{Lookup, Source};
 use super::{
-    AuthorizerSettings, ClientSecurity, Credentials, ListenerSecurity, PrincipalRules, SecuritySettings,
-    ZooKeeperSecurity, classes, initial_users, sasl, tls, zookeeper,
+    AuthorizerSettings, ClientSecurity, Credentials, EndpointOptions, ListenerSecurity, OAuthClient, PrincipalRules,
+    SecuritySettings, ZooKeeperSecurity, classes, endpoint, initial_users, sasl, tls, zookeeper,
 };
 use crate::config::broker::BrokerSettings;
 use crate::config::change::Layer;
@@ -188,6 +188,28 @@ impl BrokerSettings {
     pub fn listener_connection_creation_rate(&self, listener: usize) -> Option<i32> {
         let name = &self.listeners.iter().chain(&self.cluster.controller_listeners).nth(listener)?.name;
         self.value(&format!("{LISTENER_PREFIX}{}.{CONNECTION_RATE}", name.to_ascii_lowercase()))?.trim().parse().ok()
+    }
+
+    /// The options for the JWKS endpoint of the OAUTHBEARER listener with this index.
+    pub fn jwks_options(&self, listener: usize) -> EndpointOptions {
+        let source = Source::new(&self.static_values);
+        let listener = self.listeners.iter().chain(&self.cluster.controller_listeners).nth(listener);
+        // An invalid value was refused when the settings were loaded.
+        listener
+            .and_then(|listener| endpoint::jwks_options(&source.lookup().for_listener(&listener.name)).ok())
+            .unwrap_or_default()
+    }
+
+    /// The options for the token endpoint of `client`, with which this node logs in to brokers or to controllers.
+    pub fn token_options(&self, client: &OAuthClient) -> EndpointOptions {
+        let source = Source::new(&self.static_values);
+        let lookup = source.lookup();
+        let is_for_brokers = matches!(&self.security.inter_broker.sasl, Some(Credentials::OAuth(own)) if own == client);
+        let listener = match self.listeners.get(self.cluster.inter_broker_listener).filter(|_| is_for_brokers) {
+            Some(listener) => listener.name.as_str(),
+            None => list(lookup.text(CONTROLLER_NAMES)).find(|name| !name.is_empty()).unwrap_or_default(),
+        };
+        endpoint::token_options(&lookup.for_listener(listener)).unwrap_or_default()
     }
 
     /// The keys of security settings that differ from their default and that no listener or connection needs.

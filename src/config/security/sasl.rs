@@ -1,7 +1,7 @@
 //! Reads the `sasl.*` settings: the mechanisms and users of a listener, and the credentials of a client or a node.
 
 use super::lookup::Lookup;
-use super::{Credentials, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret, classes};
+use super::{Credentials, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret, classes, endpoint};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::jaas::{self, LoginModule};
 use crate::config::setting::list;
@@ -9,6 +9,8 @@ use crate::types::Millis;
 use std::collections::BTreeMap;
 
 pub(super) const JAAS_CONFIG: &str = "sasl.jaas.config";
+pub(super) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
+pub(super) const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 pub(super) const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 const OAUTH_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
@@ -137,6 +139,15 @@ fn login_modules(lookup: &Lookup<'_>) -> Result<Vec<LoginModule>, ConfigError> {
     }
 }
 
+/// The OAuth module of a listener or client, if it has one. A listener needs none, so a JAAS file need not be loaded.
+pub(super) fn oauth_module(lookup: &Lookup<'_>) -> Result<Option<LoginModule>, ConfigError> {
+    let modules = match lookup.optional(jaas::SECTIONS) {
+        Some(_) => login_modules(lookup)?,
+        None => Vec::from_iter(inline_module(lookup)?),
+    };
+    Ok(modules.into_iter().find(|module| module.class.ends_with(OAUTH_MODULE)))
+}
+
 fn plain_users(lookup: &Lookup<'_>, listener: &str) -> Result<BTreeMap<String, Secret>, ConfigError> {
     let mut modules = login_modules(lookup)?;
     modules.retain(|module| module.class.ends_with(PLAIN_MODULE));
@@ -166,8 +177,9 @@ fn refuse_delegation_tokens(lookup: &Lookup<'_>) -> Result<(), ConfigError> {
 /// Unlike Kafka's default handler, kq never accepts unsigned tokens, and checks issuer and audience by default.
 fn oauth_server(lookup: &Lookup<'_>, listener: &str) -> Result<OAuthSettings, ConfigError> {
     let missing = |name: &str| lookup.missing(format!("Listener {listener} enables OAUTHBEARER and {name} is not set"));
-    let name = "sasl.oauthbearer.jwks.endpoint.url";
-    let jwks_url = url(lookup, name)?.ok_or_else(|| missing(name).hint("kq does not accept unsigned tokens"))?;
+    let jwks_url =
+        url(lookup, JWKS_URL)?.ok_or_else(|| missing(JWKS_URL).hint("kq does not accept unsigned tokens"))?;
+    endpoint::jwks_options(lookup)?;
     let expected = |claim: &str| -> Result<Vec<String>, ConfigError> {
         let name = format!("sasl.oauthbearer.expected.{claim}");
         let waiver = format!("sasl.oauthbearer.allow.unverified.{claim}");
@@ -193,9 +205,9 @@ fn oauth_server(lookup: &Lookup<'_>, listener: &str) -> Result<OAuthSettings, Co
 /// Settings take precedence over the JAAS options of older versions (KIP-1139).
 fn oauth_client(lookup: &Lookup<'_>, module: Option<&LoginModule>) -> Result<OAuthClient, ConfigError> {
     let missing = |name: &str| lookup.missing(format!("Logging in with OAUTHBEARER needs {name}"));
-    let name = "sasl.oauthbearer.token.endpoint.url";
     let token_endpoint_url =
-        url(lookup, name)?.ok_or_else(|| missing(name).hint("kq does not create unsigned tokens"))?;
+        url(lookup, TOKEN_URL)?.ok_or_else(|| missing(TOKEN_URL).hint("kq does not create unsigned tokens"))?;
+    endpoint::token_options(lookup)?;
     let given = |name: &str, jaas_option: &str| {
         lookup.optional(name).or_else(|| option(module?, jaas_option)).map(str::to_owned)
     };

@@ -296,6 +296,34 @@ fn an_oauth_client_takes_settings_and_jaas_options() {
 }
 
 #[test]
+fn oauth_endpoints_take_settings_and_the_stores_in_jaas_options() {
+    let module = format!("{PACKAGE}.oauthbearer.OAuthBearerLoginModule required clientId=a clientSecret=hunter2");
+    let prefix = "listener.name.sasl_plaintext.oauthbearer";
+    let text = format!(
+        "{OAUTH}sasl.mechanism.inter.broker.protocol=OAUTHBEARER\n\
+         sasl.oauthbearer.expected.audience=a\nsasl.oauthbearer.expected.issuer=i\n\
+         sasl.oauthbearer.jwks.endpoint.url=https://idp.example/keys\n\
+         sasl.oauthbearer.token.endpoint.url=https://idp.example/token\n\
+         sasl.oauthbearer.jwks.endpoint.retry.backoff.ms=7\nsasl.login.connect.timeout.ms=0\n\
+         {prefix}.sasl.login.read.timeout.ms=5\n{prefix}.sasl.oauthbearer.header.urlencode=true\n\
+         {prefix}.sasl.jaas.config={module} ssl.truststore.location='/ca.pem' ssl.endpoint.identification.algorithm=''"
+    );
+    let (settings, notes) = try_load(&format!("{text};")).unwrap();
+    assert!(!notes.iter().any(|note| note.contains("sasl.")), "{notes:?}");
+    let truststore = Some(TrustStore::File { path: "/ca.pem".into(), password: None });
+    let private_ca = EndpointOptions {
+        tls: Some(TlsSettings { truststore, ..TlsSettings::default() }),
+        ..EndpointOptions::default()
+    };
+    assert_eq!(settings.jwks_options(0), EndpointOptions { retry_backoff_ms: 7, ..private_ca.clone() });
+    let Some(Credentials::OAuth(own)) = &settings.security.inter_broker.sasl else { panic!("no OAuth client") };
+    let expected = EndpointOptions { read_timeout_ms: Some(5), urlencode_header: true, ..private_ca };
+    assert_eq!(settings.token_options(own), expected);
+    let error = try_load(&format!("{text} ssl.truststore.type=PKCS11;")).unwrap_err();
+    assert!(error.contains("In the JAAS options of OAuthBearerLoginModule: Invalid value PKCS11"), "{error}");
+}
+
+#[test]
 fn an_invisible_character_in_a_name_is_shown() {
     let warning = crate::config::client::warning("sasl.password\u{a0}").unwrap();
     assert!(warning.starts_with("sasl.password<a no-break space (U+00A0)> is not a known client setting"), "{warning}");
