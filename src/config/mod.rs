@@ -16,6 +16,7 @@ mod error;
 pub mod group;
 pub mod group_config;
 pub mod jaas;
+pub mod java_regex;
 pub mod listener;
 pub mod load;
 pub mod nearest;

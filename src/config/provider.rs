@@ -2,6 +2,7 @@
 //! or a directory.
 
 use super::error::{ConfigError, excerpt};
+use super::java_regex::compile_whole;
 use super::parse::{Entry, parse_properties};
 use super::setting::list;
 use super::text::{Legacy, decode, with_pasted_cause};
@@ -110,11 +111,9 @@ impl<E: Environment> Providers<'_, E> {
         };
         match class.strip_prefix("org.apache.kafka.common.config.provider.") {
             Some("EnvVarConfigProvider") => {
-                let allowed =
-                    setting("param.allowlist.pattern").map(|pattern| regex::Regex::new(&format!("^(?:{pattern})$")));
-                match allowed {
+                match setting("param.allowlist.pattern").map(|pattern| compile_whole(pattern)) {
                     _ if !path.is_empty() => Err("this provider takes no path".into()),
-                    Some(Err(_)) => Err("allowlist.pattern is not a valid regular expression".into()),
+                    Some(Err(why)) => Err(format!("allowlist.pattern is not a valid regular expression: {why}")),
                     Some(Ok(allowed)) if !allowed.is_match(key) => Err("allowlist.pattern does not match it".into()),
                     _ => self.environment.variable(key).ok_or_else(|| "the environment variable is not set".into()),
                 }

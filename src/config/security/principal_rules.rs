@@ -1,6 +1,6 @@
 //! `ssl.principal.mapping.rules`: maps the subject of a client certificate to a user name (KIP-371).
 
-use crate::config::error::excerpt;
+use crate::config::java_regex::{compile, compile_whole};
 use regex::{Captures, Regex};
 
 /// The rules of one listener. The default keeps the subject as it is.
@@ -95,14 +95,8 @@ fn parse_rule(text: &str) -> Result<(MappingRule, &str), String> {
         "U" => Case::Upper,
         _ => return Err(malformed()),
     };
-    let compile = |source: &str| {
-        Regex::new(source).map_err(|error| {
-            let reason = excerpt(error.to_string().lines().next_back().unwrap_or_default());
-            format!("has a pattern that kq cannot use ({})", reason.trim_start_matches("error: "))
-        })
-    };
-    let source = translate(pattern);
-    let (pattern, whole) = (compile(&source)?, compile(&format!(r"\A(?:{source})\z"))?);
+    let unusable = |why: String| format!("has a pattern that kq cannot use ({why})");
+    let (pattern, whole) = (compile(pattern).map_err(unusable)?, compile_whole(pattern).map_err(unusable)?);
     let replacement = parse_replacement(replacement, &pattern).ok_or("has a $ that refers to no group")?;
     Ok((MappingRule::Replace { whole, pattern, replacement, case }, rest))
 }
@@ -116,33 +110,6 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
         is_end
     })?;
     Some((&text[..at], &text[at + 1..]))
-}
-
-/// Rewrites the escapes whose meaning differs from Java's. There, `\w`, `\d` and `\s` match only ASCII, `\<` and `\>`
-/// are literal, and `\Q...\E` quotes text.
-fn translate(mut pattern: &str) -> String {
-    let mut source = String::new();
-    while let Some((before, after)) = pattern.split_once('\\') {
-        source.push_str(before);
-        let (escaped, rest) = after.split_at(after.chars().next().map_or(0, char::len_utf8));
-        pattern = rest;
-        match escaped {
-            "w" => source.push_str("[[:word:]]"),
-            "W" => source.push_str("[[:^word:]]"),
-            "d" => source.push_str("[[:digit:]]"),
-            "D" => source.push_str("[[:^digit:]]"),
-            "s" => source.push_str("[[:space:]]"),
-            "S" => source.push_str("[[:^space:]]"),
-            "<" | ">" => source.push_str(escaped),
-            "Q" => {
-                let (quoted, rest) = rest.split_once(r"\E").unwrap_or((rest, ""));
-                source.push_str(&regex::escape(quoted));
-                pattern = rest;
-            }
-            _ => source.extend(["\\", escaped]),
-        }
-    }
-    source + pattern
 }
 
 /// Parses a replacement as Java does: a group number takes as many digits as still name a group. As in Kafka, a number
@@ -222,6 +189,9 @@ mod tests {
             (r"RULE:^CN=(\w+)$/$1/", "CN=é", None),
             (r"RULE:^CN=([\w.]+)$/$12$3\$/", "CN=a.b", Some("a.b2$3$")),
             (r"RULE:^\QCN=a.\E(?<host>.*)$/${host}/", "CN=a.b", Some("b")),
+            (r"RULE:^CN=(\p{Alpha}+)$/$1/L", "CN=\u{212a}afka", None),
+            ("RULE:(?i)^cn=(kafka)$/$1/L", "CN=\u{212a}afka", None),
+            ("RULE:(?i)^cn=(kafka)$/$1/L", "CN=Kafka", Some("kafka")),
             ("RULE:.*/x/", "CN=a", Some("xx")),
             ("RULE:CN=(.*?)/$1/", "CN=ab", Some("ab")),
             ("", "CN=a", None),
