@@ -108,6 +108,8 @@ pub fn load_file(
     let bytes = environment.file(&working_dir.join(path)).map_err(failed)?;
     let text = decode(&bytes, Legacy::Latin1).and_then(|text| parse_file(&text).map(|_| text));
     let value = text.map_err(|error| failed(error.to_string()))?;
+    // A blank value would mean that the file has not been read.
+    let value = if value.trim().is_empty() { "// no sections".to_owned() } else { value };
     entries.retain(|entry| entry.key != SECTIONS);
     entries.push(Entry { line, key: SECTIONS.to_owned(), value });
     Ok(())
@@ -318,6 +320,27 @@ mod tests {
         let module = parse_entry("a.B required /* “x”\u{a0} */ a=\"it’s\" b=\"x\\\u{a0}y\" c=é;").unwrap();
         assert_eq!(options(&module), [("a", "it’s"), ("b", "x\u{a0}y"), ("c", "é")]);
         assert_eq!(parse_entry("\"a.B required;\"").unwrap_err().message, "the whole value is in quotes");
+    }
+
+    #[test]
+    fn an_empty_file_counts_as_read() {
+        struct Empty;
+
+        impl Environment for Empty {
+            fn variable(&self, _: &str) -> Option<String> {
+                None
+            }
+
+            fn file(&self, _: &Path) -> Result<Vec<u8>, String> {
+                Ok(Vec::new())
+            }
+        }
+
+        let text = format!("listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=PLAIN\n{FILE}=/j");
+        let mut entries = crate::config::parse_properties(&text).unwrap();
+        load_file(&mut entries, &Empty, Path::new("")).unwrap();
+        let error = crate::config::BrokerSettings::load(&entries).unwrap_err();
+        assert!(error.message.contains("has no PlainLoginModule with users"), "{error}");
     }
 
     #[test]

@@ -5,6 +5,7 @@ use base64::Engine;
 use base64::alphabet::URL_SAFE;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use jsonwebtoken::{Algorithm, DecodingKey, Header};
+use kq::config::excerpt;
 use serde_json::Value;
 use x509_parser::public_key::PublicKey;
 
@@ -41,7 +42,9 @@ pub fn parse(json: &[u8]) -> Result<Vec<SigningKey>, String> {
     })?;
     let keys: Vec<SigningKey> = all.iter().filter_map(signing_key).collect();
     if keys.is_empty() {
-        return Err("it has no RSA, P-256, P-384 or Ed25519 key for signatures".to_owned());
+        let first = all.first().map(|jwk| format!("; the first key has kty {} and use {}", jwk["kty"], jwk["use"]));
+        let first = excerpt(&first.unwrap_or_default());
+        return Err(format!("it has no RSA, P-256, P-384 or Ed25519 key for signatures{first}"));
     }
     Ok(keys)
 }

@@ -51,7 +51,7 @@ impl KeySet {
         jwk::candidates(&self.keys.lock().unwrap_or_else(PoisonError::into_inner), header)
     }
 
-    /// Requests a refresh in the background, unless the same `cause` did within the last minute. Returns whether it did.
+    /// Requests a refresh in the background, unless the same `cause` did within the last minute. True if it did.
     pub fn force_refresh(&self, cause: &str, wall_clock: Millis) -> bool {
         let hash = self.hasher.hash_one(cause);
         let mut causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);

@@ -273,7 +273,10 @@ fn a_coordinate_may_lack_its_leading_zero() {
 #[test]
 fn a_token_may_name_an_ed25519_key_by_its_thumbprint() {
     let key = |seed: u8| Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap();
-    let jwk = |seed: u8| json!({ "kty": "OKP", "crv": "Ed25519", "x5t": seed.to_string(), "x": encode(key(seed).public_key()) });
+    let jwk = |seed: u8| {
+        let x = encode(key(seed).public_key());
+        json!({ "kty": "OKP", "crv": "Ed25519", "x5t": seed.to_string(), "x": x })
+    };
     let validator = validator(&[1, 2, 3, 4, 5, 6].map(jwk));
     let token =
         token(&json!({ "alg": "EdDSA", "x5t": "6" }), &claims(), |message| key(6).sign(message).as_ref().to_vec());
@@ -334,6 +337,7 @@ fn an_unusable_jwks_stops_the_start() {
         ("200 OK", "```json\n{}".to_owned(), "found a Markdown code fence"),
         ("200 OK", "// keys\n{}".to_owned(), "line 1 is a comment"),
         ("200 OK", r#"{"jwks_uri":"x"}"#.to_owned(), "discovery document"),
+        ("200 OK", r#"{"keys":[{"kty":"rsa"}]}"#.to_owned(), r#"the first key has kty "rsa" and use null"#),
         ("200 OK", r#"{"keys":[]}"#.to_owned(), "it has no RSA"),
         ("200 OK", " ".repeat(BODY_BYTES_MAX as usize + 1), "larger than the limit"),
     ] {
