@@ -45,7 +45,7 @@ pub fn discover_cluster_id(
     if begins && others.is_empty() {
         return cluster.new_cluster_id().map_or_else(new_id, Ok);
     }
-    let connector = Connector::new(&settings.security.controller)?;
+    let connector = Connector::for_node(settings, &settings.security.controller)?;
     let since = Instant::now();
     let mut has_warned = false;
     loop {
@@ -98,13 +98,13 @@ pub fn discover_cluster_id(
 
 /// Whether a broker of the cluster responds at this address.
 pub fn is_broker_running(settings: &BrokerSettings, host: &str, port: u16, cluster_id: Uuid) -> bool {
-    Connector::new(&settings.security.inter_broker)
+    Connector::for_node(settings, &settings.security.inter_broker)
         .is_ok_and(|connector| query_node(&connector, host, port, BROKERS).is_ok_and(|found| found.id == cluster_id))
 }
 
 /// The controller of the cluster, if one of the other configured controllers knows of one.
 pub fn active_controller(settings: &BrokerSettings, cluster_id: Uuid) -> Option<NodeId> {
-    let connector = Connector::new(&settings.security.controller).ok()?;
+    let connector = Connector::for_node(settings, &settings.security.controller).ok()?;
     let others = other_controllers(&settings.cluster);
     let mut found = others.iter().filter_map(|(host, port)| query_node(&connector, host, *port, CONTROLLERS).ok());
     found.find(|found| found.id == cluster_id && found.controller >= 0).map(|found| found.controller)

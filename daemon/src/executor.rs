@@ -100,7 +100,7 @@ impl EffectExecutor {
         let zookeeper = settings.cluster.zookeeper.clone().map(connect);
         EffectExecutor {
             connections: ClientConnections::default(),
-            peers: Peers::default(),
+            peers: Peers::new(&settings),
             network: NetworkThreads::new(&settings, mailbox.clone()),
             tls: Arc::clone(&tls),
             zookeeper,

@@ -178,7 +178,7 @@ impl Settings {
             timeout: TIMEOUT_DEFAULT,
             request_timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(5),
-            security: Security::new(client_security(&given)?)?,
+            security: client_security(&given)?,
             warnings,
         };
         settings.timeout = settings.millis("default.api.timeout.ms", settings.timeout)?;
@@ -224,7 +224,7 @@ impl Settings {
 }
 
 /// Reads the security settings. Some have two names, so `given` is in ascending order of precedence.
-fn client_security(given: &[(String, Origin)]) -> Result<ClientSecurity, Failure> {
+fn client_security(given: &[(String, Origin)]) -> Result<Security, Failure> {
     let last = |wanted: &str| given.iter().rposition(|(name, _)| name == wanted);
     // `sasl.username` wins over `sasl.jaas.config`, except when it comes from a source of lower precedence.
     let is_user_replaced = last("sasl.username")
@@ -236,11 +236,12 @@ fn client_security(given: &[(String, Origin)]) -> Result<ClientSecurity, Failure
         .map(|(line, (name, origin))| Entry { line, key: name.clone(), value: origin.value.clone() })
         .filter(|entry| !(is_user_replaced && entry.key == "sasl.username"))
         .collect();
-    ClientSecurity::from_entries_in(&entries, &kqd::input::Process).map_err(|error| {
+    let (config, options) = ClientSecurity::with_token_options(&entries, &kqd::input::Process).map_err(|error| {
         let cause = error.line.and_then(|line| line.checked_sub(1)).or_else(|| last("security.protocol"));
         let source = cause.and_then(|at| given.get(at)).map_or("security settings", |(_, origin)| origin.from.as_str());
         invalid(source, ConfigError { line: None, ..error })
-    })
+    })?;
+    Ok(Security::new(config)?.with_token_options(options))
 }
 
 fn selected_profile<'p>(args: &ConnectArgs, profiles: &'p Profiles) -> Result<Option<(&'p str, &'p Profile)>, Failure> {

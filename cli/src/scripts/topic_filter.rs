@@ -1,7 +1,7 @@
 //! The topic patterns of Kafka's tools: a regular expression in which a comma also separates alternatives.
 
 use crate::output::failure::Failure;
-use regex_lite::Regex;
+use kq::config::java_regex::{Regex, compile_whole};
 
 /// Matches whole topic names.
 #[derive(Clone, Debug)]
@@ -15,9 +15,7 @@ impl TopicFilter {
     pub fn new(pattern: Option<&str>) -> Result<TopicFilter, Failure> {
         let pattern = pattern.unwrap_or(".*").trim().replace(',', "|").replace(' ', "");
         let pattern = pattern.trim_matches(['"', '\'']);
-        // The pattern is first checked by itself, because the added group could balance its parentheses.
-        Regex::new(pattern)
-            .and_then(|_| Regex::new(&format!("^(?:{pattern})$")))
+        compile_whole(pattern)
             .map(TopicFilter)
             .map_err(|error| Failure::usage(format!("{pattern} is an invalid regex.")).because(error))
     }
@@ -35,6 +33,7 @@ mod tests {
     fn patterns_match_whole_names() {
         let filter = TopicFilter::new(Some(" 'a.*z, b' ")).unwrap();
         assert_eq!(["abz", "b", "abzz1", "bb"].map(|topic| filter.matches(topic)), [true, true, false, false]);
+        assert!(TopicFilter::new(Some(r"\Qa.\E\p{Alpha}+")).unwrap().matches("a.b"));
         assert!(TopicFilter::new(None).unwrap().matches("a"));
         assert!(!TopicFilter::new(Some("")).unwrap().matches("a"));
         assert_eq!(TopicFilter::new(Some("a), (b")).unwrap_err().message, "a)|(b is an invalid regex.");

@@ -4,8 +4,8 @@ use crate::client::console::template::{Field, Piece};
 use crate::client::console::{Properties, Template};
 use crate::time::parse_date;
 use kq::config::excerpt;
+use kq::config::java_regex::{self, Regex};
 use kq::record::builder::HeaderRef;
-use regex_lite::Regex;
 use std::borrow::Cow;
 
 /// Maximum number of headers per record.
@@ -101,7 +101,7 @@ impl LineReader {
             }
         }
         let pattern = properties.get("headers.separator").unwrap_or(",");
-        let pattern = Regex::new(pattern).map_err(|error| format!("headers.separator={pattern}: {error}"))?;
+        let pattern = java_regex::compile(pattern).map_err(|error| format!("headers.separator={pattern}: {error}"))?;
         Ok(LineReader { headers_pattern: Some(pattern), ..reader })
     }
 

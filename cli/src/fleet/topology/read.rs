@@ -3,7 +3,7 @@
 use super::security::SecurityTable;
 use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
 use crate::output::failure::Failure;
-use kq::config::text::LineIndex;
+use kq::config::text::{LineIndex, with_pasted_cause};
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -106,7 +106,10 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let file: File = toml::from_str(text).map_err(|error| {
         let line = source.line(error.span().map_or(0, |span| span.start));
         source
-            .error(line, excerpt(error.message().trim()))
+            .error(
+                line,
+                with_pasted_cause(&excerpt(error.message().trim()), text.lines().nth(line - 1).unwrap_or_default()),
+            )
             .hint("`kq cluster init --help` describes the topology format")
     })?;
     let name = file.cluster.name;

@@ -2,7 +2,6 @@
 
 use crate::client::Settings;
 use crate::client::console::Properties;
-use crate::client::consumer::filter::whole_name;
 use crate::client::consumer::limits::OutOfRange;
 use crate::client::consumer::offset_commits::CommitFormat;
 use crate::client::consumer::output::{Output, Text};
@@ -13,7 +12,7 @@ use crate::scripts::console_shared::{ClientOptions, refuse_setting};
 use crate::time::now_ms;
 use clap::Parser;
 use jiff::{Span, SpanRelativeTo};
-use regex_lite::Regex;
+use kq::config::java_regex::{Regex, compile_whole};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -35,7 +34,7 @@ pub struct Options {
     #[arg(long, value_name = "TOPIC", conflicts_with = "include", required_unless_present = "include")]
     pub topic: Option<String>,
     /// Read every topic whose entire name matches
-    #[arg(long, alias = "whitelist", value_name = "REGEX", value_parser = whole_name)]
+    #[arg(long, alias = "whitelist", value_name = "REGEX", value_parser = compile_whole)]
     pub include: Option<Regex>,
     /// Read only this partition, without a group
     #[arg(long, value_name = "N", conflicts_with = "include")]

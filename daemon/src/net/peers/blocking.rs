@@ -3,7 +3,8 @@
 use super::authenticator::new_login;
 use crate::{oauth, tls};
 use kq::client::{LoginStep, frame_length};
-use kq::config::security::{ClientSecurity, Credentials, Secret};
+use kq::config::BrokerSettings;
+use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, Secret};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use std::io::{self, ErrorKind, Read, Write};
@@ -26,10 +27,22 @@ impl Connector {
     /// # Errors
     /// Fails if a store cannot be loaded or no OAuth token can be obtained.
     pub fn new(security: &ClientSecurity) -> Result<Connector, String> {
+        Connector::with_options(security, &EndpointOptions::default())
+    }
+
+    /// Like [`Connector::new`], for a connection to brokers or controllers, whose OAuth options are in `settings`.
+    pub fn for_node(settings: &BrokerSettings, security: &ClientSecurity) -> Result<Connector, String> {
+        match &security.sasl {
+            Some(Credentials::OAuth(client)) => Connector::with_options(security, &settings.token_options(client)),
+            _ => Connector::new(security),
+        }
+    }
+
+    fn with_options(security: &ClientSecurity, options: &EndpointOptions) -> Result<Connector, String> {
         let tls = security.tls.as_ref().map(tls::client_config).transpose().map_err(|error| error.to_string())?;
         let secret = match &security.sasl {
             Some(Credentials::Password { password, .. }) => Some(password.clone()),
-            Some(Credentials::OAuth(client)) => Some(oauth::fetch_token(client)?),
+            Some(Credentials::OAuth(client)) => Some(oauth::fetch_token_with(client, options)?),
             None => None,
         };
         Ok(Connector { tls, sasl: security.sasl.clone().zip(secret) })

@@ -101,6 +101,10 @@ fn target(channel: PeerChannel, settings: &BrokerSettings) -> (Target, &ClientSe
 }
 
 impl Peers {
+    pub fn new(settings: &BrokerSettings) -> Peers {
+        Peers { tokens: Tokens::new(settings), ..Peers::default() }
+    }
+
     /// Sets a node's address on a channel. `None` removes the connection without reporting a disconnect.
     pub fn set_address(&mut self, now: Millis, node: NodeId, channel: PeerChannel, address: Option<(String, u16)>) {
         let at = self.position(node, channel);
