@@ -29,8 +29,8 @@ pub(super) struct Entry {
     pub metadata: Metadata,
     /// When the ongoing transaction is aborted.
     pub deadline: Option<Millis>,
-    /// The producer that the last InitProducerId named. As in Kafka, it is not stored.
-    initialized_from: Option<Producer>,
+    /// The producer that the last InitProducerId named. It counts only in the Empty state.
+    pub initialized_from: Option<Producer>,
 }
 
 impl Entry {

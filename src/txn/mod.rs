@@ -6,6 +6,7 @@
 //! shard is discarded and reloaded from the log.
 
 mod entry;
+mod initialized_from;
 pub mod record;
 mod shard;
 mod waiting;

@@ -1,7 +1,8 @@
 //! [`Shard`]: the transactional ids of one partition of the state log, with their timers and limits.
 
 use super::entry::{Changed, Entry, Producer};
-use super::record::{self, Metadata, Record, State};
+use super::initialized_from;
+use super::record::{self, BadRecord, Metadata, Record, State};
 use super::waiting::WaitingAdds;
 use super::{AddPartitions, Command, Cx, Description, Markers, Outcome, Reply, Token, TopicPartition};
 use crate::error::ErrorCode;
@@ -41,6 +42,29 @@ impl Shard {
             Some(metadata) => self.insert(record.transactional_id, Entry::loaded(metadata)),
             None => self.remove(&record.transactional_id),
         }
+    }
+
+    /// Decodes and applies a record from the log, with what [`Shard::encode`] has added to it.
+    pub(crate) fn replay_encoded(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), BadRecord> {
+        let Some(record) = Record::decode(key, value)? else { return Ok(()) };
+        let initialized_from = value.and_then(|value| initialized_from::read(&record, value));
+        match record.metadata {
+            Some(metadata) => {
+                self.insert(record.transactional_id, Entry { initialized_from, ..Entry::loaded(metadata) })
+            }
+            None => self.remove(&record.transactional_id),
+        }
+        Ok(())
+    }
+
+    /// Serializes a record of the last operation, with what a retry of InitProducerId needs.
+    pub(crate) fn encode(&self, record: &Record) -> (Vec<u8>, Option<Vec<u8>>) {
+        let (key, mut value) = record.encode();
+        let producer = self.entries.get(&record.transactional_id).and_then(|entry| entry.initialized_from);
+        if let Some((value, producer)) = value.as_mut().zip(producer) {
+            initialized_from::write(record, value, producer);
+        }
+        (key, value)
     }
 
     /// The number of transactional ids.

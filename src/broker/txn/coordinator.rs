@@ -65,9 +65,8 @@ impl Shard for txn::Shard {
             }
             for (index, one) in (0..).zip(&record::decode(bytes, BATCH_BYTES_MAX)?) {
                 let one = one?;
-                let decoded = one.key.map(|key| txn::Record::decode(key, one.value)).transpose();
-                if let Some(record) = decoded.map_err(|bad| bad.at(index))?.flatten() {
-                    txn::Shard::replay(self, record);
+                if let Some(key) = one.key {
+                    self.replay_encoded(key, one.value).map_err(|bad| bad.at(index))?;
                 }
             }
         }
@@ -436,7 +435,7 @@ impl TxnCoordinator {
             let markers = markers.into_iter().map(|markers| (NO_TOKEN, TxnReply::Markers(markers)));
             let replies = replies.into_iter().map(|(token, reply)| (token, TxnReply::Shard(reply)));
             Write {
-                records: records.iter().map(txn::Record::encode).collect(),
+                records: records.iter().map(|record| shard.encode(record)).collect(),
                 replies: replies.chain(markers).collect(),
             }
         });

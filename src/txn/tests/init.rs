@@ -3,6 +3,7 @@
 use super::*;
 use crate::error::ErrorCode::{ConcurrentTransactions, InvalidRequest, InvalidTransactionTimeout, ProducerFenced};
 use crate::txn::Protocol::{V1, V2};
+use crate::txn::entry::EPOCH_MAX;
 
 #[test]
 fn each_new_instance_gets_the_next_epoch() {
@@ -96,4 +97,41 @@ fn only_a_new_id_needs_a_producer_id() {
     assert_eq!(f.submit_as("other", init(None)), Reply::Refused(ErrorCode::CoordinatorLoadInProgress));
     assert_eq!(f.submit_as("other", Command::Describe), Reply::Refused(ErrorCode::TransactionalIdNotFound));
     assert_eq!(f.submit(init(None)), producer(PID, 1));
+}
+
+#[test]
+fn a_retry_is_recognized_after_a_failover() {
+    let mut aborted = Fixture::ongoing(4, V2);
+    assert_eq!(aborted.submit(init(Some((PID, 4)))), Reply::Refused(ConcurrentTransactions));
+    aborted.fail_over();
+    aborted.write_markers();
+    for (mut f, current, expected) in [
+        (Fixture::at_epoch(4), (PID, 4), producer(PID, 5)),
+        (Fixture::at_epoch(EPOCH_MAX), (PID, EPOCH_MAX), producer(PID + 1, 0)),
+        (Fixture::new(), (7, 3), producer(PID, 0)),
+        (aborted, (PID, 4), producer(PID, 5)),
+    ] {
+        for _ in 0..3 {
+            f.fail_over();
+            assert_eq!(f.submit(init(Some(current))), expected);
+        }
+        f.fail_over();
+        f.check_refused(init(Some((current.0, current.1 - 1))), ProducerFenced);
+    }
+}
+
+#[test]
+fn a_failover_revives_no_fenced_producer() {
+    let mut f = Fixture::at_epoch(4);
+    assert_eq!(f.submit(init(Some((PID, 4)))), producer(PID, 5));
+    assert_eq!(f.submit(init(None)), producer(PID, 6));
+    f.fail_over();
+    f.check_refused(init(Some((PID, 4))), ProducerFenced);
+    f.check_refused(init(Some((PID, 5))), ProducerFenced);
+
+    // The producer has used its new epoch, so it has received the response.
+    assert_eq!(f.submit(init(Some((PID, 6)))), producer(PID, 7));
+    assert_eq!(f.submit(add((PID, 7), &[0], V1)), added(1));
+    f.fail_over();
+    f.check_refused(init(Some((PID, 6))), ProducerFenced);
 }

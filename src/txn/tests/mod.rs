@@ -83,7 +83,7 @@ impl Fixture {
             producer_ids: &mut self.producer_ids,
         };
         let outcome = operation(&mut self.shard, &mut cx);
-        for (key, value) in outcome.records.iter().map(Record::encode) {
+        for (key, value) in outcome.records.iter().map(|record| self.shard.encode(record)) {
             assert!(key.len() + value.as_ref().map_or(0, Vec::len) <= self.record_bytes_max);
             self.log.push((key, value));
         }
@@ -149,8 +149,8 @@ impl Fixture {
     fn fail_over(&mut self) {
         self.shard = Shard::default();
         self.markers.clear();
-        for record in self.records() {
-            self.shard.replay(record);
+        for (key, value) in &self.log {
+            self.shard.replay_encoded(key, value.as_deref()).unwrap();
         }
         assert_eq!(self.shard.deadline(), None, "no timer runs during a load");
         self.run(Shard::loaded);

@@ -44,6 +44,23 @@ fn records_have_kafkas_bytes() {
 }
 
 #[test]
+fn the_producer_of_an_epoch_bump_is_a_tagged_field_that_other_readers_skip() {
+    let mut f = Fixture::at_epoch(4);
+    f.submit(init(Some((PID, 4))));
+    let record = stored(ID, Metadata { epoch: 5, ..empty() });
+    let mut expected = record.encode().1.unwrap();
+    assert_eq!(expected.pop(), Some(0), "the number of tagged fields");
+    expected.extend(bytes("01f1d6010a00000000000000640004"));
+    assert_eq!(f.log[1].1, Some(expected));
+    assert_eq!(f.records()[1], record);
+
+    // Version 0 has no tagged fields.
+    f.level = 0;
+    f.submit(init(Some((PID, 5))));
+    assert_eq!(f.log[2], Record { version: 0, ..stored(ID, Metadata { epoch: 6, ..empty() }) }.encode());
+}
+
+#[test]
 fn the_value_version_follows_the_level() {
     let mut f = Fixture::new();
     for level in 0..=2 {

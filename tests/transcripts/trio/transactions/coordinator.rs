@@ -32,6 +32,17 @@ fn the_first_use_enables_transactions_on_a_node_without_configuration() {
 }
 
 #[test]
+fn an_epoch_bump_can_be_retried_after_a_restart() {
+    let mut world = one_node("");
+    let producer = Producer::new(&mut world, "x", Protocol::V2);
+    for _ in 0..3 {
+        let bumped = world.retry(|world| producer.init(world, 5).ok());
+        assert_eq!((bumped.id, bumped.epoch), (producer.id, 1));
+        world.power_cycle(&[1]);
+    }
+}
+
+#[test]
 fn the_request_version_selects_the_protocol() {
     let (mut world, Roles { a, .. }) = three_nodes();
     let mut old = Producer::new(&mut world, "old", Protocol::V1);
