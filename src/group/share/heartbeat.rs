@@ -218,7 +218,7 @@ impl ShareGroup {
 
     /// Computes the target assignment if it is due. If a new one is imminent, returns the time until then.
     fn update_target(&mut self, cx: &Cx<'_>, settings: &Settings) -> Option<Millis> {
-        let is_initializing = cx.now < self.initializing_until && !self.state.initializing.is_empty();
+        let is_initializing = cx.now < self.initializing_until && self.has_uninitialized_attempts();
         if self.assignment_epoch < self.epoch {
             // An assignment without the initializing partitions would delay the next one by a whole interval.
             if is_initializing && settings.assignment_interval_ms > 0 {

@@ -6,6 +6,10 @@
 //!
 //! The state epoch is the group epoch. A partition counts as initialized only after the call with the highest epoch has
 //! succeeded, so that no delayed call can reset the state of a partition that is in use.
+//!
+//! `share.auto.offset.reset` applies to the partitions that a topic has when the group first meets it. They are all
+//! recorded as initializing at that moment. A partition that is in neither set was therefore added later, and starts at
+//! offset 0 (KAFKA-20742), whichever coordinator initializes it.
 
 use super::record::{Record, StatePartitions};
 use super::{ShareGroup, TopicPartition};
@@ -108,8 +112,7 @@ impl ShareGroup {
         let (mut state, mut partitions) = (self.state.clone(), Partitions::new());
         for &topic in self.state.names.keys().filter(|topic| topics.is_none_or(|topics| topics.contains(*topic))) {
             // The record does not list the partitions of a deleting topic, so each attempt covers them all.
-            let count = cx.topics.name_of(topic).and_then(|name| cx.topics.partitions_of(name));
-            partitions.insert(topic, (0..count.unwrap_or(0)).collect());
+            partitions.insert(topic, all_partitions(cx, topic));
             state.initializing.remove(&topic);
             state.initialized.remove(&topic);
             state.deleting.insert(topic);
@@ -160,7 +163,8 @@ impl ShareGroup {
             for partition in 0..count {
                 let is_due = self.attempts.get(&(topic, partition)).is_none_or(|attempt| attempt.retry_at <= cx.now);
                 if is_due && !self.is_initialized(topic, partition) {
-                    start_offsets.insert((topic, partition), UNRESOLVED_OFFSET);
+                    let start_offset = if self.is_added(topic, partition) { 0 } else { UNRESOLVED_OFFSET };
+                    start_offsets.insert((topic, partition), start_offset);
                 }
             }
         }
@@ -170,6 +174,11 @@ impl ShareGroup {
         Some(self.begin_initialization(cx, start_offsets, retry_ms))
     }
 
+    /// Whether a partition without state has a call in progress, or one that is to be repeated.
+    pub(super) fn has_uninitialized_attempts(&self) -> bool {
+        self.attempts.keys().any(|&(topic, partition)| !self.is_initialized(topic, partition))
+    }
+
     fn begin_initialization(
         &mut self,
         cx: &Cx<'_>,
@@ -177,17 +186,20 @@ impl ShareGroup {
         retry_ms: Millis,
     ) -> Initialization {
         let (mut state, state_epoch) = (self.state.clone(), self.epoch);
+        let mut extends_topic = false;
         for &(topic, partition) in start_offsets.keys() {
-            self.attempts
-                .insert((topic, partition), Attempt { state_epoch, retry_at: cx.now.saturating_add(retry_ms) });
+            let attempt = Attempt { state_epoch, retry_at: cx.now.saturating_add(retry_ms) };
+            let is_first_attempt = self.attempts.insert((topic, partition), attempt).is_none();
             // An initialized partition stays so. If altering it fails, no heartbeat may reset its start offset.
-            if !self.is_initialized(topic, partition) {
-                state.initializing.entry(topic).or_default().insert(partition);
+            if self.state.initialized.contains_key(&topic) {
+                extends_topic |= is_first_attempt && !self.is_initialized(topic, partition);
+            } else {
+                state.initializing.entry(topic).or_insert_with(|| all_partitions(cx, topic));
             }
             state.deleting.remove(&topic);
             state.names.entry(topic).or_insert_with(|| cx.topics.name_of(topic).unwrap_or_default().to_owned());
         }
-        if state.initializing != self.state.initializing {
+        if extends_topic || state.initializing != self.state.initializing {
             self.initializing_until = cx.now.saturating_add(INITIALIZE_WAIT_MS_MAX);
         }
         self.write_state(state);
@@ -196,6 +208,14 @@ impl ShareGroup {
 
     fn is_initialized(&self, topic: TopicId, partition: Partition) -> bool {
         self.state.initialized.get(&topic).is_some_and(|partitions| partitions.contains(&partition))
+    }
+
+    /// Whether a partition without state was added after the group first met its topic.
+    fn is_added(&self, topic: TopicId, partition: Partition) -> bool {
+        match self.state.initializing.get(&topic) {
+            Some(partitions) => !partitions.contains(&partition),
+            None => self.state.initialized.contains_key(&topic),
+        }
     }
 
     /// Whether a call that deletes the topic's state may still arrive, and would remove any new state.
@@ -212,4 +232,9 @@ impl ShareGroup {
             self.write(Record::State(Some(state)));
         }
     }
+}
+
+fn all_partitions(cx: &Cx<'_>, topic: TopicId) -> BTreeSet<Partition> {
+    let count = cx.topics.name_of(topic).and_then(|name| cx.topics.partitions_of(name));
+    (0..count.unwrap_or(0)).collect()
 }

@@ -163,7 +163,7 @@ fn added_partitions_are_initialized_and_deleted_topics_forgotten() {
     let mut c = Coordinator::stable();
     c.topic = OneTopic(3);
     let initialization = c.heartbeat("a", 2).unwrap().initialization.unwrap();
-    assert_eq!(initialization.start_offsets, BTreeMap::from([((T, 2), -1)]));
+    assert_eq!(initialization.start_offsets, BTreeMap::from([((T, 2), 0)]));
     c.answer(&initialization, ErrorCode::None).unwrap();
     c.advance(400);
     assert_eq!(c.heartbeat("a", 2).unwrap().heartbeat_interval_ms, 600, "the rest of the assignment interval");
@@ -174,6 +174,26 @@ fn added_partitions_are_initialized_and_deleted_topics_forgotten() {
     c.run(|shard, _| shard.forget_topic("t", T));
     assert_eq!(c.assignment("a", 3), (3, Some(vec![])));
     assert_eq!(c.group(|group, _| Ok(group.initialized().len())), Ok(0));
+}
+
+#[test]
+fn only_partitions_that_are_added_to_a_known_topic_start_at_0_also_after_a_crash() {
+    let join = |c: &mut Coordinator| c.heartbeat("a", 0).unwrap().initialization.unwrap();
+    let offsets = |initialization: Initialization| initialization.start_offsets.into_values().collect::<Vec<_>>();
+    let mut c = Coordinator::new(2);
+    let first = join(&mut c);
+    c.group(|group, cx| group.end_initialization(cx.now, first.state_epoch, &[((T, 0), ErrorCode::None)])).unwrap();
+    c.topic = OneTopic(3);
+    for _ in 0..2 {
+        c.restart();
+        assert_eq!(offsets(join(&mut c)), [-1, 0], "partitions 1 and 2");
+    }
+
+    // A topic that is created again is new to the group.
+    c.topic = OneTopic(0);
+    c.run(|shard, _| shard.forget_topic("t", T));
+    c.topic = OneTopic(4);
+    assert_eq!(offsets(join(&mut c)), [-1; 4]);
 }
 
 #[test]

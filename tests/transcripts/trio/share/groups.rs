@@ -11,6 +11,9 @@ use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use kq::api::delete_groups::{DeleteGroups, DeleteGroupsRequest};
 use kq::api::delete_share_group_offsets::*;
+use kq::api::describe_share_group_offsets::{
+    DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+};
 use kq::api::list_groups::{ListGroups, ListGroupsRequest};
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use kq::error::ErrorCode;
@@ -117,6 +120,13 @@ fn an_added_partition_is_assigned_once_it_is_initialized_also_after_a_crash() {
         }
         world.release();
         world.retry(|world| assigned(world).filter(|partitions| *partitions == [0, 1]));
+        // No leader has applied `share.auto.offset.reset`, because nobody has fetched.
+        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: group.id.into(), topics: None }];
+        let request = DescribeShareGroupOffsetsRequest { groups };
+        let response = call_coordinator::<DescribeShareGroupOffsets>(&mut world, group.id, 1, &request);
+        let partitions = response.groups[0].topics[0].partitions.iter();
+        let starts: Vec<_> = partitions.map(|partition| (partition.partition_index, partition.start_offset)).collect();
+        assert!(starts.contains(&(1, 0)) && !starts.contains(&(0, 0)), "{response:?}");
     }
 }
 
