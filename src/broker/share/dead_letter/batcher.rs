@@ -1,4 +1,7 @@
-//! Builds the dead letters of a range, one batch at a time. Every offset gets one, with or without its record.
+//! Builds the dead letters of a range, one batch at a time.
+//!
+//! A member acquires ranges of offsets, which may include transaction markers and offsets that compaction has removed.
+//! A marker gets no dead letter. A removed offset gets one only if a member rejected it, and so has seen a record there.
 
 use super::{DeadLetterCause, DeadLetters};
 use crate::record::builder::HeaderRef;
@@ -16,14 +19,18 @@ pub(super) struct Batcher {
     partition: String,
     group: String,
     delivery_count: String,
-    message: &'static str,
+    cause: DeadLetterCause,
     next_offset: Offset,
     last_offset: Offset,
     builder: Builder,
     timestamp: Millis,
     /// The dead-letter topic's `max.message.bytes`.
     max_bytes: usize,
+    /// Dead letters get the keys and values of their records.
+    copies_records: bool,
     is_full: bool,
+    /// The number of dead letters in all batches so far.
+    count: u64,
 }
 
 impl Batcher {
@@ -34,26 +41,32 @@ impl Batcher {
             partition: range.key.partition.to_string(),
             group: range.key.group.to_string(),
             delivery_count: range.delivery_count.to_string(),
-            // Kafka's texts, which applications match on.
-            message: match range.cause {
-                DeadLetterCause::Rejected => "Offset rejected by client.",
-                DeadLetterCause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
-            },
+            cause: range.cause,
             next_offset: range.first_offset,
             last_offset: range.last_offset,
             builder: Builder::new(Codec::None, None),
             timestamp: 0,
             max_bytes: 0,
+            copies_records: false,
             is_full: false,
+            count: 0,
         }
     }
 
-    /// The first offset without a dead letter.
+    /// The first offset that remains to be handled.
     pub fn next_offset(&self) -> Offset {
         self.next_offset
     }
 
-    /// Whether every offset of the range has a dead letter.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    pub fn copies_records(&self) -> bool {
+        self.copies_records
+    }
+
+    /// Whether every offset of the range is handled.
     pub fn is_done(&self) -> bool {
         self.next_offset > self.last_offset
     }
@@ -63,12 +76,15 @@ impl Batcher {
         self.is_full || self.is_done()
     }
 
-    pub fn begin_batch(&mut self, timestamp: Millis, max_bytes: usize) {
-        (self.timestamp, self.max_bytes, self.is_full) = (timestamp, max_bytes, false);
+    pub fn begin_batch(&mut self, timestamp: Millis, max_bytes: usize, copies_records: bool) {
+        (self.timestamp, self.max_bytes, self.copies_records) = (timestamp, max_bytes, copies_records);
+        self.is_full = false;
     }
 
-    pub fn take_batch(&mut self) -> Vec<u8> {
-        std::mem::replace(&mut self.builder, Builder::new(Codec::None, None)).finish()
+    /// `None` if the batch has no dead letter.
+    pub fn take_batch(&mut self) -> Option<Vec<u8>> {
+        let builder = std::mem::replace(&mut self.builder, Builder::new(Codec::None, None));
+        (!builder.is_empty()).then(|| builder.finish())
     }
 
     /// Adds dead letters with only headers for the offsets below `end`, as far as they fit.
@@ -78,38 +94,56 @@ impl Batcher {
         }
     }
 
-    /// Adds dead letters for the offsets below `end`, as far as they fit, with the keys and values that `source` has.
+    /// Passes over the offsets below `end`.
+    pub fn skip_until(&mut self, end: Offset) {
+        if !self.is_full {
+            self.next_offset = self.next_offset.max(end);
+        }
+    }
+
+    /// Handles the offsets below `end`, which compaction has removed.
+    pub fn push_compacted_until(&mut self, end: Offset) {
+        match self.cause {
+            DeadLetterCause::Rejected => self.push_headers_until(end),
+            DeadLetterCause::DeliveryLimit => self.skip_until(end),
+        }
+    }
+
+    /// Adds dead letters for the records of `source`, a batch that ends at `end`, as far as they fit.
     pub fn push_records(&mut self, source: &[u8], end: Offset) {
-        if let Ok(decoded) = decode(source, INLINE_DECOMPRESSION_BYTES_MAX)
-            && !decoded.header.is_control()
-        {
-            for record in decoded.iter().map_while(Result::ok) {
-                self.push_headers_until(record.offset);
-                if self.is_batch_complete() {
-                    return;
-                }
-                if record.offset == self.next_offset {
-                    self.push(record.key, record.value);
-                }
+        let Ok(decoded) = decode(source, INLINE_DECOMPRESSION_BYTES_MAX) else { return self.push_headers_until(end) };
+        for record in decoded.iter() {
+            let Ok(record) = record else { return self.push_headers_until(end) };
+            self.push_compacted_until(record.offset);
+            if self.is_batch_complete() {
+                return;
+            }
+            if record.offset == self.next_offset {
+                self.push(record.key, record.value);
             }
         }
-        self.push_headers_until(end);
+        self.push_compacted_until(end);
     }
 
     /// Adds the next dead letter, or marks the batch as full. A record that the topic would refuse is left out.
     fn push(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
         let offset = self.next_offset.to_string();
+        // Kafka's texts, which applications match on.
+        let message = match self.cause {
+            DeadLetterCause::Rejected => "Offset rejected by client.",
+            DeadLetterCause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
+        };
         let headers: [HeaderRef<'_>; 6] = [
             ("__dlq.errors.topic", self.topic.as_str()),
             ("__dlq.errors.partition", self.partition.as_str()),
             ("__dlq.errors.offset", offset.as_str()),
             ("__dlq.errors.group", self.group.as_str()),
             ("__dlq.errors.delivery.count", self.delivery_count.as_str()),
-            ("__dlq.errors.message", self.message),
+            ("__dlq.errors.message", message),
         ]
         .map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
         let fits = HEADER_BYTES + Builder::size_of(key, value, &headers) <= self.max_bytes;
-        let (key, value) = if fits { (key, value) } else { (None, None) };
+        let (key, value) = if self.copies_records && fits { (key, value) } else { (None, None) };
         let size = self.builder.size() + Builder::size_of(key, value, &headers);
         if size > self.max_bytes.min(BATCH_BYTES_MAX) && !self.builder.is_empty() {
             self.is_full = true;
@@ -117,18 +151,19 @@ impl Batcher {
         }
         self.builder.push(self.timestamp, key, value, &headers);
         self.next_offset += 1;
+        self.count += 1;
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::DeadLetterCause::{DeliveryLimit, Rejected};
     use super::*;
     use crate::share::SharePartitionKey;
     use crate::types::Uuid;
 
-    fn batcher(first_offset: Offset, last_offset: Offset) -> Batcher {
+    fn batcher(first_offset: Offset, last_offset: Offset, cause: DeadLetterCause) -> Batcher {
         let key = SharePartitionKey { group: "g".into(), topic_id: Uuid::ZERO, partition: 3 };
-        let cause = DeadLetterCause::Rejected;
         Batcher::new("t", &DeadLetters { key, first_offset, last_offset, delivery_count: 2, cause })
     }
 
@@ -143,12 +178,12 @@ mod tests {
     }
 
     /// The value sizes of the dead letters for offsets 9 to 14, by batch.
-    fn value_sizes(source: &[u8], max_bytes: usize) -> Vec<Vec<Option<usize>>> {
-        let (mut batcher, mut batches) = (batcher(9, 14), Vec::new());
+    fn value_sizes(source: &[u8], max_bytes: usize, cause: DeadLetterCause) -> Vec<Vec<Option<usize>>> {
+        let (mut batcher, mut batches) = (batcher(9, 14, cause), Vec::new());
         while !batcher.is_done() {
-            batcher.begin_batch(0, max_bytes);
+            batcher.begin_batch(0, max_bytes, true);
             batcher.push_records(source, 15);
-            let batch = batcher.take_batch();
+            let Some(batch) = batcher.take_batch() else { break };
             assert!(batch.len() <= max_bytes);
             let decoded = decode(&batch, 0).unwrap();
             batches.push(decoded.iter().map(|record| record.unwrap().value.map(<[u8]>::len)).collect());
@@ -158,10 +193,10 @@ mod tests {
 
     #[test]
     fn a_dead_letter_has_its_origin_and_a_copy_of_only_its_record() {
-        let mut batcher = batcher(11, 11);
-        batcher.begin_batch(77, 1_000);
+        let mut batcher = batcher(11, 11, Rejected);
+        batcher.begin_batch(77, 1_000, true);
         batcher.push_records(&source(Codec::None, &[(0, 1), (1, 2), (2, 3)]), 13);
-        let batch = batcher.take_batch();
+        let batch = batcher.take_batch().unwrap();
         let decoded = decode(&batch, 0).unwrap();
         let record = decoded.iter().next().unwrap().unwrap();
         assert_eq!((decoded.header.count, record.timestamp), (1, 77));
@@ -184,14 +219,29 @@ mod tests {
     fn missing_and_unreadable_records_get_headers_only() {
         for codec in Codec::ALL {
             let compacted = source(codec, &[(0, 5), (3, 6)]);
-            assert_eq!(value_sizes(&compacted, 9_000), [[None, Some(5), None, None, Some(6), None]]);
+            assert_eq!(value_sizes(&compacted, 9_000, Rejected), [[None, Some(5), None, None, Some(6), None]]);
         }
-        assert_eq!(value_sizes(&[0; 100], 9_000), [[None; 6]]);
+        for cause in [Rejected, DeliveryLimit] {
+            assert_eq!(value_sizes(&[0; 100], 9_000, cause), [[None; 6]]);
+        }
+    }
+
+    #[test]
+    fn compacted_offsets_do_not_reach_the_delivery_limit() {
+        for codec in Codec::ALL {
+            assert_eq!(value_sizes(&source(codec, &[(0, 5), (3, 6)]), 9_000, DeliveryLimit), [[Some(5), Some(6)]]);
+        }
+        let large = source(Codec::None, &[(0, 3_000), (3, 3_001)]);
+        assert_eq!(value_sizes(&large, 5_000, DeliveryLimit), [[Some(3_000)], [Some(3_001)]]);
+        assert!(value_sizes(&source(Codec::None, &[(7, 1)]), 9_000, DeliveryLimit).is_empty());
     }
 
     #[test]
     fn batches_stay_within_the_topics_limit() {
         let large = source(Codec::None, &[(0, 3_000), (1, 3_001), (2, 5_000)]);
-        assert_eq!(value_sizes(&large, 5_000), [vec![None, Some(3_000)], vec![Some(3_001), None, None, None]]);
+        assert_eq!(
+            value_sizes(&large, 5_000, Rejected),
+            [vec![None, Some(3_000)], vec![Some(3_001), None, None, None]]
+        );
     }
 }

@@ -1,8 +1,9 @@
-//! Writes dead letters (KIP-1191): one record in the group's dead-letter topic for each offset that a share group has
+//! Writes dead letters (KIP-1191): one record in the group's dead-letter topic for each record that a share group has
 //! given up on.
 //!
-//! A job repeats three steps until its range is done: check the topic, fill a batch, and write it with acks=all. If the
-//! group copies records, filling reads the source log. Any error ends the job, and the caller retries the whole range.
+//! A job repeats three steps until its range is done: check the topic, fill a batch, and write it with acks=all. Filling
+//! reads the source log, because not every offset holds a record. Any error ends the job, and the caller retries the
+//! whole range.
 
 mod batcher;
 
@@ -70,6 +71,15 @@ pub struct DeadLetterJob {
     position: usize,
     /// The offset after the source batch that is being decompressed.
     decompressing_until: Offset,
+    /// The source topic is compacted. In any other, only retention can remove a batch.
+    is_compacted: bool,
+}
+
+impl DeadLetterJob {
+    /// Handles the offsets below `end`, for which the source log has no batch.
+    fn push_gap_until(&mut self, end: Offset) {
+        if self.is_compacted { self.batcher.push_compacted_until(end) } else { self.batcher.push_headers_until(end) }
+    }
 }
 
 /// A batch for a partition that another broker leads.
@@ -171,9 +181,8 @@ impl DeadLetterWriter {
         result: QueryResult,
     ) {
         let outcome = match result {
-            // Compaction has removed the rest of the range.
             QueryResult::Content(Ok(bytes)) if bytes.is_empty() => {
-                job.batcher.push_headers_until(Offset::MAX);
+                job.push_gap_until(Offset::MAX);
                 Ok(())
             }
             QueryResult::Content(Ok(bytes)) => {
@@ -196,6 +205,11 @@ impl DeadLetterWriter {
         };
         match outcome {
             Ok(()) => self.copy_records(cx, replicas, job),
+            // An unreadable source must not hold back dead letters that need nothing from it.
+            Err(_) if !job.batcher.copies_records() => {
+                job.batcher.push_headers_until(Offset::MAX);
+                self.write(cx, replicas, job);
+            }
             Err(error) => self.fail(cx, *job, error),
         }
         self.start_queued(cx, replicas);
@@ -210,10 +224,7 @@ impl DeadLetterWriter {
         result: Result<(), ShareError>,
     ) {
         match result {
-            Ok(()) if job.batcher.is_done() => {
-                self.written += job.range.last_offset.abs_diff(job.range.first_offset) + 1;
-                self.finish(cx, *job, Ok(()));
-            }
+            Ok(()) if job.batcher.is_done() => self.succeed(cx, *job),
             Ok(()) => self.begin_batch(cx, replicas, job),
             Err(error) => self.fail(cx, *job, error),
         }
@@ -237,6 +248,7 @@ impl DeadLetterWriter {
                 source: Vec::new(),
                 position: 0,
                 decompressing_until: 0,
+                is_compacted: cx.state.topic_settings(&topic.name).compact,
             };
             self.active_jobs += 1;
             self.begin_batch(cx, replicas, Box::new(job));
@@ -269,8 +281,11 @@ impl DeadLetterWriter {
         }
         let partitions = Partition::try_from(topic.partitions.len()).unwrap_or(Partition::MAX);
         job.destination = (topic.id, job.range.key.partition % partitions.max(1));
-        job.batcher.begin_batch(state.clocks().1, settings.max_message_bytes.max(0) as usize);
-        if !group.dead_letter_copy_record {
+        let max_bytes = settings.max_message_bytes.max(0) as usize;
+        job.batcher.begin_batch(state.clocks().1, max_bytes, group.dead_letter_copy_record);
+        // A member that rejects a single offset has seen a record there, which saves the read of a whole batch.
+        let is_record = job.range.cause == DeadLetterCause::Rejected && job.range.first_offset == job.range.last_offset;
+        if is_record && !group.dead_letter_copy_record {
             job.batcher.push_headers_until(Offset::MAX);
         }
         self.copy_records(cx, replicas, job);
@@ -279,14 +294,22 @@ impl DeadLetterWriter {
     /// Fills the rest of the batch from the source log, and writes it.
     fn copy_records(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, mut job: Box<DeadLetterJob>) {
         while !job.batcher.is_batch_complete() {
-            let DeadLetterJob { batcher, source, position, .. } = &mut *job;
-            let Some(Ok((header, batch))) = batches(&source[*position..]).next() else {
+            let next = batches(&job.source[job.position..]).next().and_then(Result::ok);
+            let Some((header, length)) = next.map(|(header, batch)| (header, batch.len())) else {
                 return self.read(cx, replicas, job);
             };
-            *position += batch.len();
-            if header.codec() == Ok(Codec::None) {
+            job.push_gap_until(header.base_offset);
+            let DeadLetterJob { batcher, source, position, .. } = &mut *job;
+            let batch = &source[*position..*position + length];
+            *position += length;
+            let is_whole = i64::from(header.count) == i64::from(header.last_offset_delta) + 1;
+            if header.is_control() {
+                batcher.skip_until(header.next_offset());
+            } else if is_whole && !batcher.copies_records() {
+                batcher.push_headers_until(header.next_offset());
+            } else if header.codec() == Ok(Codec::None) {
                 batcher.push_records(batch, header.next_offset());
-            } else if i64::from(header.count) == i64::from(header.last_offset_delta) + 1 {
+            } else if is_whole {
                 let query = StorageQuery::Inspect(LogValidator(vec![(batch.to_vec(), DECOMPRESS)]));
                 job.decompressing_until = header.next_offset();
                 return cx.query_storage(query, StorageCall::DeadLetters(job));
@@ -319,7 +342,8 @@ impl DeadLetterWriter {
         // The next batch may start within the source batch that was used last, so it begins with a new read.
         (job.source, job.position) = (Vec::new(), 0);
         let (topic_id, partition) = job.destination;
-        let bytes = job.batcher.take_batch();
+        // The rest of the range holds no record.
+        let Some(bytes) = job.batcher.take_batch() else { return self.succeed(cx, *job) };
         let leader = cx.image.partition(topic_id, partition).map_or(-1, |known| known.leader);
         if leader >= 0 && leader != cx.node {
             return self.peers.push(leader, DeadLetterBatch { topic_id, partition, bytes }, job);
@@ -343,6 +367,11 @@ impl DeadLetterWriter {
         });
         let deadline = cx.now.saturating_add(Millis::from(DEAD_LETTER_TIMEOUT_MS));
         replicas.delay_until_all(cx, std::iter::once((log, WaitFor::Committed(end))), deadline, operation);
+    }
+
+    fn succeed(&mut self, cx: &mut Cx<'_, '_>, job: DeadLetterJob) {
+        self.written += job.batcher.count();
+        self.finish(cx, job, Ok(()));
     }
 
     fn fail(&mut self, cx: &mut Cx<'_, '_>, job: DeadLetterJob, error: ShareError) {

@@ -1,19 +1,25 @@
 //! Dead-letter topics (KIP-1191): the records that they receive, and writes that must be repeated.
 
 use super::consumer::Consumer;
-use super::{Group, Roles, World, call_at, configure, one_node, produce, produce_batch, three_nodes};
+use super::{
+    EARLIEST, Group, Roles, World, call_at, configure, one_node, produce, produce_batch, start_node, three_nodes,
+};
 use crate::trio::monitoring::scrape;
+use crate::trio::transactions::producer::Producer;
 use crate::trio::world::Hold;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::event::PeerChannel;
 use kq::record::{self, Codec};
 use kq::share::partition::AcknowledgeType::{Accept, Reject, Release};
+use kq::txn::Protocol;
 use kq::types::NodeId;
 
 const TOPIC: &str = "dlq.a";
 const TOPIC_NAME: (&str, &str) = ("errors.deadletterqueue.topic.name", TOPIC);
 const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
+const COPY: &str = "errors.deadletterqueue.copy.record.enable";
 const REJECTED: &str = "Offset rejected by client.";
+const EXHAUSTED: &str = "Offset delivery count exceeded the threshold.";
 
 /// The key, the value and the headers of each record in the dead-letter topic.
 fn dead_letters(world: &mut World, node: NodeId) -> Vec<String> {
@@ -58,11 +64,56 @@ fn reject_first_record(world: &mut World, group: Group, leader: NodeId) {
     consumer.acknowledge(world, &[(0, 0, Reject)]);
 }
 
+/// A member acquires everything and loses its connection, twice.
+fn crash_twice(world: &mut World, group: Group) {
+    for id in ["one", "two"] {
+        let mut consumer = Consumer::new(world, group, 1, id);
+        assert!(!consumer.fetch_all(world).is_empty());
+        world.disconnect(consumer.conn);
+        world.settle();
+    }
+}
+
+#[test]
+fn markers_and_aborted_records_get_no_dead_letters() {
+    for (copy, first, second) in [("true", "null first", "null second"), ("false", "null null", "null null")] {
+        let (mut world, group) = one_node("group.share.delivery.count.limit=2\n");
+        world.create_on(TOPIC, &[1], &[ENABLED]);
+        configure(&mut world, group.id, &[TOPIC_NAME, (COPY, copy), ("share.isolation.level", "read_committed")]);
+        let mut producer = Producer::new(&mut world, "x", Protocol::V2);
+        for (offset, value) in [(0, "first"), (2, "aborted"), (4, "second")] {
+            assert_eq!(producer.write_first(&mut world, (1, "a"), value), offset);
+            if value == "aborted" { producer.abort(&mut world) } else { producer.commit(&mut world) }
+        }
+        world.settle();
+        crash_twice(&mut world, group);
+        group.assert_progress(&mut world, 6, 0);
+        let expected = [dead_letter(first, group, 0, 2, EXHAUSTED), dead_letter(second, group, 4, 2, EXHAUSTED)];
+        let mut written = dead_letters(&mut world, 1);
+        written.sort();
+        assert_eq!(written, expected);
+        scrape(&mut world, &[1]).check(&[("kqd_share_dead_letters_total", 2)]);
+    }
+}
+
+#[test]
+fn offsets_that_compaction_has_removed_get_no_dead_letters() {
+    let configs = [("cleanup.policy", "compact"), ("segment.ms", "500"), ("min.cleanable.dirty.ratio", "0")];
+    let mut world = start_node("log.retention.check.interval.ms=500\ngroup.share.delivery.count.limit=2\n", &configs);
+    world.create_on(TOPIC, &[1], &[ENABLED]);
+    let group = Group::create(&mut world, "g", &[EARLIEST, TOPIC_NAME]);
+    produce_batch(&mut world, 1, Codec::Lz4, "key", 3);
+    world.run(5_000, |_| false);
+    crash_twice(&mut world, group);
+    group.assert_progress(&mut world, 3, 0);
+    assert_eq!(dead_letters(&mut world, 1), [dead_letter("null null", group, 2, 2, EXHAUSTED)]);
+}
+
 #[test]
 fn rejected_and_exhausted_records_are_copied_with_their_origin() {
     let (mut world, group) = one_node("group.share.delivery.count.limit=2\n");
     world.create_on(TOPIC, &[1], &[ENABLED]);
-    configure(&mut world, group.id, &[TOPIC_NAME, ("errors.deadletterqueue.copy.record.enable", "true")]);
+    configure(&mut world, group.id, &[TOPIC_NAME, (COPY, "true")]);
     produce_batch(&mut world, 1, Codec::Lz4, "key", 3);
     let mut consumer = Consumer::new(&mut world, group, 1, "one");
     assert_eq!(consumer.fetch(&mut world, 3), [(0, 2, 1)]);
@@ -71,7 +122,7 @@ fn rejected_and_exhausted_records_are_copied_with_their_origin() {
     assert_eq!(consumer.fetch(&mut world, 3), [(2, 2, 2)]);
     consumer.acknowledge(&mut world, &[(2, 2, Release)]);
     group.assert_progress(&mut world, 3, 0);
-    let exhausted = dead_letter("key 2", group, 2, 2, "Offset delivery count exceeded the threshold.");
+    let exhausted = dead_letter("key 2", group, 2, 2, EXHAUSTED);
     assert_eq!(dead_letters(&mut world, 1), [dead_letter("key 1", group, 1, 1, REJECTED), exhausted]);
     produce(&mut world, 1, 4);
     scrape(&mut world, &[1]).check(&[
