@@ -5,9 +5,10 @@
 //! complete and synced. Such directories are removed at startup ([`super::is_deleted_dir`]).
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
-use super::names::{EPOCHS_FILE, METADATA_FILE, SNAPSHOT, future_dir_name, is_txn_file, parse_file_name};
+use super::names::{EPOCHS_FILE, LOG, METADATA_FILE, SNAPSHOT, future_dir_name, is_txn_file, parse_file_name};
 use crate::event::LogName;
 use crate::flaw::Flaw;
+use crate::types::Offset;
 use std::collections::BTreeMap;
 
 /// Size of the copy buffer.
@@ -29,6 +30,8 @@ pub struct Transfer<D: Disk> {
     future: String,
     /// Bytes copied, by file.
     copied: BTreeMap<String, u64>,
+    /// For a log that preallocates: the base offset and size of the active segment when the copy began.
+    preallocated: Option<(Offset, u32)>,
 }
 
 impl<D: Disk> Transfer<D> {
@@ -40,7 +43,13 @@ impl<D: Disk> Transfer<D> {
         let (dir, future) = (name.dir_name(), future_dir_name(name));
         remove_folder(&to, &future)?;
         to.create_dir(&future)?;
-        Ok(Transfer { from, to, dir, future, copied: BTreeMap::new() })
+        Ok(Transfer { from, to, dir, future, copied: BTreeMap::new(), preallocated: None })
+    }
+
+    /// Sets the base offset and size of the active segment of a log that preallocates. Preallocated space is written
+    /// in place, so the last segment is copied only that far until [`Transfer::finish`].
+    pub(crate) fn with_preallocation(self, preallocated: Option<(Offset, u32)>) -> Self {
+        Transfer { preallocated, ..self }
     }
 
     /// Copies the data appended since the last call. Returns the number of bytes copied.
@@ -49,10 +58,17 @@ impl<D: Disk> Transfer<D> {
     /// Any disk error.
     pub fn catch_up(&mut self) -> DiskResult<u64> {
         let mut bytes = 0;
-        for name in self.from.list(&self.dir)? {
-            if !is_replaced(&name) && !name.ends_with(STAGED) {
-                bytes += self.copy(&name)?;
-            }
+        let names = self.from.list(&self.dir)?;
+        // A roll cuts a segment's file to its size before it creates the next one.
+        let last = names.iter().filter_map(|name| segment_base(name)).max();
+        for name in names.iter().filter(|name| !is_replaced(name) && !name.ends_with(STAGED)) {
+            let end_max = match (self.preallocated, segment_base(name)) {
+                (Some((active, size)), Some(base)) if Some(base) == last => {
+                    u64::from(if base == active { size } else { 0 })
+                }
+                _ => u64::MAX,
+            };
+            bytes += self.copy(name, end_max)?;
         }
         Ok(bytes)
     }
@@ -70,11 +86,12 @@ impl<D: Disk> Transfer<D> {
     /// # Errors
     /// Any disk error. The source log is unaffected.
     pub fn finish(mut self) -> DiskResult<()> {
+        self.preallocated = None;
         self.catch_up()?;
         let names = self.from.list(&self.dir)?;
         for name in names.iter().filter(|name| is_replaced(name)) {
             self.copied.remove(name);
-            self.copy(name)?;
+            self.copy(name, u64::MAX)?;
         }
         for name in self.to.list(&self.future)? {
             let path = format!("{}/{name}", self.future);
@@ -102,7 +119,8 @@ impl<D: Disk> Transfer<D> {
         remove_folder(&self.to, &self.future)
     }
 
-    fn copy(&mut self, name: &str) -> DiskResult<u64> {
+    /// Copies the new part of a file, up to the position `end_max`.
+    fn copy(&mut self, name: &str, end_max: u64) -> DiskResult<u64> {
         let source = match self.from.open(&format!("{}/{name}", self.dir)) {
             Ok(source) => source,
             Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(0),
@@ -111,7 +129,7 @@ impl<D: Disk> Transfer<D> {
         let path = format!("{}/{name}", self.future);
         let copied_bytes = self.copied.get(name).copied();
         let target = if copied_bytes.is_some() { self.to.open(&path)? } else { self.to.create(&path)? };
-        let end = source.len()?;
+        let end = source.len()?.min(end_max);
         // A file that shrank was preallocated and has since been written in place, so copy it again.
         let from = copied_bytes.filter(|copied_bytes| *copied_bytes <= end).unwrap_or(0);
         let mut at = from;
@@ -132,6 +150,10 @@ impl<D: Disk> Transfer<D> {
         self.copied.insert(name.to_owned(), at);
         Ok(at.saturating_sub(from))
     }
+}
+
+fn segment_base(name: &str) -> Option<Offset> {
+    parse_file_name(name).filter(|(_, extension)| *extension == LOG).map(|(base, _)| base)
 }
 
 fn remove_folder<D: Disk>(disk: &D, name: &str) -> DiskResult<()> {

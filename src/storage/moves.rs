@@ -7,7 +7,7 @@ use super::recover::{OpenResult, describe};
 use super::{LogManager, checkpoint_key};
 use crate::event::{Input, Level, LogName, Opened, StorageError};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Opening, Transfer};
-use crate::types::{LogId, Millis};
+use crate::types::{LogId, Millis, Offset};
 use std::sync::{Arc, Mutex};
 
 /// A future log has caught up once a round copies no more than this.
@@ -30,14 +30,14 @@ pub(super) struct CopyJob<D: Disk> {
     dir: usize,
     source: D,
     target: DiskResult<D>,
-    /// Preallocated space is written to later, so such a log is copied only once it is paused.
-    is_preallocated: bool,
+    /// See [`Transfer::with_preallocation`].
+    preallocated: Option<(Offset, u32)>,
 }
 
 impl<D: Disk> CopyJob<D> {
     pub fn run(self) -> FutureLog<D> {
         let copy = self.target.and_then(|target| Transfer::begin(self.source, target, &self.name));
-        let copy = if self.is_preallocated { copy } else { copy.and_then(catch_up) };
+        let copy = copy.and_then(|copy| catch_up(copy.with_preallocation(self.preallocated)));
         FutureLog { log: self.log, generation: self.generation, dir: self.dir, copy }
     }
 }
@@ -145,6 +145,7 @@ impl<D: Disk> LogManager<D> {
         }
         let Ok((from, open)) = self.open_log(log, generation) else { return };
         let is_preallocated = open.has_spare_room() || open.config().preallocate;
+        let preallocated = open.segments().last().filter(|_| is_preallocated);
         if from == dir {
             return;
         }
@@ -154,7 +155,7 @@ impl<D: Disk> LogManager<D> {
         self.report(Level::Info, format!("moving {} to {}", name.dir_name(), self.dirs[dir].path.display()));
         let source = self.dirs[from].disk.clone();
         let target = self.dirs[dir].mark_in_use().map(|()| self.dirs[dir].disk.clone());
-        let job = CopyJob { log, generation, name, dir, source, target, is_preallocated };
+        let job = CopyJob { log, generation, name, dir, source, target, preallocated };
         self.spawn(Worker::Mover(dir), Work::Copy(Box::new(job)));
     }
 

@@ -18,12 +18,14 @@ fn more(model: &mut Model, chance: &mut Rng) {
 fn a_log_is_copied_while_it_grows() {
     for seed in 0..50 {
         let mut chance = Rng(seed);
-        let mut model = Model::new(small());
+        let preallocate = seed >= 25;
+        let mut model = Model::new(LogConfig { preallocate, ..small() });
         more(&mut model, &mut chance);
         let target = MemoryDisk::new();
-        let mut copy = Transfer::begin(model.disk.clone(), target.clone(), &name()).unwrap();
-        for _ in 0..chance.below(4) {
-            assert!(copy.catch_up().unwrap() > 0, "new data is copied");
+        let copy = Transfer::begin(model.disk.clone(), target.clone(), &name()).unwrap();
+        let mut copy = copy.with_preallocation(model.log.segments().last().filter(|_| preallocate));
+        for round in 0..chance.below(4) {
+            assert!(copy.catch_up().unwrap() > 0 || (preallocate && round > 0), "new data is copied");
             assert_eq!(copy.catch_up().unwrap(), 0, "nothing is left to copy");
             copy.sync().unwrap();
             more(&mut model, &mut chance);
