@@ -92,8 +92,7 @@ pub enum Input<'a> {
     },
     /// An event from the ZooKeeper ensemble that stores the metadata.
     Ensemble(ZkEvent),
-    /// Completes [`Effect::Carry`]: the future log has nearly caught up. Copying the rest requires writes to be paused:
-    /// see [`Effect::Settle`].
+    /// Completes [`Effect::Carry`]: the future log has nearly caught up, and [`Effect::Settle`] may follow.
     Carried {
         log: LogId,
         /// The generation of the log that was copied.
@@ -224,8 +223,9 @@ pub enum Effect<'a> {
         /// The index of the destination directory.
         dir: usize,
     },
-    /// Copy the rest and promote the future log. Completed by [`Input::Opened`]. On failure the log stays in its
-    /// directory.
+    /// Copy the rest and promote the future log. On failure the log stays in its directory. Completed by
+    /// [`Input::Opened`], unless the move is cancelled or the log is reopened first. With its current generation, the
+    /// log remains usable: its other effects are only delayed.
     Settle {
         log: LogId,
         /// The generation that later completions must carry.

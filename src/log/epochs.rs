@@ -23,6 +23,10 @@ pub struct SavedEpochs {
 }
 
 impl SavedEpochs {
+    pub(crate) fn entries(&self) -> &[(Epoch, Offset)] {
+        &self.entries
+    }
+
     pub(super) fn is_due(&self) -> bool {
         self.due || self.failed.load(Ordering::Acquire)
     }

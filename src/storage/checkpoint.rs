@@ -3,6 +3,7 @@
 use super::delete::Removal;
 use super::flush::{FlushJob, FlushResult, Task};
 use super::job::{Work, Worker};
+use super::roll::Held;
 use super::{Entry, LogManager, checkpoint_key, storage_fault};
 use crate::event::Input;
 use crate::flaw::Flaw;
@@ -76,11 +77,18 @@ impl<D: Disk> LogManager<D> {
             self.schedule_checkpoint(now);
         }
         for (log, generation, end) in result.synced {
+            if self.promotions.contains_key(&log) {
+                // A sync error is reported only once, and the promotion's job may have got it.
+                self.run_or_hold(now, log, Held::Sync { generation });
+                continue;
+            }
             if let (None, Ok((_, open))) = (&fault, self.open_log(log, generation)) {
                 open.synced(end);
             }
             let entry = self.entry(log).filter(|entry| entry.generation == generation);
-            let result = fault.clone().map_or(Ok(()), Err);
+            // A log that has moved away meanwhile was synced in its new directory.
+            let has_left = entry.as_ref().is_some_and(|entry| entry.dir != dir);
+            let result = fault.clone().filter(|_| !has_left).map_or(Ok(()), Err);
             let input = match entry.and_then(|entry| entry.unsynced_recovery.take()) {
                 Some(opened) => {
                     self.awaiting_sync -= 1;
@@ -145,8 +153,8 @@ impl<D: Disk> LogManager<D> {
             job.checkpoint_error.clone_from(&checkpoint_error);
             self.spawn(Worker::Recovery(dir), Work::Open(Box::new(job)));
         }
-        for job in result.promotions {
-            self.spawn(Worker::Recovery(dir), Work::Promote(Box::new(job.after_checkpoint(checkpoint_error.clone()))));
+        for (log, id) in result.promotions {
+            self.future_log_checkpointed(now, log, id, checkpoint_error.clone());
         }
     }
 
@@ -189,7 +197,9 @@ impl<D: Disk> LogManager<D> {
 
     pub(super) fn log_starts(&self, dir: usize) -> Offsets {
         let start = |entry: &Entry<D>| entry.log.as_ref().map(Log::start).or(entry.start);
-        self.offsets(dir, start).chain(self.dirs[dir].of_unopened(&self.dirs[dir].log_starts)).collect()
+        let futures = self.future_logs.values().filter(|future| future.dir == dir);
+        let arriving = futures.filter_map(|future| Some((checkpoint_key(&future.name), future.checkpoint?.1)));
+        self.offsets(dir, start).chain(self.dirs[dir].of_unopened(&self.dirs[dir].log_starts)).chain(arriving).collect()
     }
 
     fn recovery_points(&self, dir: usize) -> Offsets {

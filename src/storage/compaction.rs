@@ -225,7 +225,7 @@ impl<D: Disk> CompactJob<D> {
 impl<D: Disk> LogManager<D> {
     /// Queues a log for compaction if it has work. [`LogManager::run_cleaner`] starts the round.
     pub(super) fn queue_compaction(&mut self, now: Millis, log: LogId, request: CleanRequest) -> DiskResult<()> {
-        if self.busy.contains(&log) || self.resume_swap(log, request.generation) || !self.cleaner.is_enabled() {
+        if self.is_busy(log) || self.resume_swap(log, request.generation) || !self.cleaner.is_enabled() {
             return Ok(());
         }
         if let Some((queued, _)) = self.cleaner.queued.get_mut(&log) {
@@ -300,7 +300,7 @@ impl<D: Disk> LogManager<D> {
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
         let (dir_name, planned) = (open.name().dir_name(), open.compaction_plan(clock, request.upto));
         // A round of a deleted log with the same name would use the same files.
-        let is_busy = self.busy.contains(&log) || self.cleaner.running.values().any(|other| other.dir_name == dir_name);
+        let is_busy = self.is_busy(log) || self.cleaner.running.values().any(|other| other.dir_name == dir_name);
         match planned {
             Ok(Some(plan)) if !is_busy => {
                 let plan = plan.with_tombstones(request.tombstones).with_keys_bytes_max(limits.keys_bytes_max);

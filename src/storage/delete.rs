@@ -73,7 +73,6 @@ impl<D: Disk> LogManager<D> {
         let key = checkpoint_key(&entry.name);
         self.dirs.iter_mut().for_each(|dir| dir.forget(&key));
         self.awaiting_sync -= usize::from(entry.unsynced_recovery.is_some());
-        entry.leaving.into_iter().for_each(|source| self.left_dir(source, &entry.name));
         let (dir, name) = (&mut self.dirs[entry.dir], entry.name.dir_name());
         dir.log_count = dir.log_count.saturating_sub(1);
         if entry.log.is_none() {

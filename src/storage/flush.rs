@@ -6,7 +6,6 @@
 
 use super::dir::{InUseMark, sync_each_log};
 use super::ignore_missing;
-use super::moves::PromoteJob;
 use super::recover::OpenJob;
 use super::truncate::TruncatedLog;
 use crate::log::checkpoint::{LOG_STARTS, Offsets, write_offsets};
@@ -50,9 +49,12 @@ pub(super) enum Task<D: Disk> {
     Delete(String, Box<Log<D>>),
     /// Truncate a log once the checkpoints of this round are written.
     Truncate(Box<TruncatedLog<D>>),
-    /// Hand a promotion back once the checkpoints of this round are written.
-    Promote(Box<PromoteJob<D>>),
-    /// The same for a log that is about to be created.
+    /// Report that the checkpoints of this round are written, which a future log waits for.
+    Promote {
+        log: LogId,
+        id: u64,
+    },
+    /// Hand a log that is about to be created back once they are.
     Open(Box<OpenJob<D>>),
 }
 
@@ -88,7 +90,7 @@ pub(super) struct FlushResult<D: Disk> {
     /// The old and the new name of each deleted log's directory.
     pub renamed: Vec<(String, String)>,
     pub truncated: Vec<(Box<TruncatedLog<D>>, DiskResult<()>)>,
-    pub promotions: Vec<PromoteJob<D>>,
+    pub promotions: Vec<(LogId, u64)>,
     pub opens: Vec<OpenJob<D>>,
     /// Deferred operations that failed although the disk works, such as for lack of space.
     pub deferred_errors: Vec<DiskError>,
@@ -154,7 +156,7 @@ impl<D: Disk> FlushJob<D> {
                 Task::Release(name) => result.released.push(name),
                 Task::Delete(name, log) => deletions.push((name, log)),
                 Task::Truncate(log) => truncations.push(log),
-                Task::Promote(job) => result.promotions.push(*job),
+                Task::Promote { log, id } => result.promotions.push((log, id)),
                 Task::Open(job) => result.opens.push(*job),
             }
         }

@@ -4,8 +4,9 @@ use super::compaction::{CompactJob, CompactResult};
 use super::delete::{DiscardJob, Removal};
 use super::flush::{FlushJob, FlushResult};
 use super::lookup::Lookup;
-use super::moves::{CopyJob, FutureLog, PromoteJob};
+use super::moves::{CopyJob, FutureLog};
 use super::open::OpenRequest;
+use super::promotion::SharedPromoteJob;
 use super::query::{self, ReadJob};
 use super::recover::{OpenJob, OpenResult};
 use super::strays::StrayScan;
@@ -55,7 +56,7 @@ pub(super) enum Work<D: Disk> {
     Open(Box<OpenJob<D>>),
     Reload(Box<TruncatedLog<D>>),
     Copy(Box<CopyJob<D>>),
-    Promote(Box<PromoteJob<D>>),
+    Promote { log: LogId, id: u64, job: SharedPromoteJob<D> },
     AbandonCopy(Box<Transfer<D>>),
     Compact(Box<CompactJob<D>>),
     Discard(DiscardJob<D>),
@@ -77,6 +78,7 @@ pub(super) enum Outcome<D: Disk> {
         request: OpenRequest,
     },
     Flushed(FlushResult<D>),
+    /// The job of a roll or a promotion has run.
     Rolled {
         log: LogId,
         id: u64,
@@ -126,7 +128,10 @@ impl<D: Disk> Job<D> {
             Work::Open(job) => job.run(),
             Work::Reload(log) => Outcome::Opened(Box::new(log.reload())),
             Work::Copy(job) => Outcome::Copied(Box::new(job.run())),
-            Work::Promote(job) => Outcome::Opened(Box::new(job.run())),
+            Work::Promote { log, id, job } => {
+                job.run();
+                Outcome::Rolled { log, id }
+            }
             Work::AbandonCopy(copy) => {
                 // The next startup removes whatever is left.
                 let _ = copy.abandon();

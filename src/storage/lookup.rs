@@ -4,7 +4,7 @@
 use super::job::{Outcome, Work, Worker};
 use super::query::LocateQuery;
 use super::{LogManager, storage_fault};
-use crate::event::{DirUse, Effect, QueryResult, Read, StorageError, Tombstones};
+use crate::event::{DirUse, Effect, QueryResult, Read, StorageError, StorageQuery, Tombstones};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log};
 use crate::types::{LogId, Millis, Offset};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,6 +13,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub(super) struct Snapshot<D: Disk> {
     id: LogId,
     generation: u32,
+    promotions: u32,
     dir: usize,
     log: Log<D>,
 }
@@ -98,9 +99,9 @@ fn search<D: Disk>(log: &mut Log<D>, query: TimeQuery) -> DiskResult<Option<(Off
 impl<D: Disk> LogManager<D> {
     /// A snapshot of an open log, from the segment of offset `from` on.
     pub(super) fn read_snapshot(&mut self, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
-        let generation = self.entry(id).map_or(0, |entry| entry.generation);
+        let (generation, promotions) = self.entry(id).map_or((0, 0), |entry| (entry.generation, entry.promotions));
         let (dir, open) = self.open_log(id, generation)?;
-        Ok(Snapshot { id, generation, dir, log: open.read_snapshot(from) })
+        Ok(Snapshot { id, generation, promotions, dir, log: open.read_snapshot(from) })
     }
 
     pub(super) fn start_lookup(&mut self, lookup: Lookup<D>) {
@@ -129,11 +130,11 @@ impl<D: Disk> LogManager<D> {
         tombstones: Tombstones,
     ) -> bool {
         let clock = self.record_clock;
-        let Ok((dir, open)) = self.open_log(id, generation) else { return false };
+        let Ok((_, open)) = self.open_log(id, generation) else { return false };
         if open.unindexed_for_cleanup(clock).is_none() {
             return false;
         }
-        let snapshot = Snapshot { id, generation, dir, log: open.read_snapshot(0) };
+        let Ok(snapshot) = self.read_snapshot(id, 0) else { return false };
         self.start_lookup(Lookup::Cleanup { snapshot, clock, upto, tombstones });
         true
     }
@@ -146,7 +147,18 @@ impl<D: Disk> LogManager<D> {
                     // If the log is gone, locating the read reports that.
                     let _ = self.adopt_indexes(snapshot);
                 }
-                self.locate_all(&query);
+                self.locate_loaded(now, query);
+            }
+            Lookup::Content { token, read, snapshot, .. } if self.was_promoted_since(&snapshot) => {
+                self.query(now, token, StorageQuery::Content(read));
+            }
+            Lookup::Time { query, snapshot, .. } if self.was_promoted_since(&snapshot) => {
+                let (log, TimeQuery { token, timestamp, upto }) = (snapshot.id, query);
+                let question = match timestamp {
+                    Some(timestamp) => StorageQuery::FindTime { log, timestamp, upto },
+                    None => StorageQuery::MaxTimestamp { log, upto },
+                };
+                self.query(now, token, question);
             }
             Lookup::Content { token, read, snapshot, .. } => match self.adopt_indexes(&snapshot) {
                 Ok(()) => self.read_content(token, &read),
@@ -184,10 +196,17 @@ impl<D: Disk> LogManager<D> {
         self.answer(query.token, QueryResult::Found(found));
     }
 
+    /// Whether a promotion has begun since `snapshot` was taken, so that its files may be gone.
+    fn was_promoted_since(&mut self, snapshot: &Snapshot<D>) -> bool {
+        self.entry(snapshot.id)
+            .is_some_and(|entry| entry.generation == snapshot.generation && entry.promotions != snapshot.promotions)
+    }
+
     /// Keeps the indexes that a job has loaded. Fails if the log was deleted, reopened or moved meanwhile.
     fn adopt_indexes(&mut self, snapshot: &Snapshot<D>) -> Result<(), StorageError> {
+        let was_promoted = self.was_promoted_since(snapshot);
         let (dir, open) = self.open_log(snapshot.id, snapshot.generation)?;
-        if dir != snapshot.dir || open.name() != snapshot.log.name() {
+        if was_promoted || dir != snapshot.dir || open.name() != snapshot.log.name() {
             return Err(StorageError::new(format!("{} was reopened", snapshot.log.name().dir_name())));
         }
         open.adopt_indexes(&snapshot.log).map_err(|error| {

@@ -22,6 +22,7 @@ mod lookup;
 mod monitoring;
 mod moves;
 mod open;
+mod promotion;
 mod query;
 mod recover;
 mod roll;
@@ -90,6 +91,7 @@ pub struct LogManager<D: Disk> {
     move_targets: BTreeMap<LogId, usize>,
     /// Future logs that have caught up and wait to be promoted.
     future_logs: BTreeMap<LogId, moves::FutureLog<D>>,
+    promotions: BTreeMap<LogId, promotion::Promotion<D>>,
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
     rolls: roll::Rolls,
@@ -131,6 +133,8 @@ struct Entry<D: Disk> {
     in_job: bool,
     /// The source directory, while the log is being promoted in `dir`.
     leaving: Option<usize>,
+    /// Counts the promotions, which reopen the log within a generation.
+    promotions: u32,
     /// The target of a move that starts once the current job is done.
     deferred_move: Option<usize>,
 }
@@ -163,6 +167,7 @@ impl<D: Disk> LogManager<D> {
             cleaner: compaction::Cleaner::default(),
             move_targets: BTreeMap::new(),
             future_logs: BTreeMap::new(),
+            promotions: BTreeMap::new(),
             loaded: Vec::new(),
             rolls: roll::Rolls::default(),
             timers: Timers {
@@ -251,9 +256,11 @@ impl<D: Disk> LogManager<D> {
                 );
             }
             Effect::Carry { log, generation, dir } => self.start_move(log, generation, dir),
-            Effect::Settle { log, generation } => self.promote_future_log(now, log, generation),
+            Effect::Settle { log, generation } => self.promote_future_log(log, generation),
             Effect::Configure { log, config } => {
-                if let Some(open) = self.entry(log).and_then(|entry| entry.log.as_mut()) {
+                if let Some(promotion) = self.promotions.get_mut(&log) {
+                    promotion.config = Some(config);
+                } else if let Some(open) = self.entry(log).and_then(|entry| entry.log.as_mut()) {
                     open.configure(config);
                 }
             }

@@ -1,14 +1,11 @@
-//! Moving a log to another log directory (KIP-113). A job copies it to a future log while it is in use. The node then
-//! stops using it, and a second job copies the rest and opens the copy.
+//! Moving a log to another log directory (KIP-113). A job copies it to a future log while it is in use. Its
+//! [promotion](super::promotion) then completes the move.
 
-use super::flush::{Flusher, Task};
 use super::job::{Work, Worker};
-use super::recover::{OpenResult, describe};
 use super::{LogManager, checkpoint_key};
-use crate::event::{Input, Level, LogName, Opened, StorageError};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Opening, Transfer};
-use crate::types::{LogId, Millis, Offset};
-use std::sync::{Arc, Mutex};
+use crate::event::{Input, Level, LogName};
+use crate::log::{Disk, DiskResult, Log, Transfer};
+use crate::types::{LogId, Offset};
 
 /// A future log has caught up once a round copies no more than this.
 const CAUGHT_UP_BYTES: u64 = 4 << 20;
@@ -18,9 +15,12 @@ const COPY_ROUNDS_MAX: usize = 16;
 /// A copy that has nearly caught up, or the reason why there is none.
 pub(super) struct FutureLog<D: Disk> {
     log: LogId,
-    generation: u32,
-    dir: usize,
-    copy: DiskResult<Transfer<D>>,
+    pub generation: u32,
+    pub name: LogName,
+    pub dir: usize,
+    pub copy: DiskResult<Transfer<D>>,
+    /// Once its promotion is requested: the id of the latest checkpoint for it, and the log start offset in that.
+    pub checkpoint: Option<(u64, Offset)>,
 }
 
 pub(super) struct CopyJob<D: Disk> {
@@ -38,7 +38,7 @@ impl<D: Disk> CopyJob<D> {
     pub fn run(self) -> FutureLog<D> {
         let copy = self.target.and_then(|target| Transfer::begin(self.source, target, &self.name));
         let copy = copy.and_then(|copy| catch_up(copy.with_preallocation(self.preallocated)));
-        FutureLog { log: self.log, generation: self.generation, dir: self.dir, copy }
+        FutureLog { log: self.log, generation: self.generation, name: self.name, dir: self.dir, copy, checkpoint: None }
     }
 }
 
@@ -55,76 +55,6 @@ fn catch_up<D: Disk>(mut copy: Transfer<D>) -> DiskResult<Transfer<D>> {
         }
     }
     Ok(copy)
-}
-
-pub(super) struct PromoteJob<D: Disk> {
-    log: LogId,
-    generation: u32,
-    old: Log<D>,
-    copy: Transfer<D>,
-    source: (usize, D),
-    target: (usize, D),
-    target_flusher: Arc<Mutex<Flusher>>,
-    /// Why the target's checkpoints do not have the log start offset.
-    checkpoint_error: Option<DiskError>,
-    now: Millis,
-}
-
-impl<D: Disk> PromoteJob<D> {
-    pub fn after_checkpoint(self, checkpoint_error: Option<DiskError>) -> Self {
-        PromoteJob { checkpoint_error, ..self }
-    }
-
-    /// Opens the log in the target directory, or in the source directory again if the move fails.
-    pub fn run(self) -> OpenResult<D> {
-        let PromoteJob { log, generation, mut old, copy, source: (from, source), target: (to, target), now, .. } = self;
-        let name = old.name().clone();
-        let swapped = old.complete_swap();
-        let fatal = swapped.clone().err().filter(|error| error.kind != DiskErrorKind::Full);
-        if let Err(error) = fatal.map_or_else(|| sync_source(&mut old, &source), Err) {
-            // Writes through the old handle may be lost, so the log must not be opened as if they were there.
-            let _ = copy.abandon();
-            return OpenResult::new(log, generation, name, from, Err(error.unsynced()));
-        }
-        // A sync error is reported only once. If the flusher got it, this job's sync of the same directory proves nothing.
-        let finished = self.checkpoint_error.or(swapped.err()).map_or_else(|| copy.finish(), Err);
-        let finished = finished.and_then(|()| Flusher::failure(&self.target_flusher).map_or(Ok(()), Err));
-        match finished.and_then(|()| old.move_folder_away()) {
-            Ok(old_copy) => {
-                if let Err(error) = source.sync_dir("") {
-                    // The old copy may come back and be chosen after a crash, so neither copy may be written to.
-                    return OpenResult::new(log, generation, name, from, Err(error.unsynced()));
-                }
-                let result = reopen(target, to, &old, now);
-                let moved_from = result.is_ok().then_some((from, old_copy));
-                OpenResult { moved_from, ..OpenResult::new(log, generation, name, to, result) }
-            }
-            Err(error) => {
-                // The next startup could take a finished copy for the log, and an unfinished one takes space.
-                let _ = target.remove_dir(&name.dir_name());
-                let _ = Transfer::begin(source.clone(), target, &name).and_then(Transfer::abandon);
-                let warnings = vec![format!("{} was not moved: {error}", name.dir_name())];
-                OpenResult { warnings, ..OpenResult::new(log, generation, name, from, reopen(source, from, &old, now)) }
-            }
-        }
-    }
-}
-
-fn sync_source<D: Disk>(old: &mut Log<D>, source: &D) -> DiskResult<()> {
-    match old.finish() {
-        Ok(dirty) => dirty.sync(source)?,
-        // Indexes and leader epochs are rebuilt when the log is opened.
-        Err(error) if error.kind == DiskErrorKind::Full => {}
-        Err(error) => return Err(error),
-    }
-    old.sync_all()
-}
-
-fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult<(Log<D>, Opened)> {
-    let opening = Opening { clean: true, recovery_point: old.end(), log_start: old.start() };
-    let (mut log, found) = Log::open(disk, old.name(), old.config().clone(), opening, now)?;
-    let epochs = log.inherit_epochs(old.epochs().clone());
-    Ok((log, Opened { epochs, damaged: found.damaged, ..describe(dir, found) }))
 }
 
 impl<D: Disk> LogManager<D> {
@@ -189,34 +119,20 @@ impl<D: Disk> LogManager<D> {
         self.start_deferred_move(log);
     }
 
-    pub(super) fn abandon_future_log(&mut self, log: LogId) {
-        if let Some(FutureLog { dir, copy: Ok(copy), .. }) = self.future_logs.remove(&log) {
-            self.spawn(Worker::Mover(dir), Work::AbandonCopy(Box::new(copy)));
-        }
+    /// Whether compaction must leave a log alone.
+    pub(super) fn is_busy(&self, log: LogId) -> bool {
+        self.busy.contains(&log) || self.future_logs.contains_key(&log)
     }
 
-    pub(super) fn promote_future_log(&mut self, now: Millis, log: LogId, generation: u32) {
-        let future = self.future_logs.remove(&log);
-        let Some(entry) = self.entry(log) else { return };
-        entry.generation = generation;
-        let (from, name) = (entry.dir, entry.name.clone());
-        let (Some(old), Some(FutureLog { dir, copy: Ok(copy), .. })) = (entry.log.take(), future) else {
-            let fault = StorageError::new(format!("cannot move {}: the log is not open", name.dir_name()));
-            return self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
-        };
-        (entry.dir, entry.leaving, entry.start, entry.in_job) = (dir, Some(from), Some(old.start()), true);
-        // The copy may replace a stale directory of the same name.
-        let target = &mut self.dirs[dir];
-        target.log_count -= usize::from(target.unopened.remove(&name.dir_name()));
-        self.forget_in_checkpoints(dir, &name);
-        // Until the job is done, the log counts in both directories.
-        self.dirs[dir].log_count += 1;
-        let (source, target) = ((from, self.dirs[from].disk.clone()), (dir, self.dirs[dir].disk.clone()));
-        let target_flusher = Arc::clone(&self.dirs[dir].flusher);
-        let job =
-            PromoteJob { log, generation, old, copy, source, target, target_flusher, checkpoint_error: None, now };
-        // The log start offset must be durable in the target before the copy gets its name.
-        self.dirs[dir].tasks.push(Task::Promote(Box::new(job)));
+    pub(super) fn abandon_future_log(&mut self, log: LogId) {
+        let Some(FutureLog { name, dir, copy, checkpoint, .. }) = self.future_logs.remove(&log) else { return };
+        self.move_targets.remove(&log);
+        if checkpoint.is_some() {
+            self.forget_in_checkpoints(dir, &name);
+        }
+        if let Ok(copy) = copy {
+            self.spawn(Worker::Mover(dir), Work::AbandonCopy(Box::new(copy)));
+        }
     }
 
     /// A promotion has ended with the log in another directory than `dir`.
@@ -225,7 +141,7 @@ impl<D: Disk> LogManager<D> {
         self.forget_in_checkpoints(dir, name);
     }
 
-    fn forget_in_checkpoints(&mut self, dir: usize, name: &LogName) {
+    pub(super) fn forget_in_checkpoints(&mut self, dir: usize, name: &LogName) {
         let (dir, key) = (&mut self.dirs[dir], checkpoint_key(name));
         dir.forget(&key);
         dir.high_watermarks.remove(&key);

@@ -62,6 +62,7 @@ impl<D: Disk> LogManager<D> {
                 unsynced_recovery: None,
                 in_job: online,
                 leaving: None,
+                promotions: 0,
                 deferred_move,
             }));
             if online {

@@ -54,6 +54,15 @@ pub(super) fn validate(inspection: LogValidator) -> QueryResult {
 
 impl<D: Disk> LogManager<D> {
     pub(super) fn query(&mut self, now: Millis, token: u64, question: StorageQuery) {
+        let promoted = match &question {
+            StorageQuery::Locate { reads, .. } => self.first_promoted(reads),
+            StorageQuery::FindTime { log, .. } | StorageQuery::MaxTimestamp { log, .. } => Some(*log),
+            StorageQuery::Content(read) => Some(read.log),
+            StorageQuery::Dirs | StorageQuery::Inspect(_) => None,
+        };
+        if let Some(promotion) = promoted.and_then(|log| self.promotions.get_mut(&log)) {
+            return promotion.queries.push((token, question));
+        }
         match question {
             StorageQuery::Locate { reads, max_bytes } => {
                 self.locate_or_prefetch(now, LocateQuery { token, reads, max_bytes, skipped: BTreeSet::new() });
@@ -82,6 +91,38 @@ impl<D: Disk> LogManager<D> {
                 self.start_lookup(Lookup::Space { token, dirs, disks });
             }
         }
+    }
+
+    /// Runs a query that has waited for a promotion. A fetch goes through a job, because a driver expects located
+    /// ranges only from [such a completion](super::JobResult::is_cold_fetch).
+    pub(super) fn resume_query(&mut self, now: Millis, token: u64, question: StorageQuery) {
+        let (reads, max_bytes) = match question {
+            StorageQuery::Locate { reads, max_bytes } => (reads, max_bytes),
+            other => return self.query(now, token, other),
+        };
+        let mut cold = Vec::new();
+        for read in &reads {
+            if self.cleaner.is_swapping(read.log, read.offset)
+                || self.log_mut(read.log).is_some_and(|open| open.probe(now, read, AHEAD_BYTES_MIN).is_none())
+            {
+                cold.extend(self.read_snapshot(read.log, read.offset).ok().map(|snapshot| (*read, snapshot)));
+            }
+        }
+        let query = LocateQuery { token, reads, max_bytes, skipped: BTreeSet::new() };
+        self.start_lookup(Lookup::Locate { query, cold, ahead_bytes: AHEAD_BYTES_MIN });
+    }
+
+    /// Answers a fetch's query after its job, unless a promotion has begun meanwhile.
+    pub(super) fn locate_loaded(&mut self, now: Millis, query: LocateQuery) {
+        if self.first_promoted(&query.reads).is_none() {
+            return self.locate_all(&query);
+        }
+        self.query(now, query.token, StorageQuery::Locate { reads: query.reads, max_bytes: query.max_bytes });
+    }
+
+    /// The first log of `reads` that is being promoted.
+    fn first_promoted(&self, reads: &[Read]) -> Option<LogId> {
+        reads.iter().map(|read| read.log).find(|log| self.promotions.contains_key(log))
     }
 
     pub(super) fn answer(&mut self, token: u64, answer: QueryResult) {
@@ -117,7 +158,7 @@ impl<D: Disk> LogManager<D> {
     }
 
     /// Answers a fetch's query. This blocks if pages are missing after all, so that a fetch always makes progress.
-    pub(super) fn locate_all(&mut self, query: &LocateQuery) {
+    fn locate_all(&mut self, query: &LocateQuery) {
         let located = locate_each(&query.reads, query.max_bytes, |read| {
             if !read.at_least_one && query.skipped.contains(&read.log) { Ok(None) } else { self.locate(read) }
         });

@@ -1,5 +1,6 @@
 //! Segment rolls. A job creates the next segment's files, and the log's appends are held until it is done. The log
-//! stays readable, and other logs are not affected.
+//! stays readable, and other logs are not affected. A [promotion](super::promotion) holds a log's operations in the same
+//! way, and counts as a roll here.
 
 use super::append::PendingAppend;
 use super::job::{Work, Worker};
@@ -27,6 +28,18 @@ impl Rolls {
 
     pub fn holds_too_much(&self) -> bool {
         self.held_bytes > HELD_BYTES_MAX
+    }
+
+    pub fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Starts to hold a log's operations. Returns the id that the job has to report.
+    pub fn begin(&mut self, now: Millis, log: LogId, generation: u32) -> u64 {
+        let id = self.next_id();
+        self.by_log.insert(log, Roll { id, generation, since: now, held: VecDeque::new() });
+        id
     }
 
     fn remove(&mut self, log: LogId) -> Option<Roll> {
@@ -75,15 +88,13 @@ impl<D: Disk> LogManager<D> {
             Effect::Delete { log } => {
                 // The flusher waits for the roll before it renames the directory. The held operations fail.
                 let held = self.rolls.remove(log).map(|roll| roll.held).unwrap_or_default();
+                self.finish_promotion(now, log);
                 self.delete(log);
                 held.into_iter().for_each(|operation| self.run_or_hold(now, log, operation));
                 return None;
             }
             // These hand the log to another job, which must not meet a half-created segment.
-            Effect::Open { log, .. }
-            | Effect::Settle { log, .. }
-            | Effect::Truncate { log, .. }
-            | Effect::Restart { log, .. } => {
+            Effect::Open { log, .. } | Effect::Truncate { log, .. } | Effect::Restart { log, .. } => {
                 self.wait_for_roll(now, log);
                 return self.change_log(now, effect);
             }
@@ -123,9 +134,7 @@ impl<D: Disk> LogManager<D> {
     pub(super) fn start_roll(&mut self, now: Millis, log: LogId, generation: u32) {
         let Ok((dir, open)) = self.open_log(log, generation) else { return };
         let files = open.begin_roll();
-        self.rolls.last_id += 1;
-        let id = self.rolls.last_id;
-        self.rolls.by_log.insert(log, Roll { id, generation, since: now, held: VecDeque::new() });
+        let id = self.rolls.begin(now, log, generation);
         self.spawn(Worker::Roller(dir), Work::Roll { log, id, files });
     }
 
@@ -159,6 +168,9 @@ impl<D: Disk> LogManager<D> {
 
     fn finish_roll(&mut self, now: Millis, log: LogId) {
         let Some(Roll { generation, mut held, .. }) = self.rolls.remove(log) else { return };
+        if self.finish_promotion(now, log) {
+            return held.into_iter().for_each(|operation| self.run_or_hold(now, log, operation));
+        }
         let Some(entry) = self.entry(log) else { return };
         let dir = entry.dir;
         let Some(open) = &mut entry.log else { return };

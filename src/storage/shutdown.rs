@@ -24,7 +24,15 @@ impl<D: Disk> LogManager<D> {
     /// # Errors
     /// What failed. Those directories get no clean-shutdown file.
     pub fn close(mut self) -> Result<(), String> {
+        let is_promoting = !self.promotions.is_empty();
         self.finish_all_rolls();
+        if is_promoting {
+            // Opening a promoted log leaves work for the flusher, such as its leader epoch checkpoint.
+            self.start_flushes();
+            for job in self.out.jobs.drain(..).filter(|job| job.worker().blocks_shutdown()) {
+                job.run();
+            }
+        }
         let mut failures = Vec::new();
         for dir in 0..self.dirs.len() {
             let flush_failure = Flusher::failure(&self.dirs[dir].flusher);
@@ -49,7 +57,7 @@ impl<D: Disk> LogManager<D> {
         let mut points = if state.was_clean { state.of_unopened(&state.recovery_points) } else { Offsets::new() };
         let (mut epochs, mut all_closed) = (Vec::new(), true);
         for (index, entry) in self.entries.iter_mut().enumerate() {
-            let Some(entry) = entry.as_mut().filter(|entry| entry.dir == dir || entry.leaving == Some(dir)) else {
+            let Some(entry) = entry.as_mut().filter(|entry| entry.dir == dir) else {
                 continue;
             };
             let Some(mut open) = entry.log.take() else {

@@ -1,12 +1,14 @@
 //! Multiple log directories: replicas move between them, and a failed directory does not affect the others.
 
 use crate::broker::{Broker, command, eventually, run_to_exit};
-use crate::client::{Client, batch};
+use crate::client::{Client, batch, produce};
 use kq::api::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirs, AlterReplicaLogDirsRequest,
 };
+use kq::api::produce::Produce;
 use rustix::process::{Resource, Rlimit, prlimit};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 struct Dirs {
     temp_dir: tempfile::TempDir,
@@ -50,8 +52,7 @@ fn a_replica_moves_to_another_directory_while_it_is_written_to() {
     let mut values: Vec<String> = Vec::new();
     let mut put = |client: &mut Client| {
         let value = format!("record {}", values.len());
-        // While the log is reopened in the new directory, produce requests fail and are retried.
-        eventually("the record is accepted", || client.produce("t", 0, -1, &batch(&[&value])).0 == 0);
+        assert_eq!(client.produce("t", 0, -1, &batch(&[&value])).0, 0);
         values.push(value);
     };
     (0..100).for_each(|_| put(&mut client));
@@ -64,9 +65,7 @@ fn a_replica_moves_to_another_directory_while_it_is_written_to() {
     });
     (0..100).for_each(|_| put(&mut client));
     let check = |client: &mut Client| {
-        let mut all: Vec<String> = client.read_all("t", 0).into_iter().map(|(_, value)| value).collect();
-        // Retries may have duplicated records.
-        all.dedup();
+        let all: Vec<String> = client.read_all("t", 0).into_iter().map(|(_, value)| value).collect();
         assert_eq!(all, values);
     };
     check(&mut client);
@@ -74,6 +73,33 @@ fn a_replica_moves_to_another_directory_while_it_is_written_to() {
     let broker = dirs.start();
     check(&mut broker.client());
     assert!(!dirs.holds(from, "t-0"), "the replica was recreated in the source directory");
+}
+
+#[test]
+fn a_move_refuses_no_write_and_no_fetch() {
+    let dirs = Dirs::new();
+    let broker = dirs.start();
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[]), 0);
+    let (record, mut end) = (batch(&["v"]), 0);
+    for acks in [1, -1, 1, -1] {
+        let from = usize::from(dirs.holds(1, "t-0"));
+        assert_eq!(move_replica(&mut client, &dirs.all[1 - from], 0), 0);
+        let deadline = Instant::now() + Duration::from_secs(30);
+        // The loop does not pause, so that requests arrive during the switch.
+        loop {
+            let has_moved = dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0");
+            client.send::<Produce>(7, &produce("t", 0, 0, &record)).unwrap();
+            assert_eq!(client.produce("t", 0, acks, &record), (0, end + 1));
+            end += 2;
+            assert_eq!(client.fetch("t", 0, 0, 1, 0).error, 0);
+            if has_moved {
+                break;
+            }
+            assert!(Instant::now() < deadline, "the replica does not move");
+        }
+    }
+    assert_eq!(client.read_all("t", 0).len() as i64, end);
 }
 
 #[test]
@@ -101,7 +127,6 @@ fn a_move_that_finds_no_room_takes_none() {
     eventually("the replica is only in the target directory", || {
         dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0")
     });
-    eventually("the moved replica is readable", || client.fetch("t", 0, 0, 1000, 0).error == 0);
     assert_eq!(client.read_all("t", 0).len(), 5);
 }
 

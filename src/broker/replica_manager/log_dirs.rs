@@ -10,7 +10,7 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
-use crate::event::{Effect, StorageError};
+use crate::event::{Effect, Opened, StorageError};
 use crate::meta::{Command, DirectoryAssignment, Reply, directory};
 use crate::types::{LogId, Millis, Uuid};
 use std::collections::BTreeSet;
@@ -155,7 +155,8 @@ impl ReplicaManager {
         Ok(())
     }
 
-    /// The future log has nearly caught up: pauses the partition until it is reopened in the new directory.
+    /// The future log has nearly caught up: has it promoted. The partition keeps its state and accepts writes, which
+    /// storage holds while it switches directories.
     pub fn on_future_log_caught_up(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, dir: usize) {
         let Some(hosted) = self.hosted(log) else { return };
         if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
@@ -163,10 +164,30 @@ impl ReplicaManager {
             let generation = hosted.generation;
             return cx.out.push(Effect::Carry { log, generation, dir });
         }
-        let Some(generation) = self.prepare_reopen(log) else { return };
         cx.out.push(Effect::Settle { log, generation });
+    }
+
+    /// Handles the completion of [`Effect::Settle`].
+    pub(super) fn on_future_log_promoted(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        result: Result<Opened, StorageError>,
+    ) {
+        if let (Ok(opened), Some(hosted)) = (&result, self.hosted_mut(log)) {
+            hosted.dir = Some(opened.dir);
+            if !opened.damaged {
+                return self.queue_dir_assignment(log);
+            }
+        }
+        // The log no longer matches the partition's state.
+        let Some(generation) = self.prepare_reopen(log) else { return };
         self.update_role_index(cx, log);
-        self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
+        self.fail_waiters(cx, log, ErrorCode::KafkaStorageError);
+        match result {
+            Ok(_) => self.request_open(cx, log, generation),
+            Err(fault) => self.opened(cx, log, generation, Err(fault)),
+        }
     }
 
     /// Queues a check of the log's directory assignment, after an attempt to open it.

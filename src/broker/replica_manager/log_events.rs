@@ -21,13 +21,19 @@ const RETENTION_LOGS_PER_STEP: usize = 100;
 const RETENTION_PAUSE_MS: Millis = 10;
 
 impl ReplicaManager {
-    /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`] or [`Effect::Restart`].
+    /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::Settle`].
     pub fn opened(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Opened, StorageError>) {
         let issued = cx.image.next_producer_id();
         let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         // A stale completion: the log is being reopened.
         if hosted.generation != generation {
             return;
+        }
+        match hosted.state {
+            State::Online(_) | State::Following(_) => return self.on_future_log_promoted(cx, log, result),
+            // The source directory failed during a promotion, and the controller takes the replica for offline.
+            State::Offline(_) if result.is_ok() => return,
+            State::Opening | State::Offline(_) => {}
         }
         let part = match result {
             Ok(mut opened) => {
@@ -274,7 +280,7 @@ impl ReplicaManager {
         self.fail_waiters(cx, log, fault.code);
     }
 
-    fn request_open(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
+    pub(super) fn request_open(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
         let Some(hosted) = self.hosted(log) else { return };
         let config = partition::log_config(&hosted.settings, cx.settings.producer_id_expiration_ms);
         let (name, dir) = (hosted.name.clone(), hosted.dir);

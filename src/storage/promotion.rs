@@ -1,0 +1,228 @@
+//! The end of a move: a future log that has caught up replaces its source.
+//!
+//! The target directory first checkpoints the log start offset, while the log is still in use. A job then copies the
+//! rest and opens the copy. As during a [roll](super::roll), the log's operations are held meanwhile, and so are its
+//! queries. The node keeps its generation and its state, and only sees the results later.
+
+use super::LogManager;
+use super::flush::{Flusher, Task};
+use super::job::{Work, Worker};
+use super::moves::FutureLog;
+use super::recover::{OpenResult, describe};
+use crate::event::{Input, Opened, StorageError, StorageQuery};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
+use crate::types::{LogId, Millis};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// A promotion whose job has the log.
+pub(super) struct Promotion<D: Disk> {
+    job: SharedPromoteJob<D>,
+    /// The queries that wait for the log, with their tokens.
+    pub queries: Vec<(u64, StorageQuery)>,
+    /// The log's settings, if they have changed meanwhile.
+    pub config: Option<Arc<LogConfig>>,
+}
+
+/// A job that runs once: on its worker, or on the event loop if that needs the result first.
+#[derive(Clone)]
+pub(super) struct SharedPromoteJob<D: Disk>(Arc<Mutex<JobState<D>>>);
+
+struct JobState<D: Disk> {
+    job: Option<PromoteJob<D>>,
+    result: Option<OpenResult<D>>,
+}
+
+impl<D: Disk> SharedPromoteJob<D> {
+    /// Does the work, or waits for the thread that is doing it.
+    pub fn run(&self) {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(job) = state.job.take() {
+            state.result = Some(job.run());
+        }
+    }
+
+    fn into_result(self) -> OpenResult<D> {
+        self.run();
+        let result = self.0.lock().unwrap_or_else(PoisonError::into_inner).result.take();
+        result.expect("a promotion has one result")
+    }
+}
+
+struct PromoteJob<D: Disk> {
+    log: LogId,
+    generation: u32,
+    old: Log<D>,
+    copy: Transfer<D>,
+    source: (usize, D),
+    target: (usize, D),
+    source_flusher: Arc<Mutex<Flusher>>,
+    target_flusher: Arc<Mutex<Flusher>>,
+    /// Why the target's checkpoints do not have the log start offset.
+    checkpoint_error: Option<DiskError>,
+    now: Millis,
+}
+
+impl<D: Disk> PromoteJob<D> {
+    /// Opens the log in the target directory, or in the source directory again if the move fails.
+    fn run(self) -> OpenResult<D> {
+        let PromoteJob { log, generation, mut old, copy, source: (from, source), target: (to, target), now, .. } = self;
+        let name = old.name().clone();
+        let swapped = old.complete_swap();
+        let fatal = swapped.clone().err().filter(|error| error.kind != DiskErrorKind::Full);
+        if let Err(error) = fatal.map_or_else(|| sync_source(&mut old, &source), Err) {
+            // Writes through the old handle may be lost, so the log must not be opened as if they were there.
+            let _ = copy.abandon();
+            return OpenResult::new(log, generation, name, from, Err(error.unsynced()));
+        }
+        // A sync error is reported only once. If the flusher got it, this job's sync of the same directory proves nothing.
+        let finished = self.checkpoint_error.or(swapped.err()).map_or_else(|| copy.finish(), Err);
+        let finished = finished.and_then(|()| Flusher::failure(&self.target_flusher).map_or(Ok(()), Err));
+        match finished.and_then(|()| old.move_folder_away()) {
+            Ok(old_copy) => {
+                if let Err(error) = source.sync_dir("") {
+                    // The old copy may come back and be chosen after a crash, so neither copy may be written to.
+                    return OpenResult::new(log, generation, name, from, Err(error.unsynced()));
+                }
+                let result = reopen(target, to, &old, now);
+                let moved_from = result.is_ok().then_some((from, old_copy));
+                OpenResult { moved_from, ..OpenResult::new(log, generation, name, to, result) }
+            }
+            Err(error) => {
+                // The next startup could take a finished copy for the log, and an unfinished one takes space.
+                let _ = target.remove_dir(&name.dir_name());
+                let _ = Transfer::begin(source.clone(), target, &name).and_then(Transfer::abandon);
+                let warnings = vec![format!("{} was not moved: {error}", name.dir_name())];
+                let result = match Flusher::failure(&self.source_flusher) {
+                    Some(error) => Err(error.unsynced()),
+                    None => reopen(source, from, &old, now),
+                };
+                OpenResult { warnings, ..OpenResult::new(log, generation, name, from, result) }
+            }
+        }
+    }
+}
+
+fn sync_source<D: Disk>(old: &mut Log<D>, source: &D) -> DiskResult<()> {
+    match old.finish() {
+        Ok(dirty) => dirty.sync(source)?,
+        // Indexes and leader epochs are rebuilt when the log is opened.
+        Err(error) if error.kind == DiskErrorKind::Full => {}
+        Err(error) => return Err(error),
+    }
+    old.sync_all()
+}
+
+fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult<(Log<D>, Opened)> {
+    let opening = Opening { clean: true, recovery_point: old.end(), log_start: old.start() };
+    let (mut log, found) = Log::open(disk, old.name(), old.config().clone(), opening, now)?;
+    let epochs = log.inherit_epochs(old.epochs().clone());
+    // The node keeps its epochs, and will not save one again whose first batch is yet to be appended.
+    if log.end() == old.end() && epochs.len() < old.epochs().entries().len() {
+        log.save_epochs(old.epochs().entries().to_vec());
+    }
+    Ok((log, Opened { epochs, damaged: found.damaged, ..describe(dir, found) }))
+}
+
+impl<D: Disk> LogManager<D> {
+    /// Carries out an [`Effect::Settle`](crate::event::Effect::Settle).
+    pub(super) fn promote_future_log(&mut self, log: LogId, generation: u32) {
+        let Some(entry) = self.entry(log) else { return };
+        let (previous, name) = (std::mem::replace(&mut entry.generation, generation), entry.name.dir_name());
+        match self.future_logs.get_mut(&log).filter(|future| future.generation == previous) {
+            Some(future) => {
+                future.generation = generation;
+                self.checkpoint_future_log(log);
+            }
+            // A later request has cancelled or redirected the move, and the log remains in use.
+            None if generation == previous => {}
+            None => {
+                let fault = StorageError::new(format!("cannot move {name}: the log has no copy"));
+                self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
+            }
+        }
+    }
+
+    /// The log start offset must be durable in the target before the copy gets its name.
+    fn checkpoint_future_log(&mut self, log: LogId) {
+        let (id, start) = (self.rolls.next_id(), self.log_mut(log).map_or(0, |open| open.start()));
+        let Some(future) = self.future_logs.get_mut(&log) else { return };
+        future.checkpoint = Some((id, start));
+        let (dir, name) = (future.dir, future.name.clone());
+        self.forget_in_checkpoints(dir, &name);
+        self.dirs[dir].tasks.push(Task::Promote { log, id });
+    }
+
+    /// The flusher has written checkpoint `id` of a future log, or has failed to.
+    pub(super) fn future_log_checkpointed(&mut self, now: Millis, log: LogId, id: u64, error: Option<DiskError>) {
+        let Some(future) = self.future_logs.get(&log) else { return };
+        let Some((_, start)) = future.checkpoint.filter(|(current, _)| *current == id) else { return };
+        let (generation, dir) = (future.generation, future.dir);
+        let offline = || DiskError { kind: DiskErrorKind::Io, what: self.dirs[dir].offline_error().message };
+        let error = error.or_else(|| (!self.dirs[dir].online).then(offline));
+        // The job must not meet a half-created segment.
+        self.wait_for_roll(now, log);
+        match self.open_log(log, generation).map(|(_, open)| open.start()) {
+            Ok(current) if current == start || error.is_some() => self.start_promotion(now, log, error),
+            Ok(_) => self.checkpoint_future_log(log),
+            // The log was truncated or reopened meanwhile, so the copy is stale.
+            Err(_) => {
+                let current = self.entry(log).map_or(generation, |entry| entry.generation);
+                self.start_move(log, current, dir);
+            }
+        }
+    }
+
+    /// Hands an open log and its future log to a job.
+    fn start_promotion(&mut self, now: Millis, log: LogId, checkpoint_error: Option<DiskError>) {
+        let future = self.future_logs.remove(&log);
+        let entry = self.entry(log).expect("an open log has an entry");
+        let (Some(old), Some(FutureLog { generation, name, dir, copy: Ok(copy), .. })) = (entry.log.take(), future)
+        else {
+            unreachable!("only an open log with a copy is promoted");
+        };
+        let from = entry.dir;
+        (entry.dir, entry.leaving, entry.start, entry.in_job) = (dir, Some(from), Some(old.start()), true);
+        entry.promotions = entry.promotions.wrapping_add(1);
+        // The copy may replace a stale directory of the same name.
+        let target = &mut self.dirs[dir];
+        target.log_count -= usize::from(target.unopened.remove(&name.dir_name()));
+        // Until the job is done, the log counts in both directories.
+        target.log_count += 1;
+        let (source, target) = ((from, self.dirs[from].disk.clone()), (dir, self.dirs[dir].disk.clone()));
+        let [source_flusher, target_flusher] = [from, dir].map(|index| Arc::clone(&self.dirs[index].flusher));
+        let job = PromoteJob {
+            log,
+            generation,
+            old,
+            copy,
+            source,
+            target,
+            source_flusher,
+            target_flusher,
+            checkpoint_error,
+            now,
+        };
+        let job = SharedPromoteJob(Arc::new(Mutex::new(JobState { job: Some(job), result: None })));
+        self.promotions.insert(log, Promotion { job: job.clone(), queries: Vec::new(), config: None });
+        let id = self.rolls.begin(now, log, generation);
+        self.spawn(Worker::Recovery(dir), Work::Promote { log, id, job });
+    }
+
+    /// Takes the log back from its promotion, and returns false if it has none. Blocks unless the job has run. The
+    /// caller runs the held operations afterwards.
+    pub(super) fn finish_promotion(&mut self, now: Millis, log: LogId) -> bool {
+        let Some(Promotion { job, queries, config }) = self.promotions.remove(&log) else { return false };
+        let mut done = job.into_result();
+        if let (Ok((open, _)), Some(config)) = (&mut done.result, config) {
+            open.configure(config);
+        }
+        self.opened(done);
+        for (token, question) in queries {
+            self.resume_query(now, token, question);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests;
