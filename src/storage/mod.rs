@@ -40,7 +40,7 @@ pub use monitoring::MetricsCursor;
 
 use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
-use crate::event::{Effect, Input, Level, LogName, Opened, StorageError};
+use crate::event::{Effect, Input, Level, LogName, Opened, QueryResult, StorageError};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
 use crate::types::{FileRange, LogId, Millis, Offset, Partition};
 use job::{Outcome, Work};
@@ -300,7 +300,12 @@ impl<D: Disk> LogManager<D> {
             Outcome::Copied(future) => self.copied(*future),
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
-            Outcome::Answer { token, answer } => self.out.inputs.push(Input::Answer { token, answer }),
+            Outcome::Answer { token, answer } => {
+                if let QueryResult::Content(Err(fault)) = &answer {
+                    self.report_failed_read(fault);
+                }
+                self.answer(token, answer);
+            }
             Outcome::LookedUp(lookup) => self.looked_up(now, *lookup),
             Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
         }

@@ -3,7 +3,7 @@
 use super::job::{Outcome, Work, Worker};
 use super::lookup::{Lookup, TimeQuery};
 use super::{LogManager, storage_fault};
-use crate::event::{DirUse, Input, QueryResult, Read, StorageError, StorageQuery, locate_each};
+use crate::event::{DirUse, Input, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
 use crate::log::{Disk, DiskFile, DiskResult, Log};
 use crate::record::RecordError;
 use crate::record::inspect::LogValidator;
@@ -30,6 +30,7 @@ pub(super) struct LocateQuery {
 
 pub(super) struct ReadJob<D: Disk> {
     token: u64,
+    dir_name: String,
     file: D::File,
     range: FileRange,
 }
@@ -39,7 +40,13 @@ impl<D: Disk> ReadJob<D> {
         let mut bytes = vec![0; self.range.len as usize];
         let result = match self.file.read_at(&mut bytes, self.range.position) {
             Ok(read) if read == bytes.len() => Ok(bytes),
-            Ok(read) => Err(StorageError::new(format!("read only {read} of {} bytes", bytes.len()))),
+            Ok(read) => {
+                let (segment, name) = (self.range.segment, &self.dir_name);
+                Err(StorageError::new(format!(
+                    "read only {read} of {} bytes from segment {segment} of {name}",
+                    bytes.len()
+                )))
+            }
             Err(error) => Err(StorageError::new(error.what)),
         };
         Outcome::Answer { token: self.token, answer: QueryResult::Content(result) }
@@ -197,7 +204,15 @@ impl<D: Disk> LogManager<D> {
 
     fn read_job(&mut self, token: u64, read: &Read) -> Result<Option<ReadJob<D>>, StorageError> {
         let Some(range) = self.with_log(read.log, |open| open.next_run(read))? else { return Ok(None) };
-        Ok(Some(ReadJob { token, file: self.file_of(&range).map_err(StorageError::new)?, range }))
+        let file =
+            self.file_of(&range).map_err(StorageError::new).inspect_err(|fault| self.report_failed_read(fault))?;
+        let dir_name = self.entry(read.log).map(|entry| entry.name.dir_name()).unwrap_or_default();
+        Ok(Some(ReadJob { token, dir_name, file, range }))
+    }
+
+    /// Logs the failure of a [`StorageQuery::Content`], of which a client gets only the error code.
+    pub(super) fn report_failed_read(&mut self, fault: &StorageError) {
+        self.report(Level::Error, format!("cannot read records: {}", fault.message));
     }
 
     fn locate(&mut self, read: &Read) -> Result<Option<FileRange>, StorageError> {

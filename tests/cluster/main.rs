@@ -24,6 +24,7 @@ mod network_threads;
 mod observability;
 mod open_files;
 mod roles;
+mod sendfile;
 mod settings;
 mod slow_disk;
 mod start;

@@ -2,14 +2,17 @@
 //! complete requests in any order, so only the ready prefix is sent.
 
 use crate::disk::RealFile;
+use crate::logging::{self, LogLimit};
 use crate::net::transport::Transport;
-use kq::log::{DiskError, DiskFile as _};
+use kq::event::Level;
+use kq::log::DiskFile as _;
 use rustix::fd::OwnedFd;
 use rustix::io::{Errno, retry_on_intr};
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use rustix::net::{SendAncillaryBuffer, SendFlags, send, sendmsg};
 use std::collections::VecDeque;
 use std::io::IoSlice;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Maximum number of requests per connection that are waiting for a response.
 pub const IN_FLIGHT_MAX: usize = 64;
@@ -26,6 +29,12 @@ const SMALL_RESPONSE_BYTES: usize = 256;
 const PACKED_BYTES: usize = 1000;
 /// Slots that stay allocated while a connection is idle: enough for a client that pipelines.
 const IDLE_SLOTS_MAX: usize = 16;
+/// The size of the buffer through which a file is sent without `sendfile`.
+const COPY_BYTES: usize = 64 * 1024;
+
+/// A file system, the kernel or a seccomp filter has refused `sendfile`, so it is not tried again.
+static IS_SENDFILE_UNSUPPORTED: AtomicBool = AtomicBool::new(false);
+static FILE_FAILURES: LogLimit = LogLimit::new();
 
 /// A piece of an outgoing frame.
 #[derive(Debug)]
@@ -380,6 +389,10 @@ impl Part {
 }
 
 impl FilePart {
+    fn read(&self, buffer: &mut [u8]) -> Result<usize, SendError> {
+        self.file.read_at(buffer, self.position).map_err(|error| unreadable(error.what))
+    }
+
     /// Checks only the first and the last byte. A wrong guess costs one blocking read.
     fn is_cached(&self) -> bool {
         let mut byte = [0];
@@ -403,25 +416,53 @@ impl From<Errno> for SendError {
 }
 
 fn send_file(socket: &OwnedFd, transport: &mut Transport, part: &mut FilePart) -> Result<u64, SendError> {
-    let mut position = part.position;
     let wanted = part.left.min(WRITE_BYTES_MAX).min(part.warm_to - part.position) as usize;
-    let broken = |error: DiskError| SendError::Broken(error.what);
     let sent = match transport {
-        Transport::Tls(session) => {
-            session.encrypt_from(wanted, |buffer| part.file.read_at(buffer, position).map_err(broken))?
-        }
-        _ => {
-            let file = part.file.descriptor().map_err(broken)?;
-            retry_on_intr(|| rustix::fs::sendfile(socket, &*file, Some(&mut position), wanted))?
-        }
+        Transport::Tls(session) => session.encrypt_from(wanted, |buffer| part.read(buffer))?,
+        _ if IS_SENDFILE_UNSUPPORTED.load(Ordering::Relaxed) => send_copy(socket, part, wanted)?,
+        _ => send_zero_copy(socket, part, wanted)?,
     } as u64;
     // The file ended early, so the frame cannot reach its announced length.
     if sent == 0 {
-        return Err(SendError::Broken(format!("segment file {} is shorter than expected", part.file.path().display())));
+        return Err(unreadable(format!("segment file {} is shorter than expected", part.file.path().display())));
     }
     part.position += sent;
     part.left -= sent;
     Ok(sent)
+}
+
+fn send_zero_copy(socket: &OwnedFd, part: &FilePart, wanted: usize) -> Result<usize, SendError> {
+    let file = part.file.descriptor().map_err(|error| unreadable(error.what))?;
+    let mut position = part.position;
+    let errno = match retry_on_intr(|| rustix::fs::sendfile(socket, &*file, Some(&mut position), wanted)) {
+        Ok(sent) => return Ok(sent),
+        Err(errno @ (Errno::AGAIN | Errno::PIPE | Errno::CONNRESET)) => return Err(errno.into()),
+        Err(errno) => errno,
+    };
+    // Separate calls show whether the file, the socket or only `sendfile` has failed.
+    let sent = send_copy(socket, part, wanted)?;
+    let failure = format!("sendfile failed for {}: {errno}", part.file.path().display());
+    if !matches!(errno, Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP | Errno::PERM) {
+        FILE_FAILURES.log(Level::Warn, &failure);
+    } else if !IS_SENDFILE_UNSUPPORTED.swap(true, Ordering::Relaxed) {
+        let consequence = "fetch responses are copied through memory until restart, which uses more CPU time";
+        let hint = "check that the file system and any seccomp filter allow sendfile";
+        logging::emit(Level::Warn, &format!("{failure}; {consequence} (hint: {hint})"));
+    }
+    Ok(sent)
+}
+
+/// Sends the start of `part` through a buffer. What the socket does not take is read again by the next call.
+fn send_copy(socket: &OwnedFd, part: &FilePart, wanted: usize) -> Result<usize, SendError> {
+    let mut buffer = [0; COPY_BYTES];
+    let length = part.read(&mut buffer[..wanted.min(COPY_BYTES)])?;
+    Ok(retry_on_intr(|| send(socket, &buffer[..length], SendFlags::NOSIGNAL))?)
+}
+
+/// Logs that a response's file cannot be read. Unlike a failed socket, that needs the operator's attention.
+fn unreadable(why: String) -> SendError {
+    FILE_FAILURES.log(Level::Error, &format!("closed a connection: cannot send a fetch response: {why}"));
+    SendError::Broken(why)
 }
 
 #[cfg(test)]
