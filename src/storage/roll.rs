@@ -1,6 +1,6 @@
 //! Segment rolls. A job creates the next segment's files, and the log's appends are held until it is done. The log
-//! stays readable, and other logs are not affected. A [promotion](super::promotion) holds a log's operations in the same
-//! way, and counts as a roll here.
+//! stays readable, and other logs are not affected. A [promotion](super::promotion) holds a log's operations in the
+//! same way, and counts as a roll here.
 
 use super::append::PendingAppend;
 use super::job::{Work, Worker};

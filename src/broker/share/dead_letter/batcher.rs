@@ -1,7 +1,7 @@
 //! Builds the dead letters of a range, one batch at a time.
 //!
 //! A member acquires ranges of offsets, which may include transaction markers and offsets that compaction has removed.
-//! A marker gets no dead letter. A removed offset gets one only if a member rejected it, and so has seen a record there.
+//! A marker gets no dead letter. A removed offset gets one only if a member rejected it, having seen a record there.
 
 use super::{DeadLetterCause, DeadLetters};
 use crate::record::builder::HeaderRef;

@@ -1,9 +1,9 @@
 //! Writes dead letters (KIP-1191): one record in the group's dead-letter topic for each record that a share group has
 //! given up on.
 //!
-//! A job repeats three steps until its range is done: check the topic, fill a batch, and write it with acks=all. Filling
-//! reads the source log, because not every offset holds a record. Any error ends the job, and the caller retries the
-//! whole range.
+//! A job repeats three steps until its range is done: check the topic, fill a batch, and write it with acks=all.
+//! Filling reads the source log, because not every offset holds a record. Any error ends the job, and the caller
+//! retries the whole range.
 
 mod batcher;
 
