@@ -1,7 +1,7 @@
 //! `kq push`: delivers the records of a topic to an HTTP receiver.
 
 use crate::args::{ConnectArgs, VerbosityArgs};
-use crate::client::share::{ShareConsumer, prepare_group};
+use crate::client::share::{Attempts, ShareConsumer, prepare_group};
 use crate::cmd::Ctx;
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -100,7 +100,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     kafka.require_topics(&[&args.topic])?;
     prepare_group(&mut kafka, ui, &args.group, args.from_beginning)?;
     let stop = stop_flag()?;
-    let consumer = ShareConsumer::join(kafka.settings(), &args.group, &args.topic, &stop)?;
+    let consumer = ShareConsumer::join(kafka.settings(), &args.group, &args.topic, Attempts::OnlyReleases, &stop)?;
     drop(kafka);
     ui.note(format!("Pushing {} to {} as a member of {}", args.topic, endpoint.origin(), args.group));
     let result = push::run(ui, &consumer, &endpoint, &args.topic, limits, &stop);

@@ -40,6 +40,15 @@ pub enum AcknowledgeType {
     Renew = 4,
 }
 
+/// The events that use one of a record's delivery attempts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Attempts {
+    /// Kafka's rule: a release, a closed share session and an expired lock.
+    All,
+    /// For a member that no record can crash. Only kqd makes this distinction.
+    OnlyReleases,
+}
+
 /// A share consumer. Dropping it closes it.
 pub struct ShareConsumer {
     shared: Arc<Shared>,
@@ -52,8 +61,14 @@ impl ShareConsumer {
     ///
     /// # Errors
     /// The cluster has no share groups, or the coordinator is unreachable or refuses the member.
-    pub fn join(settings: &Settings, group: &str, topic: &str, stop: &AtomicBool) -> Result<ShareConsumer, Failure> {
-        let shared = Arc::new(Shared::new(settings, group, topic)?);
+    pub fn join(
+        settings: &Settings,
+        group: &str,
+        topic: &str,
+        attempts: Attempts,
+        stop: &AtomicBool,
+    ) -> Result<ShareConsumer, Failure> {
+        let shared = Arc::new(Shared::new(settings, group, topic, attempts)?);
         let mut membership = Membership::new(Arc::clone(&shared));
         membership.join(stop)?;
         Ok(ShareConsumer { shared, membership: Some(std::thread::spawn(move || membership.run())) })

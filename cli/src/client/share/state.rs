@@ -1,5 +1,6 @@
 //! The state that the caller and the consumer's threads share, and the division of the caller's demand among leaders.
 
+use super::Attempts;
 use super::locks::{Locks, TopicIdPartition};
 use super::records::Acquisition;
 use crate::client::Settings;
@@ -8,6 +9,7 @@ use crate::output::failure::{Failure, Kind};
 use crate::password::random_bytes;
 use kq::client::Broker;
 use kq::error::ErrorCode;
+use kq::share::UNCOUNTED_MEMBER_PREFIX;
 use kq::types::{NodeId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -48,17 +50,22 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(settings: &Settings, group: &str, topic: &str) -> Result<Shared, Failure> {
+    pub fn new(settings: &Settings, group: &str, topic: &str, attempts: Attempts) -> Result<Shared, Failure> {
         if group.trim().is_empty() {
             return Err(Failure::usage("the name of the share group is empty"));
         }
         let random = random_bytes()?;
+        let mut member_id = Uuid(std::array::from_fn(|index| random[index])).to_text();
+        if attempts == Attempts::OnlyReleases {
+            // The ID keeps the form of a UUID, which some versions of Kafka require.
+            member_id.replace_range(..UNCOUNTED_MEMBER_PREFIX.len(), UNCOUNTED_MEMBER_PREFIX);
+        }
         Ok(Shared {
             settings: settings.clone(),
             limits: Limits::from_settings(settings, None)?,
             group: group.to_owned(),
             topic: topic.to_owned(),
-            member_id: Uuid(std::array::from_fn(|index| random[index])).to_text(),
+            member_id,
             changed: Condvar::new(),
             state: Mutex::default(),
         })

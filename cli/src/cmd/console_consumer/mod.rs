@@ -16,7 +16,7 @@ use crate::client::consumer::output::OutputRecord;
 use crate::client::consumer::standalone::StandaloneConsumer;
 use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::client::share::console::{QueueOptions, consume};
-use crate::client::share::{ShareConsumer, prepare_group};
+use crate::client::share::{Attempts, ShareConsumer, prepare_group};
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Ui, no_reader};
@@ -131,7 +131,7 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
     let (mut processed, mut result) = (0, Ok(()));
     if !partitions(args, kafka, &interrupted)?.is_empty() {
         prepare_group(kafka, ui, group, args.from_beginning)?;
-        let consumer = ShareConsumer::join(kafka.settings(), group, topic, &interrupted)?;
+        let consumer = ShareConsumer::join(kafka.settings(), group, topic, Attempts::All, &interrupted)?;
         let consumed = consume(ui, &consumer, &options, &interrupted, &mut processed);
         result = consumed.and(consumer.close(ui));
     }
