@@ -41,7 +41,8 @@ pub fn wait_until(what: &str, condition: &mut dyn FnMut() -> bool) {
 }
 
 fn exec(topic: &str, records: u32, script: &str) -> Output {
-    let line = format!("console-consumer -t {topic} --queue {topic} --from-beginning -n {records} --exec");
+    let line =
+        format!("console-consumer -t {topic} --queue {topic} --from-beginning -n {records} --max-backoff 200ms --exec");
     command(broker(), &line).arg(script).output().expect("run kq")
 }
 
@@ -80,11 +81,62 @@ fn a_command_decides_by_its_exit_code_and_may_outlast_the_lock() {
     expect![[r#"
         scripted 0 2 %24%28k%29 `v`; exit 9
         scripted 0 3 %24%28k%29 `v`; exit 9
+        warning: group scripted has no dead-letter topic, so records that are rejected or use up their delivery attempts are dropped; name one in the group config errors.deadletterqueue.topic.name
         warning: scripted-0 at offset 0 released after delivery 2: the command failed (exit status: 1)
         Processed a total of 2 messages
     "#]]
     .assert_eq(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
     assert_eq!(run(broker(), "console-consumer -t scripted --queue scripted --timeout-ms 300"), "");
+}
+
+#[test]
+fn a_failing_command_backs_off_and_reports_the_dropped_record() {
+    fill("doomed", 1, 1);
+    run(broker(), "config set group doomed share.delivery.count.limit=3 share.auto.offset.reset=earliest");
+    let output = exec("doomed", 3, "date +%s%3N; exit 1");
+    let times: Vec<u64> = String::from_utf8_lossy(&output.stdout).lines().map(|line| line.parse().unwrap()).collect();
+    assert!(times.len() == 3 && times.windows(2).all(|pair| pair[1] >= pair[0] + 200), "{times:?}");
+    expect![[r#"
+        warning: group doomed has no dead-letter topic, so records that are rejected or use up their delivery attempts are dropped; name one in the group config errors.deadletterqueue.topic.name
+        warning: doomed-0 at offset 0 released after delivery 1: the command failed (exit status: 1)
+        warning: doomed-0 at offset 0 released after delivery 2: the command failed (exit status: 1)
+        warning: doomed-0 at offset 0 dropped after delivery 3: the command failed (exit status: 1); the group has no dead-letter topic
+        Processed a total of 3 messages
+    "#]]
+    .assert_eq(&String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+fn an_unusable_dead_letter_topic_causes_a_warning() {
+    check_on(
+        broker(),
+        "~ topic create warned -p 1 --wait -q
+         ~ config set group warned errors.deadletterqueue.topic.name=dlq.warned
+         console-consumer -t warned --queue warned -n 0 --exec true
+         ~ topic create dlq.warned -p 1 -c cleanup.policy=compact --wait -q
+         console-consumer -t warned --queue warned -n 0 --exec true
+         ~ config set topic dlq.warned errors.deadletterqueue.group.enable=true
+         console-consumer -t warned --queue warned -n 0 --exec true
+         ~ config set topic dlq.warned cleanup.policy=delete
+         console-consumer -t warned --queue warned -n 0 --exec true",
+        expect![[r#"
+            $ kq console-consumer -t warned --queue warned -n 0 --exec true
+            ! warning: the dead-letter topic of group warned is not usable, so a failed record will stop its partition; run `kq topic create dlq.warned -c errors.deadletterqueue.group.enable=true`
+            ! Processed a total of 0 messages
+            exit 0
+            $ kq console-consumer -t warned --queue warned -n 0 --exec true
+            ! warning: the dead-letter topic of group warned is not usable, so a failed record will stop its partition; run `kq config set topic dlq.warned errors.deadletterqueue.group.enable=true`
+            ! Processed a total of 0 messages
+            exit 0
+            $ kq console-consumer -t warned --queue warned -n 0 --exec true
+            ! warning: the dead-letter topic of group warned is not usable, so a failed record will stop its partition; run `kq config set topic dlq.warned cleanup.policy=delete`
+            ! Processed a total of 0 messages
+            exit 0
+            $ kq console-consumer -t warned --queue warned -n 0 --exec true
+            ! Processed a total of 0 messages
+            exit 0
+        "#]],
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `kq console-consumer --queue`: prints the records of a share group, or runs a command for each.
 
-use super::{AcknowledgeType, RecordId, ShareConsumer, ShareRecord};
+use super::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
 use crate::client::consumer::output::Output;
 use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::failure::Failure;
@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 const PRINT_RECORDS_MAX: u64 = 500;
 /// Interval between checks for a signal, a closed stdout and the idle timeout.
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+/// The pause after a record's first failed command. It doubles with each further delivery.
+const BACKOFF_INITIAL: Duration = Duration::from_secs(1);
 /// The shell's exit codes for a command that is not executable or does not exist.
 const CANNOT_RUN: [i32; 2] = [126, 127];
 
@@ -21,6 +23,8 @@ pub struct QueueOptions<'a> {
     pub output: &'a Output,
     /// A shell command to run for each record instead of printing it.
     pub exec: Option<&'a str>,
+    /// The longest pause after a failed command.
+    pub backoff_max: Duration,
     pub max_messages: Option<u64>,
     pub idle_timeout: Option<Duration>,
     /// Whether a record that cannot be formatted is rejected instead of ending the command.
@@ -34,6 +38,7 @@ pub struct QueueOptions<'a> {
 pub fn consume(
     ui: &Ui,
     consumer: &ShareConsumer,
+    group: &mut ShareGroup,
     options: &QueueOptions<'_>,
     stop: &AtomicBool,
     processed: &mut u64,
@@ -50,7 +55,11 @@ pub fn consume(
             is_idle = false;
             if *processed < limit {
                 let counts = match options.exec {
-                    Some(command) => execute(ui, consumer, command, &record).map(|()| true)?,
+                    Some(command) => {
+                        let kind = execute(ui, group, command, options.backoff_max, &record, stop)?;
+                        consumer.acknowledge(&[record.id], kind);
+                        true
+                    }
                     None => printer.print(ui, options, &record)?,
                 };
                 *processed += u64::from(counts);
@@ -109,27 +118,46 @@ impl Printer<'_> {
     }
 }
 
-/// Runs the command, and accepts or releases the record. A command that cannot run at all is an error, because it
-/// would use up the delivery attempts of every record in the topic.
-fn execute(ui: &Ui, consumer: &ShareConsumer, command: &str, record: &ShareRecord<'_>) -> Result<(), Failure> {
+/// Runs the command, and returns whether to accept or release the record. A command that cannot run at all is an
+/// error, because it would use up the delivery attempts of every record in the topic.
+fn execute(
+    ui: &Ui,
+    group: &mut ShareGroup,
+    command: &str,
+    backoff_max: Duration,
+    record: &ShareRecord<'_>,
+    stop: &AtomicBool,
+) -> Result<AcknowledgeType, Failure> {
+    let (origin, count) = (format!("{}{}", record.data.topic, record.id), record.delivery_count);
+    let mut fatal = |failure: Failure, advice: &str| {
+        failure.hint(format!("{origin} was {}", group.describe_release(count, advice)))
+    };
     let problem = match run_shell(command, record) {
-        Ok(status) if status.success() => {
-            consumer.acknowledge(&[record.id], AcknowledgeType::Accept);
-            return Ok(());
-        }
+        Ok(status) if status.success() => return Ok(AcknowledgeType::Accept),
         Ok(status) if status.code().is_some_and(|code| CANNOT_RUN.contains(&code)) => {
-            return Err(Failure::new("EXEC", format!("--exec: the shell cannot run the command ({status})"))
-                .hint("check its name and permissions; the record was released"));
+            let failure = Failure::new("EXEC", format!("--exec: the shell cannot run the command ({status})"));
+            return Err(fatal(failure, "check the command's name and permissions"));
         }
         Ok(status) => format!("the command failed ({status})"),
         Err(error) if error.kind() == io::ErrorKind::ArgumentListTooLong => {
             "its key or headers are too large for an environment variable".to_owned()
         }
-        Err(error) => return Err(Failure::new("EXEC", "--exec: cannot run sh").because(error)),
+        Err(error) => return Err(fatal(Failure::new("EXEC", "--exec: cannot run sh").because(error), "check PATH")),
     };
-    ui.warn(format!("{}{} released after delivery {}: {problem}", record.data.topic, record.id, record.delivery_count));
-    consumer.acknowledge(&[record.id], AcknowledgeType::Release);
-    Ok(())
+    ui.warn(format!("{origin} {}", group.describe_release(count, &problem)));
+    // The broker delivers a released record again at once, to any member, so the record stays locked for the pause.
+    if group.is_last_delivery(count) != Some(true) {
+        let (failed_at, pause) = (Instant::now(), backoff(count, backoff_max));
+        while failed_at.elapsed() < pause && !stop.load(Ordering::Relaxed) {
+            std::thread::sleep(pause.saturating_sub(failed_at.elapsed()).min(POLL_TIMEOUT));
+        }
+    }
+    Ok(AcknowledgeType::Release)
+}
+
+fn backoff(delivery_count: i16, max: Duration) -> Duration {
+    let doublings = u32::from(delivery_count.unsigned_abs()).saturating_sub(1);
+    BACKOFF_INITIAL.saturating_mul(2_u32.saturating_pow(doublings)).min(max)
 }
 
 /// The record reaches the command only through stdin and the environment, so it never becomes shell code.
@@ -149,4 +177,15 @@ fn run_shell(command: &str, record: &ShareRecord<'_>) -> io::Result<ExitStatus> 
         let _ = stdin.write_all(record.data.record.value.unwrap_or_default());
     }
     child.wait()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pause_doubles_up_to_its_limit() {
+        let pauses = [1, 2, 5, 6, i16::MAX].map(|count| backoff(count, Duration::from_secs(30)).as_secs());
+        assert_eq!(pauses, [1, 2, 16, 30, 30]);
+    }
 }

@@ -5,6 +5,7 @@
 //! acquired only on demand, in record-limit mode (KIP-1206).
 
 pub mod console;
+mod group;
 mod locks;
 mod membership;
 mod records;
@@ -12,6 +13,7 @@ mod session;
 mod start;
 mod state;
 
+pub use group::ShareGroup;
 pub use records::{RecordId, ShareRecord};
 pub use start::prepare_group;
 

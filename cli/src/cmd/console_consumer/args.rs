@@ -6,7 +6,7 @@ use crate::client::consumer::filter::{Condition, whole_name};
 use crate::client::consumer::output::{Output, Text};
 use crate::client::consumer::range::{Point, Range};
 use crate::output::failure::Failure;
-use crate::time::now_ms;
+use crate::time::{now_ms, parse_duration};
 use clap::{Args, ValueEnum};
 use regex_lite::Regex;
 use std::path::PathBuf;
@@ -92,9 +92,12 @@ pub struct ConsumerArgs {
     pub queue: Option<String>,
     /// With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION,
     /// KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0
-    /// accepts the record; any other releases it for another delivery
+    /// accepts the record; any other releases it after a pause, or drops it at the group's delivery limit
     #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS)]
     pub exec: Option<String>,
+    /// Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the record
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec")]
+    pub max_backoff: Duration,
     /// Wait for a topic that does not exist yet
     #[arg(long)]
     pub wait_topic: bool,

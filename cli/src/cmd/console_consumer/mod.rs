@@ -16,7 +16,7 @@ use crate::client::consumer::output::OutputRecord;
 use crate::client::consumer::standalone::StandaloneConsumer;
 use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::client::share::console::{QueueOptions, consume};
-use crate::client::share::{Attempts, ShareConsumer, prepare_group};
+use crate::client::share::{Attempts, ShareConsumer, ShareGroup, prepare_group};
 use crate::cmd::Ctx;
 use crate::output::failure::Failure;
 use crate::output::{Ui, no_reader};
@@ -123,6 +123,7 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
     let options = QueueOptions {
         output: &output,
         exec: args.exec.as_deref(),
+        backoff_max: args.max_backoff,
         max_messages: args.max_messages,
         idle_timeout: args.idle_timeout(),
         skip_on_error: args.skip_message_on_error,
@@ -131,8 +132,14 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
     let (mut processed, mut result) = (0, Ok(()));
     if !partitions(args, kafka, &interrupted)?.is_empty() {
         prepare_group(kafka, ui, group, args.from_beginning)?;
+        let mut share_group = ShareGroup::new(kafka.settings(), group);
+        if (options.exec.is_some() || options.skip_on_error)
+            && let Some(warning) = share_group.dead_letter_warning()
+        {
+            ui.warn(warning);
+        }
         let consumer = ShareConsumer::join(kafka.settings(), group, topic, Attempts::All, &interrupted)?;
-        let consumed = consume(ui, &consumer, &options, &interrupted, &mut processed);
+        let consumed = consume(ui, &consumer, &mut share_group, &options, &interrupted, &mut processed);
         result = consumed.and(consumer.close(ui));
     }
     finish(ui, args, processed, &interrupted, result)

@@ -1,0 +1,175 @@
+//! What becomes of a share group's failed records: its delivery limit and its dead-letter topic (KIP-1191).
+
+use super::RecordId;
+use crate::client::config_resources::{Bootstrap, Resource, ResourceKind};
+use crate::client::offsets::LATEST;
+use crate::client::{Kafka, Settings};
+use crate::output::failure::Failure;
+use kq::error::ErrorCode;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
+const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
+const RECORD_LOCKS: &str = "share.partition.max.record.locks";
+/// Kafka's default, used if the group's configs cannot be read.
+const RECORD_LOCKS_DEFAULT: i64 = 2_000;
+/// The lowest delivery limit that a broker allows.
+const DELIVERY_LIMIT_MIN: i16 = 2;
+/// The group's configs are dynamic, so they are read again after this time.
+const CONFIGS_AGE_MAX: Duration = Duration::from_secs(10);
+/// Time limit of a lookup, during which the caller delivers nothing.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The configs of a resource that have a value.
+pub(super) struct Configs(BTreeMap<String, String>);
+
+impl Configs {
+    pub fn read(kafka: &mut Kafka, kind: ResourceKind, name: &str) -> Result<Configs, Failure> {
+        let resource = Resource { kind, name };
+        let described = kafka.describe_resources(resource.described_by(Bootstrap::Brokers), &[resource])?;
+        let configs = described.into_iter().flatten().map(|entry| entry.effective);
+        Ok(Configs(configs.filter_map(|config| Some((config.name, config.value?))).collect()))
+    }
+
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    pub fn is_compacted(&self) -> bool {
+        self.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
+    fn is_true(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+}
+
+/// Looks up a share group's configs and progress for one of its members, which may lack the right to read them.
+pub struct ShareGroup {
+    kafka: Kafka,
+    name: String,
+    /// The result of the last successful read.
+    configs: Option<Configs>,
+    read_at: Option<Instant>,
+}
+
+impl ShareGroup {
+    pub fn new(settings: &Settings, name: &str) -> ShareGroup {
+        ShareGroup { kafka: Kafka::new(settings.clone()), name: name.to_owned(), configs: None, read_at: None }
+    }
+
+    /// A warning, unless the broker can write the group's dead letters.
+    pub fn dead_letter_warning(&mut self) -> Option<String> {
+        self.kafka.reset_deadline();
+        self.find_dead_letter_problem().unwrap_or_else(|failure| {
+            Some(format!("cannot check whether group {} has a usable dead-letter topic: {failure}", self.name))
+        })
+    }
+
+    /// Whether the broker drops a record that is released after this delivery. `None` if the limit is unknown.
+    pub fn is_last_delivery(&mut self, delivery_count: i16) -> Option<bool> {
+        if delivery_count < DELIVERY_LIMIT_MIN {
+            return Some(false);
+        }
+        let limit: i16 = self.configs()?.get(DELIVERY_LIMIT)?.parse().ok()?;
+        Some(delivery_count >= limit)
+    }
+
+    /// Describes the release of a record, as in `released after delivery 2: WHY`.
+    pub fn describe_release(&mut self, delivery_count: i16, why: &str) -> String {
+        match self.is_last_delivery(delivery_count) {
+            Some(false) => format!("released after delivery {delivery_count}: {why}"),
+            Some(true) => format!("dropped after delivery {delivery_count}: {why}{}", self.destination()),
+            None => format!("released after delivery {delivery_count}, or dropped if that was its last: {why}"),
+        }
+    }
+
+    /// Describes the rejection of a record.
+    pub fn describe_rejection(&mut self, why: &str) -> String {
+        format!("rejected and dropped: {why}{}", self.destination())
+    }
+
+    /// Whether the partition has stopped for this record: it holds the start offset back, more records wait, and nine
+    /// tenths of those that the broker can deliver beyond it are complete. An outage does not look like that.
+    pub fn is_blocked_by(&mut self, topic: &str, record: RecordId) -> bool {
+        let locks = self.configs().and_then(|configs| configs.get(RECORD_LOCKS)?.parse::<i64>().ok());
+        let locks = locks.unwrap_or(RECORD_LOCKS_DEFAULT);
+        match self.progress_beyond(topic, record) {
+            Ok(progress) => progress.is_some_and(|(offsets, complete)| offsets > locks && complete * 10 >= locks * 9),
+            Err(failure) => {
+                tracing::debug!("cannot look up the progress of group {}: {failure}", self.name);
+                false
+            }
+        }
+    }
+
+    /// The number of offsets from `record` to the end of its partition, and how many of them are complete. `None`
+    /// unless the record is at the start offset.
+    fn progress_beyond(&mut self, topic: &str, record: RecordId) -> Result<Option<(i64, i64)>, Failure> {
+        let partition = (topic.to_owned(), record.acquisition.partition.1);
+        self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
+        self.kafka.refresh(&[topic])?;
+        // The lag is read last, so records that arrive meanwhile do not count as complete.
+        let ends = self.kafka.list_offsets(std::slice::from_ref(&partition), LATEST)?;
+        let state = self.kafka.share_offsets_of(&self.name)?;
+        let is_first = state.start_offsets.get(&partition).is_some_and(|start| start.offset == record.offset);
+        Ok(match (ends.get(&partition), state.lags.get(&partition)) {
+            (Some(Ok((end, _))), Some(lag)) if is_first => Some((end - record.offset, end - record.offset - lag)),
+            _ => None,
+        })
+    }
+
+    /// Where a dropped record goes, as the end of a message.
+    fn destination(&mut self) -> String {
+        match self.configs().map(|configs| configs.get(DEAD_LETTER_TOPIC)) {
+            Some(Some(topic)) => format!("; its dead letter goes to {topic}"),
+            Some(None) => "; the group has no dead-letter topic".to_owned(),
+            None => String::new(),
+        }
+    }
+
+    fn configs(&mut self) -> Option<&Configs> {
+        if self.read_at.is_none_or(|at| at.elapsed() >= CONFIGS_AGE_MAX) {
+            self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
+            match Configs::read(&mut self.kafka, ResourceKind::Group, &self.name) {
+                Ok(configs) => self.configs = Some(configs),
+                Err(failure) => tracing::debug!("cannot read the configs: {failure}"),
+            }
+            self.read_at = Some(Instant::now());
+        }
+        self.configs.as_ref()
+    }
+
+    fn find_dead_letter_problem(&mut self) -> Result<Option<String>, Failure> {
+        let (kafka, group) = (&mut self.kafka, self.name.as_str());
+        let configs = Configs::read(kafka, ResourceKind::Group, group)?;
+        let Some(topic) = configs.get(DEAD_LETTER_TOPIC) else {
+            return Ok(Some(format!(
+                "group {group} has no dead-letter topic, so records that are rejected or use up their delivery \
+                 attempts are dropped; name one in the group config {DEAD_LETTER_TOPIC}"
+            )));
+        };
+        let problem = match Configs::read(kafka, ResourceKind::Topic, topic) {
+            Ok(found) if !found.is_true(DEAD_LETTERS_ENABLE) => {
+                format!("run `kq config set topic {topic} {DEAD_LETTERS_ENABLE}=true`")
+            }
+            Ok(found) if found.is_compacted() => format!("run `kq config set topic {topic} cleanup.policy=delete`"),
+            Ok(_) => return Ok(None),
+            Err(failure) if failure.code != ErrorCode::UnknownTopicOrPartition.name() => return Err(failure),
+            Err(_) if creates_dead_letter_topics(kafka)? => return Ok(None),
+            Err(_) => format!("run `kq topic create {topic} -c {DEAD_LETTERS_ENABLE}=true`"),
+        };
+        Ok(Some(format!(
+            "the dead-letter topic of group {group} is not usable, so a failed record will stop its partition; {problem}"
+        )))
+    }
+}
+
+fn creates_dead_letter_topics(kafka: &mut Kafka) -> Result<bool, Failure> {
+    kafka.refresh::<&str>(&[])?;
+    let Some(broker) = kafka.cluster.brokers.keys().next().map(ToString::to_string) else { return Ok(false) };
+    Ok(Configs::read(kafka, ResourceKind::Broker, &broker)?.is_true(AUTO_CREATE))
+}
