@@ -3,37 +3,57 @@
 use crate::group::{command, run, run_with_stdin};
 use crate::queue::{BEYOND_LOCK, broker, fill, wait_until};
 use crate::receiver::{Receiver, Request};
-use crate::transcript::check_without_broker;
+use crate::transcript::{check_without_broker, scratch};
 use expect_test::expect;
 use ring::hmac;
 use rustix::process::{Pid, Signal, kill_process};
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::server::WebPkiClientVerifier;
+use rustls::{RootCertStore, ServerConfig};
 use std::collections::BTreeSet;
-use std::io::Read;
-use std::process::{Child, Stdio};
+use std::path::PathBuf;
+use std::process::{Child, Command};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::SeqCst};
 use std::thread::sleep;
 use std::time::Duration;
 
 const KEY: &str = "a key for tests";
 
 /// A running `kq push` whose group is named after its topic. It is killed when dropped.
-struct Push(Child);
+struct Push(Child, PathBuf);
 
 impl Push {
     fn start(topic: &str, receiver: &Receiver, flags: &str) -> Push {
+        Push::spawn(&mut Push::command(topic, receiver, flags))
+    }
+
+    fn command(topic: &str, receiver: &Receiver, flags: &str) -> Command {
         let url = receiver.url();
         let line = format!("push -t {topic} -g {topic} --url {url} --from-beginning --max-backoff 40ms {flags}");
-        Push(command(broker(), &line).env("KEY", KEY).stderr(Stdio::piped()).spawn().expect("run kq"))
+        command(broker(), &line)
+    }
+
+    fn spawn(command: &mut Command) -> Push {
+        static STARTED: AtomicUsize = AtomicUsize::new(0);
+        let path = file(&format!("stderr-{}", STARTED.fetch_add(1, SeqCst)), b"");
+        let stderr = std::fs::File::create(&path).expect("create a file for stderr");
+        Push(command.env("KEY", KEY).stderr(stderr).spawn().expect("run kq"), path)
+    }
+
+    fn stderr(&self) -> String {
+        std::fs::read_to_string(&self.1).expect("read stderr")
+    }
+
+    fn wait_for(&self, message: &str) {
+        wait_until(&format!("kq push prints `{message}`"), &mut || self.stderr().contains(message));
     }
 
     /// Sends SIGTERM, expects exit code 0, and returns stderr.
     fn stop(mut self) -> String {
         kill_process(Pid::from_child(&self.0), Signal::TERM).expect("send SIGTERM");
-        let mut stderr = String::new();
-        self.0.stderr.take().expect("piped stderr").read_to_string(&mut stderr).expect("read stderr");
-        assert!(self.0.wait().expect("wait for kq").success(), "{stderr}");
-        stderr
+        assert!(self.0.wait().expect("wait for kq").success(), "{}", self.stderr());
+        self.stderr()
     }
 
     /// Resident memory that is not backed by a file, in KiB.
@@ -49,6 +69,13 @@ impl Drop for Push {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+fn file(name: &str, content: &[u8]) -> PathBuf {
+    std::fs::create_dir_all(scratch("push-files")).expect("create a directory");
+    let path = scratch("push-files").join(name);
+    std::fs::write(&path, content).expect("write a file");
+    path
 }
 
 /// The number of distinct bodies that the receiver has accepted.
@@ -151,6 +178,107 @@ fn refused_and_always_failing_records_of_a_batch_become_dead_letters() {
     assert_eq!(batch_sizes().into_iter().max(), Some(10));
     assert!(push.stop().ends_with("Delivered 198 records and rejected 2\n"));
     assert_drained("mixed");
+}
+
+/// A receiver that answers every request with the current status.
+fn switchable_receiver(first: u16) -> (Receiver, Arc<AtomicU16>) {
+    let status = Arc::new(AtomicU16::new(first));
+    let current = Arc::clone(&status);
+    (Receiver::start(move |_| current.load(SeqCst)), status)
+}
+
+fn assert_first_deliveries(receiver: &Receiver) {
+    assert!(receiver.answered(200).iter().all(|request| request.headers["kq-delivery-count"] == "1"));
+}
+
+#[test]
+fn a_status_that_every_record_gets_uses_no_attempt() {
+    fill("misrouted", 1, 20);
+    let (receiver, status) = switchable_receiver(401);
+    let push = Push::start("misrouted", &receiver, "--max-hold 10ms");
+    push.wait_for("no attempts are used: the receiver answered 401 Unauthorized (check the credentials");
+    for next in [403, 404, 405, 408, 421, 425, 500, 400, 413] {
+        status.store(next, SeqCst);
+        wait_until("the status was seen repeatedly", &mut || receiver.answered(next).len() >= 4);
+    }
+    status.store(200, SeqCst);
+    wait_until("all records have arrived", &mut || delivered(&receiver) == 20);
+    let stderr = push.stop();
+    assert!(stderr.contains("group misrouted has no dead-letter topic"), "{stderr}");
+    assert!(stderr.ends_with("Delivery has resumed\nDelivered 20 records and rejected 0\n"), "{stderr}");
+    assert_first_deliveries(&receiver);
+}
+
+#[test]
+fn restarts_during_an_outage_use_no_attempt() {
+    fill("restarted", 1, 10);
+    run(broker(), "config set group restarted share.delivery.count.limit=2");
+    let (receiver, status) = switchable_receiver(404);
+    for is_killed in [false, true, false, true] {
+        let push = Push::start("restarted", &receiver, "");
+        push.wait_for("delivery is paused");
+        if !is_killed {
+            push.stop();
+        }
+    }
+    status.store(200, SeqCst);
+    let push = Push::start("restarted", &receiver, "");
+    wait_until("all records have arrived", &mut || delivered(&receiver) == 10);
+    push.stop();
+    assert_first_deliveries(&receiver);
+}
+
+#[test]
+fn a_demand_for_a_client_certificate_in_tls_13_pauses_delivery() {
+    let identity = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let mut roots = RootCertStore::empty();
+    roots.add(identity.cert.der().clone()).unwrap();
+    let demands = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build().unwrap();
+    let [strict, repaired] = [demands, WebPkiClientVerifier::no_client_auth()].map(|verifier| {
+        let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
+        let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
+        let builder = builder.with_protocol_versions(&[&rustls::version::TLS13]).unwrap();
+        builder
+            .with_client_cert_verifier(verifier)
+            .with_single_cert(vec![identity.cert.der().clone()], key.into())
+            .unwrap()
+    });
+    fill("guarded", 1, 1);
+    let receiver = Receiver::start(|_| 200);
+    receiver.set_tls(strict);
+    let trusted = file("receiver.pem", identity.cert.pem().as_bytes());
+    let push = Push::spawn(Push::command("guarded", &receiver, "--max-hold 10ms").env("SSL_CERT_FILE", trusted));
+    push.wait_for("delivery is paused");
+    receiver.set_tls(repaired);
+    wait_until("the record has arrived", &mut || delivered(&receiver) == 1);
+    let stderr = push.stop();
+    assert!(stderr.contains("CertificateRequired"), "{stderr}");
+    assert_first_deliveries(&receiver);
+}
+
+#[test]
+fn an_option_names_the_statuses_that_reject() {
+    fill("picky", 1, 10);
+    let receiver = Receiver::start(|request| if request.body == "2" { 404 } else { 200 });
+    let push = Push::start("picky", &receiver, "--reject-status 404,422");
+    push.wait_for(
+        "picky-0 at offset 2 rejected and dropped: the receiver answered 404 Not Found; the group has no dead-letter topic",
+    );
+    wait_until("the other records have arrived", &mut || delivered(&receiver) == 9);
+    assert!(push.stop().ends_with("Delivered 9 records and rejected 1\n"));
+}
+
+#[test]
+fn a_record_that_blocks_its_partition_uses_up_its_attempts() {
+    fill("blocked", 1, 120);
+    run(broker(), "config set group blocked share.delivery.count.limit=2 share.partition.max.record.locks=100");
+    let receiver = Receiver::start(|request| if request.body == "0" { 403 } else { 200 });
+    let push = Push::start("blocked", &receiver, "--max-hold 100ms");
+    wait_until("the other records have arrived", &mut || delivered(&receiver) == 119);
+    let stderr = push.stop();
+    assert!(stderr.contains("blocked-0 at offset 0 released after delivery 1"), "{stderr}");
+    assert!(stderr.contains("blocked-0 at offset 0 dropped after delivery 2"), "{stderr}");
 }
 
 #[test]

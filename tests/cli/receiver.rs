@@ -1,5 +1,6 @@
 //! An HTTP server on the loopback address that `kq push` delivers to. It can be stopped and started again.
 
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -23,6 +24,7 @@ struct Shared {
     in_flight: AtomicUsize,
     in_flight_max: AtomicUsize,
     is_stopped: AtomicBool,
+    tls: Mutex<Option<Arc<ServerConfig>>>,
 }
 
 pub struct Receiver {
@@ -39,6 +41,7 @@ impl Receiver {
             in_flight: AtomicUsize::new(0),
             in_flight_max: AtomicUsize::new(0),
             is_stopped: AtomicBool::new(false),
+            tls: Mutex::default(),
         });
         let mut receiver = Receiver { address: ([127, 0, 0, 1], 0).into(), shared, acceptor: None };
         receiver.listen();
@@ -54,7 +57,7 @@ impl Receiver {
         self.acceptor = Some(std::thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok).take_while(|_| !shared.is_stopped.load(SeqCst)) {
                 let shared = Arc::clone(&shared);
-                std::thread::spawn(move || serve(&shared, &stream));
+                std::thread::spawn(move || accept(&shared, &stream));
             }
         }));
     }
@@ -67,7 +70,13 @@ impl Receiver {
     }
 
     pub fn url(&self) -> String {
-        format!("http://{}/in", self.address)
+        let scheme = if self.shared.tls.lock().unwrap().is_some() { "https" } else { "http" };
+        format!("{scheme}://{}/in", self.address)
+    }
+
+    /// Serves new connections with TLS.
+    pub fn set_tls(&self, config: ServerConfig) {
+        *self.shared.tls.lock().unwrap() = Some(Arc::new(config));
     }
 
     /// The requests that were answered with `status`.
@@ -85,7 +94,15 @@ impl Receiver {
     }
 }
 
-fn serve(shared: &Shared, mut stream: &TcpStream) -> io::Result<()> {
+fn accept(shared: &Shared, mut stream: &TcpStream) -> io::Result<()> {
+    let tls = shared.tls.lock().unwrap().clone();
+    let Some(config) = tls else { return serve(shared, stream) };
+    serve(shared, StreamOwned::new(ServerConnection::new(config).map_err(io::Error::other)?, stream))?;
+    // Closing with unread data would reset the connection before the client has read an alert.
+    io::copy(&mut stream, &mut io::sink()).map(drop)
+}
+
+fn serve(shared: &Shared, stream: impl Read + Write) -> io::Result<()> {
     let mut reader = BufReader::new(stream);
     loop {
         let head: Vec<String> =
@@ -105,6 +122,7 @@ fn serve(shared: &Shared, mut stream: &TcpStream) -> io::Result<()> {
         shared.in_flight.fetch_sub(1, SeqCst);
         shared.answered.lock().unwrap().push((request, status));
         let response = format!("HTTP/1.1 {status} Status\r\nlocation: /elsewhere\r\ncontent-length: 0\r\n\r\n");
-        stream.write_all(response.as_bytes())?;
+        reader.get_mut().write_all(response.as_bytes())?;
+        reader.get_mut().flush()?;
     }
 }

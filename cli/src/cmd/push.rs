@@ -1,7 +1,7 @@
 //! `kq push`: delivers the records of a topic to an HTTP receiver.
 
 use crate::args::{ConnectArgs, VerbosityArgs};
-use crate::client::share::{Attempts, ShareConsumer, prepare_group};
+use crate::client::share::{Attempts, ShareConsumer, ShareGroup, prepare_group};
 use crate::cmd::Ctx;
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -16,10 +16,11 @@ use std::time::Duration;
 /// Deliver each record of a topic as an HTTP POST, as a member of a share group
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "2xx accepts a record. 408, 429, 5xx, redirects and timeouts are retried with backoff while the \
-         record stays locked. Any other 4xx rejects it, and so does failing again and again while other records \
-         succeed. A rejected record is dropped unless the group has errors.deadletterqueue.topic.name. Delivery is at \
-         least once, in no particular order. Instances with the same group share the work.\n\n\
+    after_help = "2xx accepts a record. A status in --reject-status rejects it once the receiver has accepted a later \
+         record, and so does a 500 or a timeout that repeats while other records succeed. A rejected record is dropped \
+         unless the group has errors.deadletterqueue.topic.name. Other failures, such as 401, 404, 503 or a TLS error, \
+         pause delivery and use no delivery attempts. Delivery is at least once, in no particular order. \
+         Instances with the same group share the work.\n\n\
          The body is the record's value. The headers are Kq-Topic, Kq-Partition, Kq-Offset, Kq-Timestamp, \
          Kq-Delivery-Count, and, percent-encoded, Kq-Key and Kq-Headers.\n\n\
          Examples:\n  kq push -t orders -g hooks --url http://127.0.0.1:8080/orders\n  \
@@ -62,8 +63,20 @@ pub struct Args {
     /// Longest pause between retries, unless Retry-After asks for more
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
     max_backoff: Duration,
-    /// Release a record that has been failing for this long, which uses one of its delivery attempts. Time during
-    /// which the receiver is unreachable or answers 429, 502 or 503 does not count
+    /// Statuses that reject a record, unless the response has Retry-After
+    #[arg(
+        long,
+        value_name = "STATUS,...",
+        value_delimiter = ',',
+        default_value = "400,409,413,415,422,431",
+        value_parser = clap::value_parser!(u16).range(400..=599)
+    )]
+    reject_status: Vec<u16>,
+    /// Reject a record at the first such status. A receiver that returns it for every request then empties the queue
+    #[arg(long)]
+    reject_immediately: bool,
+    /// Release a record that has been failing for this long and blocks its partition while later records are
+    /// complete. This uses one of its delivery attempts
     #[arg(long, value_name = "TIME", default_value = "2h", value_parser = positive_duration)]
     max_hold: Duration,
     #[command(flatten)]
@@ -89,20 +102,25 @@ fn positive_duration(text: &str) -> Result<Duration, String> {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let headers = push::extra_headers(&args.header, args.header_file.as_deref())?;
     let key = push::signing_key(args.hmac_file.as_deref(), args.hmac_env.as_deref())?;
-    let endpoint = Endpoint::new(&args.url, headers, key, args.request_timeout)?;
+    let endpoint = Endpoint::new(&args.url, headers, key, args.request_timeout, args.reject_status.clone())?;
     let limits = Limits {
         in_flight_max: args.max_in_flight.into(),
         batch: args.batch.map(usize::from),
         backoff_max: args.max_backoff,
         hold_max: args.max_hold,
+        rejects_immediately: args.reject_immediately,
     };
     let mut kafka = ctx.kafka(ui, &args.connect, None)?;
     kafka.require_topics(&[&args.topic])?;
     prepare_group(&mut kafka, ui, &args.group, args.from_beginning)?;
+    let mut group = ShareGroup::new(kafka.settings(), &args.group);
+    if let Some(warning) = group.dead_letter_warning() {
+        ui.warn(warning);
+    }
     let stop = stop_flag()?;
     let consumer = ShareConsumer::join(kafka.settings(), &args.group, &args.topic, Attempts::OnlyReleases, &stop)?;
     drop(kafka);
     ui.note(format!("Pushing {} to {} as a member of {}", args.topic, endpoint.origin(), args.group));
-    let result = push::run(ui, &consumer, &endpoint, &args.topic, limits, &stop);
+    let result = push::run(ui, &consumer, group, &endpoint, &args.topic, limits, &stop);
     result.and(consumer.close(ui))
 }

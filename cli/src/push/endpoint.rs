@@ -6,7 +6,10 @@ use super::message::Message;
 use crate::output::failure::Failure;
 use crate::password;
 use crate::time::now_ms;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
 use jiff::fmt::rfc2822::DateTimeParser;
+use jiff::tz::Offset;
 use kq::config::security::Secret;
 use kq::config::text::Legacy;
 use reqwest::Url;
@@ -22,6 +25,8 @@ use std::time::Duration;
 
 /// A longer `Retry-After` is shortened to this, so that one wrong response cannot stop delivery for days.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(15 * 60);
+/// The forms of RFC 850 and of `asctime`, which a recipient must also accept (RFC 9110, section 5.6.7).
+const OBSOLETE_DATE_FORMATS: [&str; 2] = ["%A, %d-%b-%y %H:%M:%S GMT", "%a %b %e %H:%M:%S %Y"];
 /// A response body is read and discarded so that its connection can be reused. A longer one closes the connection.
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 const HEADER_FILE_BYTES_MAX: u64 = 64 << 10;
@@ -31,12 +36,14 @@ const RESERVED_HEADERS: [&str; 2] = ["content-length", "transfer-encoding"];
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
     Accepted,
-    /// The receiver will never accept this request.
+    /// A status that rejects records. A receiver that is set up wrongly may return it for every request.
     Refused,
     /// An error or a timeout, caused by either the request or the receiver.
     Failed,
-    /// The receiver cannot take requests now, whatever they contain.
+    /// A status that concerns the credentials, the URL or the receiver's state.
     Unavailable,
+    /// There is no connection or TLS has failed, so the receiver has not seen the request.
+    Unreachable,
 }
 
 pub struct Response {
@@ -53,12 +60,19 @@ pub struct Endpoint {
     headers: HeaderMap,
     key: Option<hmac::Key>,
     timeout: Duration,
+    reject_statuses: Vec<u16>,
 }
 
 impl Endpoint {
     /// # Errors
     /// The URL is invalid, or the system's CA certificates cannot be loaded.
-    pub fn new(url: &Secret, headers: HeaderMap, key: Option<hmac::Key>, timeout: Duration) -> Result<Self, Failure> {
+    pub fn new(
+        url: &Secret,
+        headers: HeaderMap,
+        key: Option<hmac::Key>,
+        timeout: Duration,
+        reject_statuses: Vec<u16>,
+    ) -> Result<Self, Failure> {
         let expected = "--url: expected an http:// or https:// URL";
         let url = Url::parse(url.expose()).map_err(|error| Failure::usage(expected).because(error))?;
         if !matches!(url.scheme(), "http" | "https") {
@@ -80,7 +94,7 @@ impl Endpoint {
                 .because(root_cause(error))
                 .hint("install the system's CA certificates, or name a PEM file in SSL_CERT_FILE")
         })?;
-        Ok(Endpoint { client, url, headers, key, timeout })
+        Ok(Endpoint { client, url, headers, key, timeout, reject_statuses })
     }
 
     /// The scheme, host and port.
@@ -108,13 +122,16 @@ impl Endpoint {
                 let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
                 let retry_after = retry_after.and_then(|text| parse_retry_after(text, now_ms()));
                 let _ = std::io::copy(&mut response.take(RESPONSE_BYTES_MAX), &mut std::io::sink());
-                let note = if status.is_redirection() { "; redirects are not followed, so correct --url" } else { "" };
-                let description = format!("the receiver answered {status}{note}");
-                Response { outcome: classify(status.as_u16()), retry_after, description }
+                let outcome = classify(status.as_u16(), retry_after.is_some(), &self.reject_statuses);
+                let advice = if outcome == Outcome::Unavailable { advice(status.as_u16()) } else { "" };
+                Response { outcome, retry_after, description: format!("the receiver answered {status}{advice}") }
             }
             Err(error) => {
-                let outcome = if error.is_connect() { Outcome::Unavailable } else { Outcome::Failed };
-                let description = format!("no response from {}: {}", self.origin(), root_cause(error));
+                // In TLS 1.3, a server refuses a client only after the client's handshake has ended.
+                let is_tls = is_tls_error(&error);
+                let outcome = if is_tls || error.is_connect() { Outcome::Unreachable } else { Outcome::Failed };
+                let what = if is_tls { "TLS failed with" } else { "no response from" };
+                let description = format!("{what} {}: {}", self.origin(), root_cause(error));
                 Response { outcome, retry_after: None, description }
             }
         }
@@ -186,13 +203,23 @@ fn signature(key: &hmac::Key, unix_seconds: i64, headers: &[(String, String)], b
     format!("t={unix_seconds},v1={}", digits.concat())
 }
 
-fn classify(status: u16) -> Outcome {
+/// `Retry-After` marks any failure as temporary (RFC 9110, section 15.5.14).
+fn classify(status: u16, has_retry_after: bool, reject_statuses: &[u16]) -> Outcome {
     match status {
         200..=299 => Outcome::Accepted,
-        // A redirect means that the URL is wrong, which is no reason to give up a record.
-        300..=399 | 429 | 502 | 503 => Outcome::Unavailable,
-        400..=407 | 409..=428 | 430..=499 => Outcome::Refused,
+        _ if has_retry_after => Outcome::Unavailable,
+        _ if reject_statuses.contains(&status) => Outcome::Refused,
+        300..=499 | 501..=503 | 505 | 507 | 511 => Outcome::Unavailable,
         _ => Outcome::Failed,
+    }
+}
+
+fn advice(status: u16) -> &'static str {
+    match status {
+        300..=399 => " (redirects are not followed, so correct --url)",
+        401 | 403 | 407 | 511 => " (check the credentials; kq reads them at start)",
+        404 | 405 | 410 | 501 => " (check --url)",
+        _ => "",
     }
 }
 
@@ -201,10 +228,26 @@ fn parse_retry_after(text: &str, now_ms: i64) -> Option<Duration> {
     let delay = if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         Duration::from_secs(text.parse().unwrap_or(u64::MAX))
     } else {
-        let at_ms = DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond();
+        let at_ms = parse_http_date(text)?.as_millisecond();
         Duration::from_millis(u64::try_from(at_ms.saturating_sub(now_ms)).unwrap_or(0))
     };
     Some(delay.min(RETRY_AFTER_MAX))
+}
+
+fn parse_http_date(text: &str) -> Option<Timestamp> {
+    DateTimeParser::new().parse_timestamp(text).ok().or_else(|| {
+        let time = OBSOLETE_DATE_FORMATS.iter().find_map(|format| DateTime::strptime(format, text).ok())?;
+        Offset::UTC.to_timestamp(time).ok()
+    })
+}
+
+fn is_tls_error(error: &(dyn Error + 'static)) -> bool {
+    // The source of an `io::Error` is not the error that it wraps, but that one's source.
+    let cause = match error.downcast_ref::<std::io::Error>() {
+        Some(error) => error.get_ref().map(|wrapped| wrapped as &(dyn Error + 'static)),
+        None => error.source(),
+    };
+    error.is::<rustls::Error>() || cause.is_some_and(is_tls_error)
 }
 
 fn root_cause(error: reqwest::Error) -> String {
@@ -222,9 +265,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_client_error_refuses_a_record() {
-        let outcomes = [204, 307, 400, 408, 429, 431, 500, 503].map(classify);
-        assert_eq!(outcomes, [Accepted, Unavailable, Refused, Failed, Unavailable, Refused, Failed, Unavailable]);
+    fn only_the_named_statuses_refuse_a_record() {
+        let outcome = |status| classify(status, false, &[413, 422]);
+        assert_eq!([204, 413, 422, 500, 504].map(outcome), [Accepted, Refused, Refused, Failed, Failed]);
+        for status in [307, 400, 401, 403, 404, 405, 407, 408, 410, 421, 425, 429, 501, 502, 503, 507, 511] {
+            assert_eq!(outcome(status), Unavailable, "{status}");
+        }
+        assert_eq!([200, 413, 500].map(|status| classify(status, true, &[413])), [Accepted, Unavailable, Unavailable]);
+    }
+
+    #[test]
+    fn a_tls_error_is_found_within_io_errors() {
+        let alert = rustls::Error::AlertReceived(rustls::AlertDescription::CertificateRequired);
+        assert!(is_tls_error(&std::io::Error::other(std::io::Error::other(alert))));
+        assert!(!is_tls_error(&std::io::Error::other("connection reset")));
     }
 
     #[test]
@@ -234,6 +288,10 @@ mod tests {
             ("99999999999999999999999", Some(900)),
             ("Thu, 01 Jan 1970 00:02:00 GMT", Some(60)),
             ("Thu, 01 Jan 1970 00:00:01 GMT", Some(0)),
+            ("Thursday, 01-Jan-70 00:03:00 GMT", Some(120)),
+            ("Thu Jan  1 00:04:00 1970", Some(180)),
+            ("Sunday, 27-Dec-26 00:00:00 GMT", Some(900)),
+            ("Sun Dec 27 00:00:00 2026", Some(900)),
             ("-1", None),
             ("", None),
         ] {

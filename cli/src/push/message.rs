@@ -6,6 +6,7 @@ use crate::client::share::{RecordId, ShareRecord};
 #[derive(Default)]
 pub struct Message {
     pub id: RecordId,
+    pub delivery_count: i16,
     /// Lower-case HTTP header names and their values, sorted by name.
     pub headers: Vec<(String, String)>,
     pub body: Vec<u8>,
@@ -14,7 +15,7 @@ pub struct Message {
 impl Message {
     /// A record for a batch is one line of JSON. Otherwise the body is the value, and the rest is in headers.
     pub fn new(record: &ShareRecord<'_>, is_batch: bool) -> Message {
-        let mut message = Message { id: record.id, ..Message::default() };
+        let mut message = Message { id: record.id, delivery_count: record.delivery_count, ..Message::default() };
         if is_batch {
             // Only deserializers can fail, and this format has none.
             let _ = Output::Json.write(&record.data, &mut message.body);

@@ -6,13 +6,14 @@
 
 mod concurrency;
 mod endpoint;
+mod history;
 mod message;
 mod scheduler;
 
 pub use endpoint::{Endpoint, extra_headers, signing_key};
 pub use scheduler::Limits;
 
-use crate::client::share::{AcknowledgeType, RecordId, ShareConsumer};
+use crate::client::share::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use endpoint::{Outcome, Response};
@@ -34,13 +35,15 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 pub fn run(
     ui: &Ui,
     consumer: &ShareConsumer,
+    group: ShareGroup,
     endpoint: &Endpoint,
     topic: &str,
     limits: Limits,
     stop: &AtomicBool,
 ) -> Result<(), Failure> {
     let scheduler = Scheduler::new(limits, Instant::now());
-    let mut pusher = Pusher { ui, consumer, topic, scheduler, accepted: 0, rejected: 0, warned_at: None };
+    let mut pusher =
+        Pusher { ui, consumer, group, topic, scheduler, accepted: 0, rejected: 0, warned_at: None, is_paused: false };
     let is_batch = limits.batch.is_some();
     let (sender, responses) = channel::<(Request, Response, Instant)>();
     let result = std::thread::scope(|scope| -> Result<(), Failure> {
@@ -61,7 +64,7 @@ pub fn run(
             }
             let timeout = pusher.scheduler.next_start(now).map_or(POLL_TIMEOUT, |at| (at - now).min(POLL_TIMEOUT));
             consumer.poll(ui, pusher.scheduler.wanted(), timeout, &mut |record| {
-                pusher.scheduler.add(Message::new(&record, is_batch));
+                pusher.add(&record, is_batch);
                 Ok(())
             })?;
         }
@@ -76,41 +79,72 @@ pub fn run(
 struct Pusher<'a> {
     ui: &'a Ui,
     consumer: &'a ShareConsumer,
+    group: ShareGroup,
     topic: &'a str,
     scheduler: Scheduler,
     accepted: usize,
     rejected: usize,
     warned_at: Option<Instant>,
+    /// Whether a pause was reported, and its end was not.
+    is_paused: bool,
 }
 
 impl Pusher<'_> {
+    fn add(&mut self, record: &ShareRecord<'_>, is_batch: bool) {
+        if self.group.is_last_delivery(record.delivery_count) == Some(true) {
+            self.ui.warn(format!(
+                "{}{} is in its last delivery attempt; Apache Kafka drops such a record if kq push stops too early",
+                self.topic, record.id
+            ));
+        }
+        self.scheduler.add(Message::new(record, is_batch));
+    }
+
     /// Acknowledges the records of a finished request, unless it is retried.
     fn finish(&mut self, request: Request, response: &Response, now: Instant) {
         let ids: Vec<RecordId> = request.messages.iter().map(|message| message.id).collect();
-        let Some(first) = ids.first() else { return };
-        let report = |action: &str| format!("{}{first} {action}: {}", self.topic, response.description);
-        let Some(kind) = self.scheduler.finish(request, response, now) else {
-            if self.warned_at.is_none_or(|at| now >= at + WARNING_INTERVAL) {
-                self.warned_at = Some(now);
-                self.ui.warn(report("will be retried"));
-            } else {
-                tracing::debug!("{}", report("will be retried"));
-            }
-            return;
-        };
+        let Some(&Message { id: first, delivery_count, .. }) = request.messages.first() else { return };
+        let result = self.scheduler.finish(request, response, now, &mut |id| self.group.is_blocked_by(self.topic, id));
+        let Some(kind) = result else { return self.report_retry(first, response, now) };
         self.consumer.acknowledge(&ids, kind);
-        match kind {
-            AcknowledgeType::Accept => self.accepted += ids.len(),
+        let why = &response.description;
+        let action = match kind {
+            AcknowledgeType::Accept => {
+                self.accepted += ids.len();
+                if std::mem::take(&mut self.is_paused) {
+                    self.ui.note("Delivery has resumed");
+                }
+                return;
+            }
             AcknowledgeType::Reject => {
                 self.rejected += ids.len();
                 let is_refused = response.outcome == Outcome::Refused;
-                self.ui.warn(report(if is_refused {
-                    "rejected"
-                } else {
-                    "rejected, since only this record keeps failing"
-                }));
+                let evidence = if is_refused { "" } else { "it keeps failing while others succeed: " };
+                self.group.describe_rejection(&format!("{evidence}{why}"))
             }
-            _ => self.ui.warn(report("released after failing for --max-hold")),
+            _ => {
+                let why = format!("it has failed for --max-hold and blocks its partition: {why}");
+                self.group.describe_release(delivery_count, &why)
+            }
+        };
+        self.ui.warn(format!("{}{first} {action}", self.topic));
+    }
+
+    fn report_retry(&mut self, record: RecordId, response: &Response, now: Instant) {
+        let (topic, why, is_paused) = (self.topic, &response.description, self.scheduler.is_paused());
+        let paused = format!("delivery is paused at {topic}{record}, and no attempts are used: {why}");
+        let message = match (is_paused, response.outcome == Outcome::Refused) {
+            (true, true) => format!("{paused} to every record; if they are all invalid, use --reject-immediately"),
+            (true, false) => paused,
+            (false, true) => format!("{topic}{record} is kept until the receiver accepts another record: {why}"),
+            (false, false) => format!("{topic}{record} will be retried: {why}"),
+        };
+        if (is_paused && !self.is_paused) || self.warned_at.is_none_or(|at| now >= at + WARNING_INTERVAL) {
+            self.warned_at = Some(now);
+            self.is_paused |= is_paused;
+            self.ui.warn(message);
+        } else {
+            tracing::debug!("{message}");
         }
     }
 }
