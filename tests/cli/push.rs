@@ -282,6 +282,23 @@ fn a_record_that_blocks_its_partition_uses_up_its_attempts() {
 }
 
 #[test]
+fn a_large_batch_is_not_downloaded_for_every_few_records() {
+    const RECORDS: usize = 1000;
+    run(broker(), "topic create bulky -p 1 --wait -q");
+    let lines: Vec<String> = (0..RECORDS).map(|number| format!("{number:0900}\n")).collect();
+    let produce = "console-producer -t bulky -q --batch-size 1000000 -X linger.ms=10000";
+    run_with_stdin(broker(), produce, &lines.concat());
+    let receiver = Receiver::start(|_| 200);
+    let push = Push::start("bulky", &receiver, "-vv");
+    wait_until("all records have arrived", &mut || delivered(&receiver) == RECORDS);
+    let stderr = push.stop();
+    let size = |line: &str| line.split_once("-> ShareFetch v2, ")?.1.strip_suffix(" bytes")?.parse::<usize>().ok();
+    let downloads = stderr.lines().filter_map(size).sum::<usize>() / (RECORDS * 900);
+    // The first record tests the receiver.
+    assert_eq!(downloads, 2);
+}
+
+#[test]
 fn a_request_has_encoded_headers_and_a_signature() {
     run(broker(), "topic create signed -p 1 -c retention.ms=-1 --wait -q");
     let record = r#"{"key":"k\r\nX: é","value":"body","timestamp":5,"headers":[{"key":"a b","value":"1&2"}]}"#;

@@ -63,6 +63,7 @@ pub fn run(
                 })?;
             }
             let timeout = pusher.scheduler.next_start(now).map_or(POLL_TIMEOUT, |at| (at - now).min(POLL_TIMEOUT));
+            consumer.allow_whole_batches(pusher.scheduler.is_receiver_working());
             consumer.poll(ui, pusher.scheduler.wanted(), timeout, &mut |record| {
                 pusher.add(&record, is_batch);
                 Ok(())

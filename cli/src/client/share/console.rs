@@ -46,6 +46,7 @@ pub fn consume(
     let limit = options.max_messages.unwrap_or(u64::MAX);
     // A command may be slow, so its next record stays available to the other members.
     let records_max = if options.exec.is_some() { 1 } else { PRINT_RECORDS_MAX };
+    consumer.allow_whole_batches(options.exec.is_none() && options.max_messages.is_none());
     let mut printer = Printer { consumer, buffer: Vec::new(), records: Vec::new() };
     let mut active_at = Instant::now();
     while *processed < limit && !stop.load(Ordering::Relaxed) {

@@ -2,7 +2,7 @@
 //!
 //! One thread sends heartbeats and follows the metadata, and one thread per partition leader runs the share session.
 //! They renew the locks of unacknowledged records (KIP-1222), so the caller may block for any time. Records are
-//! acquired only on demand, in record-limit mode (KIP-1206).
+//! acquired only on demand, in record-limit mode (KIP-1206) unless the caller allows whole batches.
 
 pub mod console;
 mod group;
@@ -108,6 +108,11 @@ impl ShareConsumer {
             self.acknowledge_ranges(&mut skipped.into_iter().map(|range| (partition.id, range)));
         }
         Ok(())
+    }
+
+    /// Allows fetches to exceed the allowance by the rest of a large batch, which is then downloaded only once.
+    pub fn allow_whole_batches(&self, is_allowed: bool) {
+        self.shared.lock().allows_whole_batches = is_allowed;
     }
 
     /// Makes the current or the next [`ShareConsumer::poll`] return without waiting.

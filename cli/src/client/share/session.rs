@@ -21,7 +21,11 @@ use std::time::{Duration, Instant};
 
 const OPEN_EPOCH: i32 = 0;
 const CLOSE_EPOCH: i32 = -1;
+const ACQUIRE_MODE_BATCH_OPTIMIZED: i8 = 0;
 const ACQUIRE_MODE_RECORD_LIMIT: i8 = 1;
+/// A response has whole batches, so a batch that is acquired in parts is downloaded for each. Up to this size that is
+/// cheap, and lets the members share its records.
+const SHARED_BATCH_BYTES_MAX: usize = 32 << 10;
 /// How long acknowledgements wait for a fetch that can carry them.
 const ACKNOWLEDGE_LINGER: Duration = Duration::from_millis(5);
 /// The pause after a failure grows by this much each time. It also spaces the fetches from a leader without records
@@ -51,6 +55,8 @@ pub struct Session {
     partitions: BTreeSet<TopicIdPartition>,
     lock_duration: Duration,
     acquisitions: u64,
+    /// Whether the latest response with records had a batch above [`SHARED_BATCH_BYTES_MAX`].
+    has_large_batches: bool,
     /// Number of consecutive failures.
     failures: u32,
 }
@@ -65,6 +71,7 @@ impl Session {
             partitions: BTreeSet::new(),
             lock_duration: LOCK_DURATION_DEFAULT,
             acquisitions: 0,
+            has_large_batches: false,
             failures: 0,
         }
     }
@@ -145,6 +152,7 @@ impl Session {
     ) -> Result<(), Failure> {
         let shared = Arc::clone(&self.shared);
         let max_records = i32::try_from(allowance.records).unwrap_or(i32::MAX);
+        let takes_whole_batches = allowance.whole_batches && self.has_large_batches;
         let request = ShareFetchRequest {
             group_id: Some(shared.group.as_str().into()),
             member_id: Some(shared.member_id.as_str().into()),
@@ -154,7 +162,11 @@ impl Session {
             max_bytes: shared.limits.max_bytes.min(shared.limits.partition_max_bytes),
             max_records,
             batch_size: max_records,
-            share_acquire_mode: ACQUIRE_MODE_RECORD_LIMIT,
+            share_acquire_mode: if takes_whole_batches {
+                ACQUIRE_MODE_BATCH_OPTIMIZED
+            } else {
+                ACQUIRE_MODE_RECORD_LIMIT
+            },
             is_renew_ack: false,
             topics: fetch_topics(&assigned - &self.partitions, acknowledgements),
             forgotten_topics_data: forgotten_topics(&self.partitions - &assigned),
@@ -176,6 +188,11 @@ impl Session {
                 has_errors |= self.check_fetch_error(&mut state, partition, data);
                 has_records |= self.acquire(&mut state, partition, data, now);
             }
+        }
+        if has_records {
+            let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+            self.has_large_batches =
+                partitions.filter_map(|data| data.records.as_ref()).any(|records| has_large_batch(records.bytes()));
         }
         let others_have_records = state.leaders.iter().any(|(id, other)| *id != self.leader && other.has_records);
         self.failures = if has_errors { self.failures.saturating_add(1) } else { 0 };
@@ -340,6 +357,11 @@ impl Session {
     fn deadline(&self) -> Instant {
         Instant::now() + self.shared.settings.request_timeout
     }
+}
+
+fn has_large_batch(bytes: &[u8]) -> bool {
+    let mut batches = kq::record::batches(bytes).map_while(Result::ok);
+    batches.any(|(header, batch)| header.count > 1 && batch.len() > SHARED_BATCH_BYTES_MAX)
 }
 
 /// A consumer that keeps running receives the records again. One that is closing reports the failure.

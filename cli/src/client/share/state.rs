@@ -86,6 +86,8 @@ impl Shared {
 pub struct State {
     /// Number of records that the caller still allows, including those in `acquired` and in fetches in flight.
     pub wanted: usize,
+    /// Whether a fetch may exceed `wanted` to acquire the rest of a large batch.
+    pub allows_whole_batches: bool,
     /// Records that the caller has not seen yet.
     pub acquired: Vec<Acquisition>,
     /// Every broker that has led an assigned partition. Each has a session thread.
@@ -136,6 +138,7 @@ impl Leader {
 pub struct Allowance {
     pub records: usize,
     pub wait_ms_max: i32,
+    pub whole_batches: bool,
 }
 
 impl State {
@@ -161,7 +164,11 @@ impl State {
         } else {
             i32::MAX
         };
-        Some(Allowance { records: free.div_ceil(others().count() + 1), wait_ms_max })
+        Some(Allowance {
+            records: free.div_ceil(others().count() + 1),
+            wait_ms_max,
+            whole_batches: self.allows_whole_batches,
+        })
     }
 
     pub fn warn(&mut self, warning: String) {
