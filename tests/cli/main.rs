@@ -24,6 +24,7 @@ mod push;
 mod queue;
 mod rebalance;
 mod receiver;
+mod redrive;
 mod secure;
 mod server_scripts;
 mod share_group;

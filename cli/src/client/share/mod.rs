@@ -9,6 +9,7 @@ mod group;
 mod locks;
 mod membership;
 mod records;
+pub mod redrive;
 mod session;
 mod start;
 mod state;

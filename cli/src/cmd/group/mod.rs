@@ -6,6 +6,7 @@ mod delete_offsets;
 mod describe;
 mod lag;
 mod list;
+mod redrive;
 mod seek;
 
 use super::{Ctx, perform};
@@ -24,6 +25,7 @@ pub enum Verb {
     Delete(delete::Args),
     DeleteOffsets(delete_offsets::Args),
     Copy(copy::Args),
+    Redrive(redrive::Args),
 }
 
 impl Verb {
@@ -41,6 +43,7 @@ impl Verb {
                 perform("group.delete-offsets", args.common.settings(), |ui| delete_offsets::run(ui, ctx, &args))
             }
             Verb::Copy(args) => perform("group.copy", args.common.settings(), |ui| copy::run(ui, ctx, &args)),
+            Verb::Redrive(args) => perform("group.redrive", args.common.settings(), |ui| redrive::run(ui, ctx, &args)),
         }
     }
 }

@@ -1,0 +1,90 @@
+//! `kq group redrive`.
+
+use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::share::redrive::{Redrive, TopicSummary};
+use crate::cmd::Ctx;
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
+use serde_json::json;
+
+/// Send a share group's dead letters back to their topic
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "Each record is appended to its partition again, so every group that reads the topic receives it \
+         again, not only this one. It is read from the topic, or else from the dead letter's copy, which has no \
+         headers. The dead letters stay in their topic. The share group kq-redrive.GROUP stores the progress, so the \
+         next run, also after an interruption, sends only the rest. Run one redrive per group at a time.\n\n\
+         Examples:\n  kq group redrive workers --dry-run\n  kq group redrive workers -y"
+)]
+pub struct Args {
+    /// The share group that gave the records up
+    #[arg(value_name = "GROUP")]
+    group: String,
+    #[command(flatten)]
+    change: ChangeArgs,
+    #[command(flatten)]
+    pub common: CommonArgs,
+}
+
+struct Row {
+    topic: String,
+    summary: TopicSummary,
+    result: &'static str,
+}
+
+const COLUMNS: &[Column<Row>] = &[
+    Column::new("topic", "string: the topic that the records came from", |r| json!(r.topic)),
+    Column::new("records", "integer: records sent to it", |r| json!(r.summary.sent)),
+    Column::new("without_headers", "integer: those of them that were taken from the dead letter's copy", |r| {
+        json!(r.summary.without_headers)
+    }),
+    Column::new("duplicates", "integer: dead letters whose record was already sent", |r| json!(r.summary.duplicates)),
+    Column::new("lost", "integer: dead letters without a copy whose original is gone", |r| json!(r.summary.lost)),
+    Column::new("result", "string: sent, or planned (--dry-run)", |r| json!(r.result)),
+];
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(COLUMNS, &[]);
+    }
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    let redrive = Redrive::new(&mut kafka, &args.group)?;
+    let mut summaries = redrive.run(&mut kafka, true)?;
+    for (topic, summary) in &summaries {
+        warn(ui, topic, summary);
+    }
+    if summaries.is_empty() {
+        ui.note(format!("{} has no new dead letters of group {}", redrive.dead_letter_topic, args.group));
+    }
+    if !args.change.dry_run {
+        if !summaries.is_empty() {
+            let records: u64 = summaries.values().map(|summary| summary.sent).sum();
+            args.change.confirm(ui, &format!("send {records} record(s) from {} again?", redrive.dead_letter_topic))?;
+        }
+        summaries = redrive.run(&mut kafka, false)?;
+    }
+    let result = if args.change.dry_run { "planned" } else { "sent" };
+    let rows: Vec<Row> = summaries.into_iter().map(|(topic, summary)| Row { topic, summary, result }).collect();
+    ui.rows(COLUMNS, &rows)
+}
+
+fn warn(ui: &Ui, topic: &str, summary: &TopicSummary) {
+    if summary.sent > 0 {
+        ui.warn(format!("every group that reads {topic} receives the {} record(s) again", summary.sent));
+        if summary.is_compacted {
+            ui.warn(format!("{topic} is compacted, so the records replace newer values of their keys"));
+        }
+    }
+    if summary.lost > 0 {
+        let name = |(partition, offset): &(i32, i64)| format!("{topic}-{partition} at offset {offset}");
+        let mut names: Vec<String> = summary.first_lost.iter().map(name).collect();
+        if summary.lost > names.len() as u64 {
+            names.push("and others".to_owned());
+        }
+        ui.warn(format!(
+            "{} record(s) cannot be sent, because they are gone and their dead letters have no copy: {}",
+            summary.lost,
+            names.join(", ")
+        ));
+    }
+}

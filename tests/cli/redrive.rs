@@ -1,0 +1,103 @@
+//! `kq group redrive`, on dead letters that kqd has written.
+
+use crate::group::{command, run, run_with_stdin};
+use crate::queue::{broker, fill};
+use crate::transcript::check_on;
+use expect_test::expect;
+
+fn create_dead_letter_topic(topic: &str) {
+    run(broker(), &format!("topic create {topic} -p 1 -c errors.deadletterqueue.group.enable=true --wait -q"));
+}
+
+/// Makes `group` reject the records of `topic`, none of which is a 64-bit integer, and waits until
+/// `dlq.TOPIC` has `total` dead letters.
+fn reject(topic: &str, group: &str, has_copies: bool, total: usize) {
+    let prefix = "errors.deadletterqueue";
+    let configs = format!("{prefix}.topic.name=dlq.{topic} {prefix}.copy.record.enable={has_copies}");
+    run(broker(), &format!("config set group {group} {configs} share.auto.offset.reset=earliest"));
+    let flags = "--value-deserializer long --skip-message-on-error -q";
+    let line = format!("console-consumer -t {topic} --queue {group} {flags}");
+    let mut member = command(broker(), &line).spawn().expect("run kq");
+    let wait = format!("console-consumer -t dlq.{topic} --from-beginning -n {total} --timeout-ms 60000 -f %o\\n");
+    let written = command(broker(), &wait).output();
+    member.kill().expect("kill kq");
+    member.wait().expect("wait for kq");
+    assert_eq!(String::from_utf8_lossy(&written.expect("run kq").stdout).lines().count(), total);
+}
+
+/// The records of `topic` from this offset on, in this format.
+fn read(topic: &str, offset: usize, format: &str) -> String {
+    run(broker(), &format!("console-consumer -t {topic} -o {offset} -e -f {format}\\n"))
+}
+
+#[test]
+fn records_return_once_from_the_topic_or_from_their_copy() {
+    create_dead_letter_topic("dlq.returns");
+    run(broker(), "topic create returns -p 1 --wait -q");
+    run_with_stdin(broker(), "console-producer -t returns --key k -H trace=1 -q", "gone\nkept\n");
+    reject("returns", "copying", true, 2);
+    reject("returns", "plain", false, 4);
+    check_on(
+        broker(),
+        "~ topic trim returns --to 1 -y
+         group redrive nobody -y
+         group redrive plain --dry-run
+         group redrive plain -q
+         group redrive plain -y -q -o tsv
+         group redrive plain -y -o tsv
+         group redrive copying -y -o tsv",
+        expect![[r#"
+            $ kq group redrive nobody -y
+            ! error: group nobody has no dead-letter topic
+            !   hint:  the group config errors.deadletterqueue.topic.name names it; see `kq config get group nobody`
+            exit 1
+            $ kq group redrive plain --dry-run
+            TOPIC    RECORDS  WITHOUT-HEADERS  DUPLICATES  LOST  RESULT
+            returns  1        0                0           1     planned
+            ! warning: every group that reads returns receives the 1 record(s) again
+            ! warning: 1 record(s) cannot be sent, because they are gone and their dead letters have no copy: returns-0 at offset 0
+            exit 0
+            $ kq group redrive plain -q
+            ! error: send 1 record(s) from dlq.returns again?: cannot ask for confirmation without a terminal
+            !   hint:  add -y to proceed without confirmation
+            exit 2
+            $ kq group redrive plain -y -q -o tsv
+            returns	1	0	0	1	sent
+            exit 0
+            $ kq group redrive plain -y -o tsv
+            ! dlq.returns has no new dead letters of group plain
+            exit 0
+            $ kq group redrive copying -y -o tsv
+            returns	2	1	0	0	sent
+            ! warning: every group that reads returns receives the 2 record(s) again
+            exit 0
+        "#]],
+    );
+    expect![[r#"
+        k/kept/trace=1,__dlq.redrive.topic=returns,__dlq.redrive.partition=0,__dlq.redrive.offset=1,__dlq.redrive.group=plain
+        k/gone/__dlq.redrive.topic=returns,__dlq.redrive.partition=0,__dlq.redrive.offset=0,__dlq.redrive.group=copying
+        k/kept/trace=1,__dlq.redrive.topic=returns,__dlq.redrive.partition=0,__dlq.redrive.offset=1,__dlq.redrive.group=copying
+    "#]]
+    .assert_eq(&read("returns", 2, "%k/%s/%h"));
+}
+
+#[test]
+fn an_interrupted_redrive_continues_without_a_gap_or_a_repeat() {
+    create_dead_letter_topic("dlq.resumed");
+    fill("resumed", 1, 250);
+    // This record does not compress to the limit below, so the run fails in the middle of its second round.
+    let numbers: Vec<String> = (1..2000_u64).map(|number| (number.pow(5) % 1_000_003).to_string()).collect();
+    run_with_stdin(broker(), "console-producer -t resumed -q", &format!("{}\nlast\n", numbers.concat()));
+    let originals = read("resumed", 0, "%s");
+    reject("resumed", "resumed", false, 252);
+    run(broker(), "config set topic resumed max.message.bytes=3000");
+    let failed = command(broker(), "group redrive resumed -y").output().expect("run kq");
+    assert_eq!(failed.status.code(), Some(1), "{failed:?}");
+    assert_eq!(read("resumed", 252, "%s").lines().count(), 250);
+
+    run(broker(), "config set topic resumed max.message.bytes=1000000");
+    assert_eq!(run(broker(), "group redrive resumed -y -o tsv"), "resumed\t2\t0\t50\t0\tsent\n");
+    assert_eq!(read("resumed", 252, "%s"), originals);
+    let groups = run(broker(), "group list -o tsv");
+    assert!(groups.contains("kq-redrive.resumed") && !groups.contains("kq-redrive-pending.resumed"), "{groups}");
+}
