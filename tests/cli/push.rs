@@ -248,12 +248,12 @@ fn a_demand_for_a_client_certificate_in_tls_13_pauses_delivery() {
     let receiver = Receiver::start(|_| 200);
     receiver.set_tls(strict);
     let trusted = file("receiver.pem", identity.cert.pem().as_bytes());
-    let push = Push::spawn(Push::command("guarded", &receiver, "--max-hold 10ms").env("SSL_CERT_FILE", trusted));
+    let push = Push::spawn(Push::command("guarded", &receiver, "--max-hold 10ms -v").env("SSL_CERT_FILE", trusted));
     push.wait_for("delivery is paused");
+    push.wait_for("CertificateRequired");
     receiver.set_tls(repaired);
     wait_until("the record has arrived", &mut || delivered(&receiver) == 1);
-    let stderr = push.stop();
-    assert!(stderr.contains("CertificateRequired"), "{stderr}");
+    push.stop();
     assert_first_deliveries(&receiver);
 }
 

@@ -15,7 +15,7 @@ fn reject(topic: &str, group: &str, has_copies: bool, total: usize) {
     let prefix = "errors.deadletterqueue";
     let configs = format!("{prefix}.topic.name=dlq.{topic} {prefix}.copy.record.enable={has_copies}");
     run(broker(), &format!("config set group {group} {configs} share.auto.offset.reset=earliest"));
-    let flags = "--value-deserializer long --skip-message-on-error -q";
+    let flags = "--value-deserializer Long --skip-message-on-error -q";
     let line = format!("console-consumer -t {topic} --queue {group} {flags}");
     let mut member = command(broker(), &line).spawn().expect("run kq");
     let wait = format!("console-consumer -t dlq.{topic} --from-beginning -n {total} --timeout-ms 60000 -f %o\\n");
