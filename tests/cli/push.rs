@@ -298,6 +298,18 @@ fn a_large_batch_is_not_downloaded_for_every_few_records() {
     assert_eq!(downloads, 2);
 }
 
+/// Checks that the request is signed with [`KEY`], and returns the signed header lines.
+fn verify_signature(Request { mut headers, body, .. }: Request) -> String {
+    let signature = headers.remove("kq-signature").expect("a signature");
+    let (time, digest) = signature.trim_start_matches("t=").split_once(",v1=").expect("t=TIME,v1=DIGEST");
+    headers.retain(|name, _| name.starts_with("kq-"));
+    let lines = headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect::<Vec<_>>().concat();
+    let key = hmac::Key::new(hmac::HMAC_SHA256, KEY.as_bytes());
+    let tag = hmac::sign(&key, format!("{time}\n{lines}\n{body}").as_bytes());
+    assert_eq!(digest, tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat());
+    lines
+}
+
 #[test]
 fn a_request_has_encoded_headers_and_a_signature() {
     run(broker(), "topic create signed -p 1 -c retention.ms=-1 --wait -q");
@@ -309,12 +321,8 @@ fn a_request_has_encoded_headers_and_a_signature() {
     let stderr = push.stop();
     assert!(!stderr.contains(KEY) && !stderr.contains("token"), "{stderr}");
 
-    let Request { mut headers, body, .. } = receiver.answered(200).remove(0);
-    assert_eq!([&headers["authorization"], &headers["content-type"]], ["token", "text/plain"]);
-    let signature = headers.remove("kq-signature").expect("a signature");
-    let (time, digest) = signature.trim_start_matches("t=").split_once(",v1=").expect("t=TIME,v1=DIGEST");
-    headers.retain(|name, _| name.starts_with("kq-"));
-    let lines = headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect::<Vec<_>>().concat();
+    let request = receiver.answered(200).remove(0);
+    assert_eq!([&request.headers["authorization"], &request.headers["content-type"]], ["token", "text/plain"]);
     expect![[r#"
         kq-delivery-count:1
         kq-headers:a%20b=1%262
@@ -324,10 +332,22 @@ fn a_request_has_encoded_headers_and_a_signature() {
         kq-timestamp:5
         kq-topic:signed
     "#]]
-    .assert_eq(&lines);
-    let key = hmac::Key::new(hmac::HMAC_SHA256, KEY.as_bytes());
-    let tag = hmac::sign(&key, format!("{time}\n{lines}\n{body}").as_bytes());
-    assert_eq!(digest, tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat());
+    .assert_eq(&verify_signature(request));
+}
+
+#[test]
+fn a_byte_order_mark_is_not_part_of_the_key_or_of_a_header() {
+    fill("marked-files", 1, 1);
+    let key = file("key", format!("\u{feff}{KEY}\r\n\r\n").as_bytes());
+    let headers = file("headers", "\u{feff}Authorization: Bearer x\r\n".as_bytes());
+    let receiver = Receiver::start(|_| 200);
+    let mut command = Push::command("marked-files", &receiver, "");
+    let push = Push::spawn(command.arg("--hmac-file").arg(key).arg("--header-file").arg(headers));
+    wait_until("the record has arrived", &mut || delivered(&receiver) == 1);
+    push.stop();
+    let request = receiver.answered(200).remove(0);
+    assert_eq!(request.headers["authorization"], "Bearer x");
+    verify_signature(request);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! URLs, header values and response bodies may contain credentials, so messages show none of them.
 
 use super::message::Message;
+use crate::output::Ui;
 use crate::output::failure::Failure;
 use crate::password;
 use crate::time::now_ms;
@@ -11,7 +12,7 @@ use jiff::civil::DateTime;
 use jiff::fmt::rfc2822::DateTimeParser;
 use jiff::tz::Offset;
 use kq::config::security::Secret;
-use kq::config::text::Legacy;
+use kq::config::text::{Legacy, typographic_name};
 use reqwest::Url;
 use reqwest::blocking::Client;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
@@ -159,6 +160,9 @@ pub fn extra_headers(flags: &[Secret], file: Option<&Path>) -> Result<HeaderMap,
 }
 
 fn add_header(headers: &mut HeaderMap, line: &str) -> Result<(), String> {
+    if let Some(character) = line.chars().find_map(typographic_name) {
+        return Err(format!("it contains {character}; remove it, or type the plain character"));
+    }
     let (name, value) = line.split_once(':').ok_or("expected NAME: VALUE")?;
     let name = HeaderName::from_bytes(name.trim().as_bytes()).map_err(|_| "not a valid header name")?;
     if name.as_str().starts_with("kq-") || RESERVED_HEADERS.contains(&name.as_str()) {
@@ -175,19 +179,22 @@ fn add_header(headers: &mut HeaderMap, line: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// The key is missing, empty or not such a line.
-pub fn signing_key(file: Option<&Path>, variable: Option<&str>) -> Result<Option<hmac::Key>, Failure> {
+pub fn signing_key(ui: &Ui, file: Option<&Path>, variable: Option<&str>) -> Result<Option<hmac::Key>, Failure> {
     let secret = match (file, variable) {
-        (Some(path), _) => password::from_file(path)?,
+        (Some(path), _) => kqd::input::read_secret(path)
+            .map_err(|error| Failure::usage(format!("--hmac-file: cannot use {}", path.display())).because(error))?,
         (None, Some(name)) => {
             // The name is not shown, in case it is the key itself.
             let value = std::env::var_os(name).ok_or_else(|| {
                 Failure::usage("--hmac-env: no environment variable has this name")
                     .hint("pass the name of the variable, not its value")
             })?;
-            password::read(value.as_bytes(), "--hmac-env")?
+            kqd::input::read_secret_from(value.as_bytes())
+                .map_err(|error| Failure::usage("--hmac-env: cannot use the variable").because(error))?
         }
         (None, None) => return Ok(None),
     };
+    password::warn_about_spaces(ui, "the HMAC key", &secret);
     Ok(Some(hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes())))
 }
 
@@ -272,6 +279,14 @@ mod tests {
             assert_eq!(outcome(status), Unavailable, "{status}");
         }
         assert_eq!([200, 413, 500].map(|status| classify(status, true, &[413])), [Accepted, Unavailable, Unavailable]);
+    }
+
+    #[test]
+    fn a_typographic_character_in_a_header_is_named() {
+        for (line, code) in [("Authorization: Bearer\u{a0}x", "U+00A0"), ("X-Key: \u{201c}x\u{201d}", "U+201C")] {
+            let why = add_header(&mut HeaderMap::new(), line).unwrap_err();
+            assert!(why.contains(code), "{why}");
+        }
     }
 
     #[test]
