@@ -100,7 +100,7 @@ fn positive_duration(text: &str) -> Result<Duration, String> {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let headers = push::extra_headers(&args.header, args.header_file.as_deref())?;
+    let headers = push::extra_headers(ui, &args.header, args.header_file.as_deref())?;
     let key = push::signing_key(ui, args.hmac_file.as_deref(), args.hmac_env.as_deref())?;
     let endpoint = Endpoint::new(&args.url, headers, key, args.request_timeout, args.reject_status.clone())?;
     let limits = Limits {

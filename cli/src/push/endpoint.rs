@@ -143,7 +143,7 @@ impl Endpoint {
 ///
 /// # Errors
 /// The file cannot be read, or a header is invalid or reserved.
-pub fn extra_headers(flags: &[Secret], file: Option<&Path>) -> Result<HeaderMap, Failure> {
+pub fn extra_headers(ui: &Ui, flags: &[Secret], file: Option<&Path>) -> Result<HeaderMap, Failure> {
     let mut headers = HeaderMap::new();
     for flag in flags {
         add_header(&mut headers, flag.expose()).map_err(|why| Failure::usage(format!("--header: {why}")))?;
@@ -151,6 +151,9 @@ pub fn extra_headers(flags: &[Secret], file: Option<&Path>) -> Result<HeaderMap,
     if let Some(path) = file {
         let text = kqd::input::read_text(path, HEADER_FILE_BYTES_MAX, Legacy::Refuse)
             .map_err(|error| Failure::usage(format!("--header-file: cannot read {}", path.display())).because(error))?;
+        if text.trim().is_empty() {
+            ui.warn(format!("--header-file: {} is empty", path.display()));
+        }
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             add_header(&mut headers, line)
                 .map_err(|why| Failure::usage(format!("{}: line {}: {why}", path.display(), index + 1)))?;
