@@ -6,8 +6,8 @@ const EVIDENCE_REQUESTS: usize = 3;
 /// Requests are numbered by their first attempt, in their sequence number. Attempts are numbered separately.
 #[derive(Default)]
 pub struct History {
-    /// One bit per first attempt, set for a failure. The lowest bit is the latest. Retries are left out, because failing
-    /// records dominate them.
+    /// One bit per first attempt, set for a failure. The lowest bit is the latest. Retries are left out, because
+    /// failing records dominate them.
     failures: u64,
     first_attempts: u32,
     /// The highest sequence numbers whose first attempt succeeded, ascending.

@@ -163,7 +163,8 @@ impl ShareGroup {
             Err(_) => format!("run `kq topic create {topic} -c {DEAD_LETTERS_ENABLE}=true`"),
         };
         Ok(Some(format!(
-            "the dead-letter topic of group {group} is not usable, so a failed record will stop its partition; {problem}"
+            "the dead-letter topic of group {group} is not usable, so a failed record will stop its partition; \
+             {problem}"
         )))
     }
 }

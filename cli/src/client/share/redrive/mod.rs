@@ -1,7 +1,7 @@
 //! Sends a share group's dead letters back to the partitions that they came from.
 //!
-//! The dead-letter topic is left as it is, because other groups may use it. The progress is kept in the start offsets of
-//! two share groups without members, which, unlike committed offsets, never expire:
+//! The dead-letter topic is left as it is, because other groups may use it. The progress is kept in the start offsets
+//! of two share groups without members, which, unlike committed offsets, never expire:
 //!
 //! - `kq-redrive.GROUP` has the first dead letter that may not have been sent. It advances after the records are
 //!   written, so an interruption loses nothing.
