@@ -12,3 +12,10 @@ mod types;
 pub use types::{
     RecordState, SHARE_STATE_TOPIC, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateResult,
 };
+
+/// The start of a member ID that keeps its delivery attempts: if such a member's share session closes or its lock
+/// expires, the delivery count returns to its previous value. A release and a rejection count as usual.
+///
+/// `kq push` holds records while its receiver is down, and must be able to restart meanwhile. Kafka has no such rule,
+/// and treats the ID like any other.
+pub const UNCOUNTED_MEMBER_PREFIX: &str = "kq-push-";

@@ -60,7 +60,7 @@ Topics and records
   push              deliver records to a URL: `kq push -t orders -g hooks --url URL`
 
 Groups and transactions
-  group             list, describe, lag, seek, delete, delete-offsets, copy
+  group             list, describe, lag, seek, delete, delete-offsets, copy, redrive
   txn               list, describe, abort, find-hanging
 
 Cluster

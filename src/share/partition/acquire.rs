@@ -80,9 +80,7 @@ impl SharePartition {
         for range in acquired {
             self.ranges.update(range.first_offset..range.last_offset + 1, |delivery| {
                 if delivery.is_held_by(member) && delivery.count == range.delivery_count {
-                    delivery.state = RecordState::Available;
-                    delivery.count -= 1;
-                    delivery.lock = None;
+                    delivery.cancel();
                 }
             });
         }

@@ -126,7 +126,7 @@ impl SharePartition {
         let write = self.next_write;
         self.ranges.update_all(|_, delivery| {
             if delivery.is_held_by(member) {
-                delivery.transition(delivery.released_state(settings), write);
+                delivery.abandon(settings, write);
             } else if let Some(lock) = delivery.lock.as_mut().filter(|lock| *lock.member == *member) {
                 // If the pending acknowledgement is rolled back, the lock expires at once.
                 lock.deadline = now;
@@ -147,7 +147,7 @@ impl SharePartition {
         let (write, mut expired) = (self.next_write, 0);
         self.ranges.update_all(|offsets, delivery| {
             if delivery.active_lock().is_some_and(|lock| lock.deadline <= now) {
-                delivery.transition(delivery.released_state(settings), write);
+                delivery.abandon(settings, write);
                 expired += offsets.unsigned_abs();
             }
         });

@@ -1,7 +1,7 @@
 //! The delivery state of each offset from the start offset on, kept as ranges.
 
 use super::{DeliverySettings, WriteId};
-use crate::share::RecordState;
+use crate::share::{RecordState, UNCOUNTED_MEMBER_PREFIX};
 use crate::types::{Millis, Offset};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -62,6 +62,22 @@ impl Delivery {
     /// The state after a failed delivery attempt.
     pub fn released_state(&self, settings: &DeliverySettings) -> RecordState {
         if self.count < settings.delivery_count_limit { RecordState::Available } else { discarded_state(settings) }
+    }
+
+    /// Ends a delivery whose share session has closed or whose lock has expired.
+    pub fn abandon(&mut self, settings: &DeliverySettings, write: WriteId) {
+        if self.lock.as_ref().is_some_and(|lock| lock.member.starts_with(UNCOUNTED_MEMBER_PREFIX)) {
+            self.cancel();
+        } else {
+            self.transition(self.released_state(settings), write);
+        }
+    }
+
+    /// Undoes an acquisition. That needs no write, because acquisitions are not stored.
+    pub fn cancel(&mut self) {
+        self.state = RecordState::Available;
+        self.count -= 1;
+        self.lock = None;
     }
 
     /// Makes a transition that stands even if its write fails.

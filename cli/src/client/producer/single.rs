@@ -26,13 +26,20 @@ pub fn produce_one(kafka: &mut Kafka, topic: &str, message: &Message<'_>) -> Res
             online.get(usize::try_from(now_us()).unwrap_or(0) % online.len().max(1)).copied().unwrap_or(0)
         }
     };
-    let what = format!("topic {topic}, partition {index}");
-    let leader = kafka.cluster.leader(topic, index).map_err(|code| Failure::from_error_code(code, &what, None))?.id;
     let mut builder = Builder::new(Codec::None, None);
     let timestamp = message.timestamp.unwrap_or_else(now_ms);
     builder.push(timestamp, message.key.as_deref(), message.value.as_deref(), &message.header_refs());
-    let batch = builder.finish();
-    let partition_data = vec![PartitionProduceData { index, records: Some(Records::Bytes(Cow::Borrowed(&batch))) }];
+    Ok((index, produce_batch(kafka, topic, index, &builder.finish())?))
+}
+
+/// Like [`produce_one`], for an encoded batch. Returns its base offset. The topic must be in the cached metadata.
+///
+/// # Errors
+/// See [`produce_one`].
+pub fn produce_batch(kafka: &Kafka, topic: &str, index: i32, batch: &[u8]) -> Result<i64, Failure> {
+    let what = format!("topic {topic}, partition {index}");
+    let leader = kafka.cluster.leader(topic, index).map_err(|code| Failure::from_error_code(code, &what, None))?.id;
+    let partition_data = vec![PartitionProduceData { index, records: Some(Records::Bytes(Cow::Borrowed(batch))) }];
     let request = ProduceRequest {
         transactional_id: None,
         acks: -1,
@@ -49,7 +56,7 @@ pub fn produce_one(kafka: &mut Kafka, topic: &str, message: &Message<'_>) -> Res
     };
     let reason = result.record_errors.first().and_then(|error| error.batch_index_error_message.as_deref());
     match ErrorCode::from_code(result.error_code) {
-        ErrorCode::None => Ok((index, result.base_offset)),
+        ErrorCode::None => Ok(result.base_offset),
         code => Err(Failure::from_error_code(code, &what, reason.or(result.error_message.as_deref()))),
     }
 }

@@ -70,6 +70,21 @@ fn a_renewal_restarts_the_lock_and_writes_nothing() {
 }
 
 #[test]
+fn an_uncounted_member_uses_an_attempt_only_by_releasing() {
+    let member = format!("{}a", crate::share::UNCOUNTED_MEMBER_PREFIX);
+    let mut f = Fixture::new(1, 1);
+    for count in 1..=5 {
+        assert_eq!(f.fetch(&member, 1), [(0, 0, count)]);
+        f.partition.release_member(f.now, &member, &SETTINGS);
+        assert_eq!(f.fetch(&member, 1), [(0, 0, count)]);
+        assert_eq!(f.wait(30_000), 1);
+        assert_eq!(f.fetch(&member, 1), [(0, 0, count)]);
+        f.commit(&member, 0, 0, Release);
+    }
+    assert_eq!(f.fetch(&member, 1), []);
+}
+
+#[test]
 fn expired_locks_and_closed_sessions_use_up_attempts() {
     let mut f = Fixture::new(1, 1);
     for count in 1..=5 {
