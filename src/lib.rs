@@ -30,7 +30,7 @@ pub mod log_message;
 pub mod meta;
 pub mod metrics;
 pub mod node;
-#[deprecated(note = "the constants and types are in `kq::broker`")]
+#[deprecated(note = "the broker no longer uses `Parked`; the constants and the other types are in `kq::broker`")]
 pub mod parked;
 pub mod record;
 pub mod replica;

@@ -7,6 +7,7 @@ mod core;
 mod docs;
 mod files;
 mod layers;
+mod released;
 mod text;
 mod tree;
 
