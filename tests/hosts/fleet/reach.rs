@@ -1,10 +1,12 @@
-//! Messages and exit codes for reachable and unreachable hosts.
+//! Reaching hosts: login shells, and the messages and exit codes for unreachable hosts.
 
 use crate::Story;
 use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
+use std::fs;
 
-pub const STORIES: &[Story] = &[("reach_ps", 3, ps), ("reach_trouble", 3, unreachable_hosts)];
+pub const STORIES: &[Story] =
+    &[("reach_ps", 3, ps), ("reach_trouble", 3, unreachable_hosts), ("reach_shells", 1, login_shells)];
 
 /// kq uploads its agent to fresh hosts automatically, and reuses it the second time.
 fn ps(stage: &mut Stage) {
@@ -13,7 +15,7 @@ fn ps(stage: &mut Stage) {
     let again = stage.kq(&["ps", "-N", "kq[1-3]", "-o", "tsv"]).exits_with(0);
     assert_eq!(first.stdout, again.stdout);
     println!("  ps: {:?} with the agent upload, {:?} the second time", first.took, again.took);
-    let agents = std::fs::read_dir(stage.machines[0].path("/root/.cache/kq")).expect("a cache").count();
+    let agents = fs::read_dir(stage.machines[0].path("/root/.cache/kq")).expect("a cache").count();
     assert_eq!(agents, 1, "one agent and no partial files");
 }
 
@@ -21,7 +23,7 @@ fn ps(stage: &mut Stage) {
 fn unreachable_hosts(stage: &mut Stage) {
     let hosts = ["ps", "-N", "kq[1-3],nowhere", "--connect-timeout", "1s"];
     stage.machines[1].signal("sshd", Signal::STOP);
-    std::fs::write(stage.machines[2].path("/root/.ssh/authorized_keys"), "").expect("clear authorized_keys");
+    fs::write(stage.machines[2].path("/root/.ssh/authorized_keys"), "").expect("clear authorized_keys");
     let said = stage.kq(&hosts).exits_with(4);
     assert!(said.stdout.contains("kq1"), "{}{}", said.stdout, said.stderr);
     let said = said.prints("cannot reach kq3 over ssh").prints("Permission denied").prints("ssh-copy-id");
@@ -31,7 +33,7 @@ fn unreachable_hosts(stage: &mut Stage) {
     stage.machines[1].signal("sshd", Signal::CONT);
     stage.kq(&["ps", "-N", "kq2"]).exits_with(0);
     // The host presents a key that differs from the one in known_hosts.
-    let other = std::fs::read_to_string(stage.home.join("key.pub")).expect("a key");
+    let other = fs::read_to_string(stage.home.join("key.pub")).expect("a key");
     stage.write("known_hosts", &format!("{} {other}", crate::net::address(2)));
     stage.close_ssh_connections();
     let said = stage.kq(&["ps", "-N", "kq2"]).exits_with(4).prints("cannot reach kq2 over ssh");
@@ -39,9 +41,54 @@ fn unreachable_hosts(stage: &mut Stage) {
     // kq respects the user's StrictHostKeyChecking setting.
     stage.write("known_hosts", "");
     stage.close_ssh_connections();
-    let config = std::fs::read_to_string(stage.home.join("ssh_config")).expect("an ssh configuration");
+    let config = fs::read_to_string(stage.home.join("ssh_config")).expect("an ssh configuration");
     stage.write("ssh_config", &format!("StrictHostKeyChecking yes\n{config}"));
     stage.kq(&["ps", "-N", "kq2"]).exits_with(4).prints("cannot reach kq2 over ssh");
     stage.write("ssh_config", &config);
     stage.kq(&["ps", "-N", "kq2"]).exits_with(0);
+}
+
+/// Commands work with any login shell, and the output of its start-up files reaches neither the agent's connection nor
+/// the user.
+fn login_shells(stage: &mut Stage) {
+    // dash has no start-up file for commands, but sshd runs `.ssh/rc` for every shell.
+    let shells = [
+        ("/usr/bin/tcsh", ".tcshrc"),
+        ("/usr/bin/bsd-csh", ".cshrc"),
+        ("/usr/bin/fish", ".config/fish/config.fish"),
+        ("/usr/bin/zsh", ".zshenv"),
+        ("/bin/bash", ".bashrc"),
+        ("/bin/dash", ".ssh/rc"),
+    ];
+    let machine = &stage.machines[0];
+    let users = machine.read("/etc/passwd");
+    let use_shell = |shell: &str| {
+        let others: String = users.split_inclusive('\n').filter(|line| !line.starts_with("root:")).collect();
+        fs::write(machine.path("/etc/passwd"), format!("root:x:0:0::/root:{shell}\n{others}")).expect("a user");
+        stage.close_ssh_connections();
+    };
+    // The first shell also runs the agent's upload.
+    fs::remove_dir_all(machine.path("/root/.cache/kq")).expect("remove the agent");
+    let odd = "a  b 'c' \"d\" $HOME `id` \\\\ \\' !! !x {y,z} * ~ %s é\nsecond line".repeat(40);
+    for (shell, start_up) in shells {
+        use_shell(shell);
+        let start_up = machine.path("/root").join(start_up);
+        fs::create_dir_all(start_up.parent().expect("a parent")).expect("a directory");
+        fs::write(start_up, "sh -c 'echo need coffee; echo a warning >&2; printf unfinished; echo ran >/root/ran'\n")
+            .expect("a start-up file");
+
+        let said =
+            stage.kq(&["xcall", "-N", "kq1", "--no-prefix", "--sudo", "--", "printf", "<%s>\n", &odd]).exits_with(0);
+        assert_eq!(said.stdout, format!("<{odd}>\n"), "{shell}");
+        assert!(!said.stderr.contains("a warning"), "{shell}: {}", said.stderr);
+        fs::remove_file(machine.path("/root/ran")).expect("the start-up file ran");
+        stage.kq(&["xcall", "-N", "kq1", "echo oops >&2; exit 7"]).exits_with(5).prints("kq1 ! oops").prints("exit 7");
+        stage.write("note", shell);
+        stage.kq(&["dist", "note", "--to", "/srv/notes", "-N", "kq1"]).exits_with(0);
+        assert_eq!(machine.read("/srv/notes/note"), shell);
+    }
+
+    use_shell("/usr/sbin/nologin");
+    let said = stage.kq(&["ps", "-N", "kq1"]).exits_with(4).prints("the login shell on kq1 ended before");
+    said.prints("This account is currently not available");
 }

@@ -4,6 +4,7 @@
 mod agent;
 mod local;
 mod login;
+mod login_shell;
 mod parallel;
 mod quote;
 mod ssh;
@@ -26,7 +27,8 @@ pub trait Host: Send + Sync {
     /// An ssh destination, or `local`.
     fn name(&self) -> &str;
 
-    /// Starts a shell script as the login user, in that user's home directory.
+    /// Starts a script with `sh` as the login user, in that user's home directory. The process's streams carry only the
+    /// script's own output.
     ///
     /// # Errors
     /// [`Kind::Unreachable`](crate::failure::Kind::Unreachable) if the host cannot be reached or times out.

@@ -3,6 +3,7 @@
 //! command.
 
 use super::login::Login;
+use super::login_shell::{await_start, command_line};
 use super::{ConnectOptions, Host, Process, ProcessExit};
 use crate::output::failure::{Failure, Kind};
 use openssh::{Error, Session, Stdio};
@@ -130,9 +131,7 @@ impl Host for Ssh {
         let failed = |error: io::Error| Failure::new("SSH", "cannot create a pipe").because(error).on(&self.name);
         let ((its_stdin, stdin), (stdout, its_stdout), (stderr, its_stderr)) =
             (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
-        // The login shell can be anything, but the script needs a POSIX shell.
-        let text = format!("exec sh -c {}", super::quoted(script));
-        let mut command = Arc::clone(&self.session).arc_raw_command(text);
+        let mut command = Arc::clone(&self.session).arc_raw_command(command_line(script));
         command
             .stdin(Stdio::from(std::os::fd::OwnedFd::from(its_stdin)))
             .stdout(Stdio::from(std::os::fd::OwnedFd::from(its_stdout)))
@@ -143,6 +142,7 @@ impl Host for Ssh {
             .map_err(|error| ssh_failure(&self.name, &self.test_command, &root_cause(&error)))?;
         // The command holds the child's ends of the pipes, which would prevent EOF.
         drop(command);
+        await_start(&self.name, &stdout, &stderr, self.response_timeout())?;
         let (name, test_command) = (self.name.clone(), self.test_command.clone());
         let ended = move || match runtime().block_on(child.wait()) {
             Ok(status) => Ok(status.code().map_or(ProcessExit::Killed, ProcessExit::Code)),

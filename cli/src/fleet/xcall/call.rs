@@ -62,8 +62,7 @@ fn wrap_command(text: &str, sudo: bool) -> String {
     match sudo {
         false => run,
         true => {
-            let run = quoted(&run);
-            format!("[ \"$(id -u)\" = 0 ] && exec sh -c {run}\nexec sudo -n sh -c {run}")
+            format!("set -- {}\n[ \"$(id -u)\" = 0 ] && exec sh -c \"$1\"\nexec sudo -n sh -c \"$1\"", quoted(&run))
         }
     }
 }
