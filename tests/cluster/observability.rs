@@ -36,7 +36,7 @@ fn pages_tell_health_and_figures() {
         ("process_resident_memory_bytes", 1e5),
         ("process_open_fds", 5.0),
         ("process_start_time_seconds", 1.7e9),
-        ("kqd_build_info{version=\"0.1.0\"}", 1.0),
+        (concat!("kqd_build_info{version=\"", env!("CARGO_PKG_VERSION"), "\"}"), 1.0),
     ] {
         let value = broker.metric(series);
         assert!(value >= Some(least), "{series} is {value:?}");

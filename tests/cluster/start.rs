@@ -30,7 +30,7 @@ fn a_clean_stop_and_a_start_keep_everything() {
     assert_eq!(broker.stop(), Some(0));
     let notes = read_server_log(dir.path());
     for text in [
-        "kqd 0.1.0 is starting: node 1, cluster ",
+        concat!("kqd ", env!("CARGO_PKG_VERSION"), " is starting: node 1, cluster "),
         &format!("data is in {}: no logs yet", data.display()),
         &format!("data is in {}: 2 logs, cleanly stopped", data.display()),
         "writes are acknowledged after fsync (log.flush.interval.messages = 1",
