@@ -15,7 +15,8 @@ from nodes import TIMEOUT_S, Cluster, Node, eventually
 sys.path.append(str(Path(__file__).parents[1] / "clients"))
 import raw
 
-OFFSETS_TOPIC = "__consumer_offsets"
+# The topics of features.py begin with this.
+FEATURE_PREFIX = "feature."
 # Resource types and dynamic config sources of DescribeConfigs.
 TOPIC, BROKER = 2, 4
 DYNAMIC_TOPIC, DYNAMIC_BROKER, DYNAMIC_DEFAULT = 1, 2, 3
@@ -204,8 +205,8 @@ class Client:
                 "id": topic["id"].hex(),
                 "replicas": [p["replicas"] for p in partitions],
                 "configs": self.configs(TOPIC, name, DYNAMIC_TOPIC, first),
-                # The offsets topic is compared through the groups, because the coordinator may write to it at any time.
-                "logs": [self.read(name, p["index"]) for p in partitions if name != OFFSETS_TOPIC],
+                # These topics are compared through their coordinators, which may write to them at any time.
+                "logs": [self.read(name, p["index"]) for p in partitions if not name.startswith(("__", FEATURE_PREFIX))],
             }
         with self.admin() as admin:
             cluster_id = admin.describe_cluster().result(TIMEOUT_S).cluster_id

@@ -2,6 +2,7 @@
 
 BINARIES is a directory with the release's kqd. Each layout becomes fixtures/NAME/<layout>.tar.xz, which holds `data/`
 (the log directories, and ZooKeeper's) and `expected.json` (the broker settings and the state that clients must see).
+It needs the Debian package libfaketime, and Kafka's jars in KAFKA_JARS.
 """
 
 import argparse
@@ -11,6 +12,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+import features
 from cluster_client import Client, Record, Sequence, batch, results
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import (
@@ -31,7 +33,10 @@ SETTINGS = {
     "broker.heartbeat.interval.ms": "300",
     "broker.session.timeout.ms": "4000",
     "auto.leader.rebalance.enable": "false",
+    **features.SETTINGS,
 }
+# An open transaction times out after at most 24 days, so the release runs with a clock that is decades ahead.
+CLOCK = {"FAKETIME": "+70y", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
 PAST_MS = 1_700_000_000_000
 # producer.id.expiration.ms is at most 24 days, counted from the producer's last timestamp. This is the year 2100.
 FUTURE_MS = 4_102_444_800_000
@@ -174,8 +179,13 @@ class Workload:
 
 def populate(cluster: Cluster, binaries: Path) -> dict[str, Any]:
     """Runs the workload and stops the cluster. Returns the contents of expected.json."""
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
+    assert library, "the Debian package libfaketime is not installed"
+    for node in cluster.nodes.values():
+        node.environment |= CLOCK | {"LD_PRELOAD": str(library)}
     cluster.start(binaries)
     work = Workload(cluster)
+    stored = features.Features(work.client)
     for topic, (partitions, configs) in TOPICS.items():
         work.create(topic, partitions, configs)
     work.producer = work.client.new_producer()
@@ -188,6 +198,7 @@ def populate(cluster: Cluster, binaries: Path) -> dict[str, Any]:
     work.commit("deleted-group", [["orders", 0, 2, ""]])
     work.consume("classic")
     work.consume("consumer")
+    stored.write_first()
     work.round()
 
     # The restart moves leaders, so the logs have several leader epochs.
@@ -209,12 +220,14 @@ def populate(cluster: Cluster, binaries: Path) -> dict[str, Any]:
     work.round()
     work.configure("topic", "orders", {"max.message.bytes": "600000", "retention.bytes": None})
     work.commit("manual", [["orders", 0, 7, "with metadata"], ["trimmed", 0, 20, ""]])
+    feature_state = stored.write_last()
+    work.groups[features.CONSUMER_GROUP] = [[features.PAYMENTS, 0, 3, ""]]
     state = eventually("the release returns what was written", work.verified_state)
     cluster.stop()
     if cluster.zookeeper:
         cluster.zookeeper.stop()
     assert not cluster.errors(), cluster.errors()
-    return {"settings": SETTINGS, "state": state, "retries": work.retries}
+    return {"settings": SETTINGS, "state": state, "retries": work.retries, "features": feature_state}
 
 
 def archived(member: tarfile.TarInfo) -> tarfile.TarInfo | None:

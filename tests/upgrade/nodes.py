@@ -19,7 +19,7 @@ ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
 # therefore always run on the same ports, of a loopback address that no other test uses. Do not change these.
 FIXTURE_HOST = "127.75.81.1"
 FIXTURE_LOCK_PORT = 11900
-FIXTURE_PORTS = range(11901, 11907)
+FIXTURE_PORTS = range(11901, 11910)
 
 T = TypeVar("T")
 
@@ -61,11 +61,14 @@ class Process:
         self.directory, self.name = directory, name
         self.output = directory / f"{name}.out"
         self.child: subprocess.Popen[bytes] | None = None
+        self.environment = dict(os.environ)
 
     def spawn(self, command: list[str]) -> None:
         assert self.child is None, f"{self.name} is already running"
         with self.output.open("ab") as out:
-            self.child = subprocess.Popen(command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+            self.child = subprocess.Popen(
+                command, cwd=self.directory, env=self.environment, stdin=subprocess.DEVNULL, stdout=out, stderr=out
+            )
 
     def check_alive(self) -> None:
         if self.child and self.child.poll() is not None:
@@ -113,6 +116,7 @@ class Node(Process):
     def __init__(self, directory: Path, node_id: int, host: str, port: int, settings: dict[str, str]) -> None:
         super().__init__(directory, f"node-{node_id}")
         self.id, self.host, self.port, self.settings = node_id, host, port, settings
+        self.sasl_port: int | None = None
         self.starts = 0
 
     def start(self, binaries: Path) -> None:
@@ -126,7 +130,10 @@ class Node(Process):
 
 
 class Cluster:
-    """One of LAYOUTS, with all persistent state below `directory`/data. `ports` has two entries for each node."""
+    """One of LAYOUTS, with all persistent state below `directory`/data.
+
+    `ports` has six entries, and three more for SASL listeners if `settings` enables a mechanism.
+    """
 
     def __init__(self, layout: str, directory: Path, host: str, ports: list[int], settings: dict[str, str]) -> None:
         ids = [1] if layout == "single" else [1, 2, 3]
@@ -157,7 +164,13 @@ class Cluster:
                 own["zookeeper.connect"] = f"127.0.0.1:{self.zookeeper.port}/kq"
                 own["zookeeper.session.timeout.ms"] = "3000"
                 own["zookeeper.connection.timeout.ms"] = "20000"
-            self.nodes[node_id] = Node(directory, node_id, host, client, own | settings)
+            node = self.nodes[node_id] = Node(directory, node_id, host, client, own | settings)
+            if "sasl.enabled.mechanisms" in settings:
+                node.sasl_port = ports[node_id + 5]
+                node.settings["listeners"] += f",SASL://{host}:{node.sasl_port}"
+                node.settings["listener.security.protocol.map"] = (
+                    "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL:SASL_PLAINTEXT"
+                )
 
     @property
     def bootstrap(self) -> str:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from cluster_client import Client, batch
 from confluent_kafka import Consumer, Producer, TopicPartition
+from features import Features
 from nodes import CURRENT, LAYOUTS, TIMEOUT_S, fixture_cluster
 
 FIXTURES = Path(__file__).parent / "fixtures"
@@ -96,24 +97,32 @@ def test_opens(release, layout, tmp_path):
     with fixture_cluster(layout, tmp_path, expected["settings"]) as cluster:
         segments = closed_segments(cluster.data)
         client = Client(cluster)
+        # The first release has no transactions, share groups or security records.
+        features = Features(client) if "features" in expected else None
+
+        def check_all():
+            check(client, state)
+            check_retries(client, retries)
+            if features:
+                features.check(expected["features"])
+
         cluster.start(CURRENT)
-        check(client, state)
-        check_retries(client, retries)
+        check_all()
         write_more(client, state, retries)
         check(client, state)
 
         cluster.stop()
         cluster.start(CURRENT)
-        check(client, state)
-        check_retries(client, retries)
+        check_all()
 
         for node in cluster.running():
             node.kill()
         cluster.start(CURRENT)
-        check(client, state)
-        check_retries(client, retries)
+        check_all()
 
         check_transactions(cluster.bootstrap, "idempotent", "manual", state["topics"]["idempotent"]["logs"][0]["end"])
+        if features:
+            features.resume(expected["features"])
 
         # Clients would not notice a replica that discards its log and copies it from the leader again.
         assert closed_segments(cluster.data).items() >= segments.items()
