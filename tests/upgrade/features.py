@@ -29,12 +29,15 @@ SETTINGS = {
 JOB_COUNT = 8
 # Key types of FindCoordinator.
 GROUP_KEY, TRANSACTION_KEY = 0, 1
+# The resource type of group settings.
+GROUP_CONFIGS = 32
 # Acknowledgement types.
 ACCEPT, RELEASE, REJECT = 1, 2, 3
 # Codes in ACLs.
 ANY, TOPIC, GROUP, LITERAL, PREFIXED, READ, WRITE, DENY, ALLOW = 1, 2, 3, 3, 4, 3, 4, 2, 3
 ACL_FIELDS = ("ResourceType", "ResourceName", "ResourcePatternType", "Principal", "Host", "Operation", "PermissionType")
-FILTER_FIELDS = ("ResourceTypeFilter", "ResourceNameFilter", "PatternTypeFilter", "PrincipalFilter", "HostFilter", *ACL_FIELDS[-2:])
+FILTER_FIELDS = ("ResourceTypeFilter", "ResourceNameFilter", "PatternTypeFilter", "PrincipalFilter", "HostFilter")
+FILTER_FIELDS += ACL_FIELDS[-2:]
 ACLS = [
     [TOPIC, FEATURE_PREFIX, PREFIXED, "User:alice", "*", WRITE, ALLOW],
     [TOPIC, JOBS, LITERAL, "User:alice", "*", WRITE, DENY],
@@ -181,7 +184,9 @@ class Features:
         users = call(node, "DescribeUserScramCredentials", 0, Users=None)["Results"]
         quotas = call(node, "DescribeClientQuotas", 1)["Entries"]
         return {
-            "acls": sorted([r["ResourceType"], r["ResourceName"], r["PatternType"], *acl.values()] for r in resources for acl in r["Acls"]),
+            "acls": sorted(
+                [r["ResourceType"], r["ResourceName"], r["PatternType"], *acl.values()] for r in resources for acl in r["Acls"]
+            ),
             "users": {user["User"]: sorted(info["Mechanism"] for info in user["CredentialInfos"]) for user in users},
             "quotas": {
                 ",".join(sorted(f"{part['EntityType']}={part['EntityName']}" for part in quota["Entity"])): {
@@ -202,7 +207,8 @@ class Features:
         self.client.create(JOBS, 1)
         self.client.produce(JOBS, 0, raw.batch([(None, b"job %d" % n) for n in range(JOB_COUNT)]))
         config = {"Name": "share.auto.offset.reset", "ConfigOperation": 0, "Value": "earliest"}
-        self.any_node("IncrementalAlterConfigs", 1, Resources=[{"ResourceType": 32, "ResourceName": SHARE_GROUP, "Configs": [config]}])
+        group = {"ResourceType": GROUP_CONFIGS, "ResourceName": SHARE_GROUP, "Configs": [config]}
+        self.any_node("IncrementalAlterConfigs", 1, Resources=[group])
         assert self.take_jobs("first", {0: ACCEPT, 1: ACCEPT, 4: REJECT}) == dict.fromkeys(range(JOB_COUNT), 1)
 
         self.any_node("CreateAcls", 3, Creations=[dict(zip(ACL_FIELDS, acl)) for acl in [*ACLS, DELETED_ACL]])

@@ -1,7 +1,7 @@
 //! Refuses to switch a cluster to a release that cannot read what the cluster has stored.
 
 use crate::fleet::agent::features::{FeaturesInUse, MissingFeatures};
-use crate::fleet::agent::service::VerifyRelease;
+use crate::fleet::agent::service::{State, VerifyRelease};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::release::{Release, StoredFeature, Version, missing_features};
@@ -11,9 +11,44 @@ use crate::output::failure::{Failure, Kind};
 /// Checks a release on this machine, before it is copied to the hosts.
 ///
 /// # Errors
-/// The release lacks a feature that the cluster uses, or a selected host cannot be asked.
+/// The release lacks a feature that the cluster uses or that the hosts' release of the same version has, or a selected
+/// host cannot be asked.
 pub fn check_local_release(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<(), Failure> {
-    refuse_if_used(hosts, topology, &release.version, &missing_features(&release.dir)?)
+    let missing = missing_features(&release.dir)?;
+    refuse_if_used(hosts, topology, &release.version, &missing)?;
+    refuse_older_build(hosts, topology, &release.version.parse()?, &missing)
+}
+
+/// Releases 0.1.0 and 0.2.0 both report version 0.1.0. Copying the older one over the active release would restart
+/// nothing, so the cluster could begin to use a feature that kqd lacks after its next start.
+fn refuse_older_build(
+    hosts: &HostArgs,
+    topology: &Topology,
+    version: &Version,
+    missing: &[StoredFeature],
+) -> Result<(), Failure> {
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let nodes = hosts.nodes(topology)?;
+    let results = each(&nodes, hosts.concurrency(), |node| -> Result<(), Failure> {
+        let (mut agent, place) = start_agent_read_only(topology, node, hosts.connect_options())?;
+        let is_active = agent.call(&State(place.clone()))?.release.as_deref() == Some(version.as_str());
+        let installed = || VerifyRelease { place: place.clone(), version: version.clone() };
+        // A damaged release may be overwritten, which repairs it.
+        if !is_active || agent.call(&installed()).is_err() {
+            return Ok(());
+        }
+        let missing_there = agent.call(&MissingFeatures(installed()))?;
+        if missing.iter().all(|feature| missing_there.contains(feature)) {
+            return Ok(());
+        }
+        let message = format!("release {version} on this machine is an older build than the one on {}", node.host);
+        Err(Failure { kind: Kind::Preflight, ..Failure::new("OLDER_BUILD", message) }
+            .because("it has fewer features, and would overwrite the active release")
+            .hint(format!("`kq uninstall {version}`, then install the build that the hosts run, or a later release")))
+    });
+    results.into_iter().collect()
 }
 
 /// Checks a release that is installed on the selected hosts.

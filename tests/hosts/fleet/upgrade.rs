@@ -5,7 +5,7 @@ use crate::cluster::{pids, topology};
 use crate::load::Load;
 use crate::net::address;
 use crate::release::{OWN, next, pack, pack_next};
-use crate::stage::Stage;
+use crate::stage::{CommandOutput, Stage};
 use ring::digest::{SHA256, digest};
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
@@ -13,7 +13,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-pub const STORIES: &[Story] = &[("upgrade_load", 3, load), ("upgrade_stops", 3, stops), ("upgrade_killed", 3, killed)];
+pub const STORIES: &[Story] = &[
+    ("upgrade_load", 3, load),
+    ("upgrade_stops", 3, stops),
+    ("upgrade_killed", 3, killed),
+    ("soak_upgrade_from_0_1", 3, from_first_release),
+    ("soak_upgrade_from_0_2", 3, from_second_release),
+];
 
 /// Installs two releases locally and starts a cluster with the first.
 fn running(stage: &Stage) {
@@ -64,6 +70,12 @@ fn transactions(stage: &Stage) {
     patch_kqd(&local, feature, other);
     with(upgrade, "--dry-run").exits_with(0);
 
+    // Such a build must not overwrite the active release of the same version.
+    let active = stage.home.join(format!("kq/releases/{OWN}"));
+    patch_kqd(&active, feature, other);
+    stage.kq(&["cluster", "upgrade", OWN, "-y"]).exits_with(3).prints("is an older build than the one on kq1");
+    patch_kqd(&active, other, feature);
+
     // The level is recorded, but the state log does not exist yet.
     stage.kq(&["feature", "upgrade", "-C", "prod", "transaction.version=2"]).exits_with(0);
     let (before, refusal) = (pids(stage), format!("release {next} does not support transactions"));
@@ -92,6 +104,67 @@ fn transactions(stage: &Stage) {
     stage.kq(&["cluster", "stop"]).exits_with(0);
     with(rollback, "--offline").exits_with(3).prints(&refusal).prints("__transaction_state-");
     assert_eq!(pids(stage), [0, 0, 0]);
+}
+
+/// The version that the first two releases report.
+const RELEASED: &str = "0.1.0";
+
+fn from_first_release(stage: &mut Stage) {
+    upgrade_released(stage, "8bd6161");
+    let said = stage.kq(&["cluster", "rollback", "-y"]).exits_with(3);
+    said.prints(&format!("release {RELEASED} does not support transactions"));
+    assert_eq!(versions(stage), [OWN; 3]);
+}
+
+/// This release has transactions, although it reports the same version as the first.
+fn from_second_release(stage: &mut Stage) {
+    upgrade_released(stage, "f8c150d9");
+    stage.kq(&["cluster", "rollback", "-y"]).exits_with(0);
+    assert_eq!(versions(stage), [RELEASED; 3]);
+    let consume = ["console-consumer", "-C", "prod", "-t", "paid", "--from-beginning", "-e"];
+    let said = stage.kq(&[&consume[..], &["--isolation-level", "read_committed"]].concat()).exits_with(0);
+    assert_eq!(said.stdout, "one\n");
+}
+
+/// Deploys with the real kq and kqd of a release. Under load, this build then upgrades the cluster, rolls it back,
+/// manages the old kqd and upgrades again. Last, it commits a transaction.
+fn upgrade_released(stage: &Stage, commit: &str) {
+    let cache = std::env::var("KQ_CACHE").expect("KQ_CACHE is not set: use tests/run soak fleet, which sets it");
+    let kq = format!("{cache}/release-{commit}/kq");
+    assert!(Path::new(&kq).exists(), "{kq} is missing: use tests/run soak fleet, which builds it");
+    let released = |args: &[&str]| CommandOutput::run(stage.command(&kq).args(args)).exits_with(0);
+    released(&["cluster", "init", "--name", "prod", "--hosts", "kq1,kq2,kq3"]);
+    let mut text = fs::read_to_string(stage.home.join("cluster.toml")).expect("the generated topology");
+    for machine in &stage.machines {
+        let host = format!("host = \"{}\"\n", machine.name);
+        text = text.replace(&host, &format!("{host}address = \"{}\"\n", address(machine.id)));
+    }
+    stage.write("cluster.toml", &text);
+    released(&["cluster", "deploy", "--start"]);
+    assert_eq!(versions(stage), [RELEASED; 3]);
+
+    pack(stage);
+    stage.kq(&["install", OWN, "--mirror", "mirror", "--use"]).exits_with(0);
+    let bootstrap: Vec<String> = (1..=3).map(|id| format!("{}:9092", address(id))).collect();
+    let loads = Load::start(stage, &bootstrap.join(","));
+    let upgrade = || {
+        stage.kq(&["cluster", "upgrade", OWN, "-y"]).exits_with(0).prints(&format!("from {RELEASED} to {OWN}"));
+        assert_eq!(versions(stage), [OWN; 3]);
+    };
+    upgrade();
+    stage.kq(&["cluster", "rollback", "-y"]).exits_with(0);
+    stage.kq(&["cluster", "apply"]).exits_with(0);
+    assert_eq!(versions(stage), [RELEASED; 3]);
+    upgrade();
+    stage.kq(&["cluster", "apply"]).exits_with(0);
+    stage.kq(&["cluster", "status"]).exits_with(0).prints("healthy");
+    loads.into_iter().for_each(|load| load.check(stage));
+
+    stage.kq(&["topic", "create", "-C", "prod", "paid", "--wait"]).exits_with(0);
+    stage.write("record", "one\n");
+    stage
+        .kq(&["console-producer", "-C", "prod", "-t", "paid", "--file", "record", "--transactional-id", "t"])
+        .exits_with(0);
 }
 
 /// Replaces text in the kqd of an installed release, and updates the manifest so that the release stays intact.

@@ -1,4 +1,5 @@
-//! Finds out which features a release supports, which its version does not show: different builds can share one.
+//! Finds out which features a release supports, which its version does not show: releases 0.1.0 and 0.2.0 both
+//! report 0.1.0.
 
 use super::home::cannot;
 use crate::output::failure::Failure;
