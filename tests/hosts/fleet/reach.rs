@@ -84,6 +84,7 @@ fn login_shells(stage: &mut Stage) {
         fs::remove_file(machine.path("/root/ran")).expect("the start-up file ran");
         stage.kq(&["xcall", "-N", "kq1", "echo oops >&2; exit 7"]).exits_with(5).prints("kq1 ! oops").prints("exit 7");
         stage.write("note", shell);
+        let _ = fs::remove_file(machine.path("/srv/notes/note"));
         stage.kq(&["dist", "note", "--to", "/srv/notes", "-N", "kq1"]).exits_with(0);
         assert_eq!(machine.read("/srv/notes/note"), shell);
     }
