@@ -1,9 +1,11 @@
-//! `kq cluster rebalance`, on a playground with three brokers and on the suite's single brokers.
+//! `kq cluster rebalance` and the throttles of reassignments, on a playground with three brokers and on the suite's
+//! single brokers.
 
 use crate::broker::brokers;
 use crate::playground::{eventually, interrupt, partitions, produce, replicas, run, run_unchecked, start_several};
 use crate::transcript::{kq, scratch};
 use serde_json::Value;
+use std::fs::File;
 use std::process::Stdio;
 
 const LEADER_RATE: &str = "leader.replication.throttled.rate";
@@ -81,6 +83,64 @@ fn an_interrupted_rebalance_is_finished_by_the_next_run() {
     let (code, _, messages) = run_unchecked(home, "cluster rebalance -y");
     assert!(code == Some(1) && messages.contains("broker 3 is down"), "{messages}");
     assert_eq!(replicas(home, "orders"), [(1, 6), (2, 6)]);
+    assert_eq!(interrupt(playground).0, Some(0));
+}
+
+#[test]
+fn a_move_keeps_the_throttles_of_other_moves_and_of_users() {
+    let home = "move-throttles";
+    let playground = start_several(home, "3");
+    run(home, "topic create orders --replica-assignment 1,1,1 --wait");
+    run(home, "topic create single --replica-assignment 1 --wait");
+    // Copying takes several fetches, and at 1,000 bytes per second the first one delays the others for minutes.
+    let input = scratch(home).join("records.txt");
+    std::fs::write(&input, format!("{}\n", "x".repeat(10_000)).repeat(400)).unwrap();
+    for partition in ["0", "1"] {
+        let mut producer = kq(home);
+        producer.args(["console-producer", "-t", "orders", "-q", "-p", partition]);
+        assert!(producer.stdin(File::open(&input).unwrap()).status().unwrap().success());
+    }
+    run(home, &format!("config set broker 3 {LEADER_RATE}=900000000"));
+    run(home, &format!("config set topic orders {LEADER_REPLICAS}=2:1"));
+    eventually("the user's throttle is visible", || throttles(home).len() == 2);
+    let users_throttles = throttles(home);
+    let moving = || run(home, "topic move --status -o tsv").lines().count();
+
+    let mut warnings = Vec::new();
+    for (count, flags) in [(1, "-p 0:2 --throttle 1000"), (2, "-p 1:3 --throttle 500000000")] {
+        let mut mover = kq(home);
+        mover.args(format!("topic move orders {flags} -y --wait").split(' '));
+        let mover = mover.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        eventually("the reassignment is in progress", || moving() == count);
+        warnings.push(interrupt(mover).1);
+    }
+    assert_eq!(warnings[0], "");
+    assert!(warnings[1].contains("broker 1 keeps") && warnings[1].contains("broker 3 keeps"), "{warnings:?}");
+    let values = || -> Vec<String> {
+        throttles(home).iter().map(|line| line.split('\t').take(2).collect::<Vec<_>>().join("=")).collect()
+    };
+    let expected = [
+        "broker 1: follower.replication.throttled.rate=1074",
+        "broker 1: leader.replication.throttled.rate=1074",
+        "broker 2: follower.replication.throttled.rate=1074",
+        "broker 2: leader.replication.throttled.rate=1074",
+        "broker 3: follower.replication.throttled.rate=500000074",
+        "broker 3: leader.replication.throttled.rate=900000000",
+        "topic orders: follower.replication.throttled.replicas=2147483647:0,0:2,1:3,2147483647:1",
+        "topic orders: leader.replication.throttled.replicas=2:1,2147483647:0,0:1,1:1,2147483647:1",
+    ];
+    assert_eq!(values(), expected);
+    run(home, "topic move single --cancel -y");
+    assert_eq!(values(), expected);
+    assert_eq!(moving(), 2);
+    let (_, _, messages) = run_unchecked(home, "cluster rebalance --dry-run");
+    assert!(messages.contains("broker 2 keeps the throttle rate"), "{messages}");
+
+    run(home, "broker decommission 1 --cancel -y");
+    eventually("only the user's throttle is left", || throttles(home) == users_throttles);
+    run(home, "topic move --cancel -y");
+    run(home, "topic move single -p 0:3 --throttle 500000000 -y --wait --timeout 60s");
+    eventually("the completed move has removed its throttle", || throttles(home) == users_throttles);
     assert_eq!(interrupt(playground).0, Some(0));
 }
 

@@ -1,13 +1,12 @@
 //! Carries out a plan, as a series of steps that are each polled until they are done.
 
 use super::snapshot::replica_sizes;
-use super::{Goal, PartitionChange, Progress, RebalancePlan, throttle};
+use super::{Goal, PartitionChange, Progress, RebalancePlan};
 use crate::client::moves::{Reassignments, ReplicationFactorPolicy};
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::Assignments;
 use crate::client::reassignment::format_partitions;
-use crate::client::throttle::replicas as throttled_replicas;
-use crate::client::{Kafka, UNREACHABLE, is_no_response};
+use crate::client::{Kafka, UNREACHABLE, is_no_response, throttle};
 use crate::output::failure::{Failure, Kind};
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -98,7 +97,7 @@ pub fn run(
         // Reassignments in progress stay throttled. If this cleanup fails, the next run repeats it.
         kafka.reset_deadline();
         if kafka.moves().is_ok_and(|moves| moves.is_empty()) {
-            let _ = throttle::remove(kafka, &goal.drain);
+            let _ = throttle::remove_unused(kafka, &[], &goal.drain);
         }
     }
     result
@@ -169,10 +168,9 @@ impl<'a> Execution<'a> {
     /// Applies this run's rate, which also changes or lifts the throttle on the reassignments of an earlier run.
     fn set_rates(&mut self, kafka: &mut Kafka) -> Result<Status, Failure> {
         if self.rate().is_some() && self.plan.replica_moves() > 0 {
-            kafka.refresh::<&str>(&[])?;
-            throttle::set_rates(kafka, self.rate(), &self.goal.drain)?;
+            throttle::set_rebalance_rate(kafka, self.rate(), &self.goal.drain)?;
         } else if self.plan.leftover_throttle {
-            throttle::remove(kafka, &self.goal.drain)?;
+            throttle::set_rebalance_rate(kafka, None, &self.goal.drain)?;
         }
         Ok(Status::Done)
     }
@@ -240,7 +238,11 @@ impl<'a> Execution<'a> {
             orders.insert(partition.clone(), Some(change.target.clone()));
         }
         if self.rate().is_some() {
-            let lists = throttled_replicas(&origins, &copying);
+            let lists = throttle::replicas(&origins, &copying);
+            if !lists.is_empty() {
+                // A move that has ended since the last batch has removed the rate from the idle brokers.
+                throttle::set_rebalance_rate(kafka, self.rate(), &self.goal.drain)?;
+            }
             self.throttled_topics.extend(lists.keys().cloned());
             let throttled: Vec<String> = self.throttled_topics.iter().cloned().collect();
             throttle::set_lists(kafka, &throttled, &lists, moves)?;
@@ -301,7 +303,7 @@ impl<'a> Execution<'a> {
 
     /// Done when the brokers no longer show a throttle.
     fn remove_throttle(&mut self, kafka: &mut Kafka) -> Result<Status, Failure> {
-        if !throttle::remove(kafka, &self.goal.drain)? {
+        if !throttle::remove_unused(kafka, &[], &self.goal.drain)? {
             return Ok(Status::Done);
         }
         self.wait_up_to(OUTAGE_MAX, || {

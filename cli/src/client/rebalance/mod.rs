@@ -5,13 +5,12 @@
 mod execution;
 mod planner;
 mod snapshot;
-mod throttle;
 
 pub use snapshot::broker_down;
 
-use super::Kafka;
 use super::offsets::TopicPartition;
 use super::placement::Assignments;
+use super::{Kafka, throttle};
 use crate::output::failure::Failure;
 use kq::types::TopicId;
 use serde::{Deserialize, Serialize};
@@ -101,9 +100,9 @@ pub struct RebalancePlan {
     pub current: Assignments,
     /// Number of partitions that get another leader.
     pub leader_changes: usize,
-    /// Brokers with a throttle rate that a user has set. That rate applies instead of [`Goal::throttle`].
+    /// Brokers with the throttle rate of a user, or a lower one of a move. It applies instead of [`Goal::throttle`].
     pub user_throttled: Vec<i32>,
-    /// Whether the throttle of an earlier rebalance is still set.
+    /// Whether the throttle of an earlier command is still set.
     pub leftover_throttle: bool,
 }
 
@@ -133,13 +132,13 @@ impl RebalancePlan {
 pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
     let snapshot = Snapshot::fetch(kafka, &goal.drain)?;
     let targets = planner::balance(&snapshot.assignments, &snapshot.sizes, &snapshot.brokers);
-    let throttles = throttle::inspect(kafka, &goal.drain)?;
+    let throttles = throttle::inspect(kafka, goal.throttle.filter(|rate| *rate > 0), &goal.drain)?;
     let mut plan = RebalancePlan {
         brokers: Vec::new(),
         partitions: BTreeMap::new(),
         current: Assignments::new(),
         leader_changes: 0,
-        user_throttled: throttles.user_throttled,
+        user_throttled: throttles.kept,
         leftover_throttle: throttles.leftover,
     };
     let mut brokers: BTreeMap<i32, BrokerChange> =

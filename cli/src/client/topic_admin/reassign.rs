@@ -7,7 +7,7 @@ use crate::client::placement::{Assignments, Load, spread};
 use crate::client::reassignment;
 use crate::client::reassignment::Row;
 use crate::client::reassignment_file;
-use crate::client::throttle::Throttle;
+use crate::client::throttle;
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Res
     if wanted.is_empty() {
         if request.cancel && request.yes {
             // A cancelled or interrupted command may have left a throttle.
-            remove_leftover_throttle(ui, kafka, request.names.iter().cloned());
+            throttle::remove_leftover(ui, kafka, request.names);
         }
         return Ok(None);
     }
@@ -92,10 +92,15 @@ pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Res
     let mut moving = wanted.clone();
     moving.retain(|place, target| !same(place, target));
     let rate = request.throttle.filter(|_| request.yes && !moving.is_empty());
-    let throttle = rate.map(|rate| Throttle::set(kafka, rate, &origins, &moving)).transpose()?;
-    if request.yes && request.throttle.is_some() && throttle.is_none() {
+    let mut topics: Vec<String> = wanted.keys().map(|place| place.0.clone()).collect();
+    topics.dedup();
+    if let Some(rate) = rate {
+        let kept = throttle::set_for_move(kafka, rate, &origins, &moving)
+            .inspect_err(|_| throttle::remove_leftover(ui, kafka, &topics))?;
+        kept.into_iter().for_each(|id| ui.warn(throttle::kept_rate_warning(id)));
+    } else if request.yes && request.throttle.is_some() {
         // An interrupted command may have left its throttle after all reassignments completed.
-        remove_leftover_throttle(ui, kafka, wanted.keys().map(|place| place.0.clone()));
+        throttle::remove_leftover(ui, kafka, &topics);
     }
     if request.yes && !changed.is_empty() {
         let orders = changed.iter().map(|(place, to)| (place.clone(), (!request.cancel).then(|| to.clone())));
@@ -105,17 +110,20 @@ pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Res
         } else {
             ReplicationFactorPolicy::Fixed
         };
-        results = match kafka.reassign(&orders.collect(), factor) {
-            Ok(results) => results,
-            Err(failure) => {
-                // No reassignment started, so remove the throttle.
-                let _ = throttle.map(|throttle| throttle.remove(kafka));
-                return Err(failure);
+        results = kafka.reassign(&orders.collect(), factor).inspect_err(|_| {
+            if rate.is_some() {
+                throttle::remove_leftover(ui, kafka, &topics);
             }
-        };
+        })?;
+        // Until the reassignments had started, another command could remove their throttle as unused.
+        if let Some(rate) = rate
+            && let Err(failure) = throttle::set_for_move(kafka, rate, &origins, &moving)
+        {
+            ui.warn(format!("cannot check that the throttle is set: {}", failure.message));
+        }
     }
     if request.cancel && request.yes {
-        remove_leftover_throttle(ui, kafka, wanted.keys().map(|place| place.0.clone()));
+        throttle::remove_leftover(ui, kafka, &topics);
     }
     let refused = |place: &TopicPartition| matches!(results.get(place), Some(Err(_)));
     let mut awaited = wanted.clone();
@@ -129,12 +137,14 @@ pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Res
             Err(failure) => late = Some(failure),
         }
     }
-    match (throttle, &mut late) {
-        (Some(throttle), None) => throttle.remove(kafka)?,
+    match (rate, &mut late) {
+        (Some(_), None) => {
+            throttle::remove_unused(kafka, &topics, &[])?;
+        }
         (Some(_), Some(failure)) => {
             failure.hint = Some(
-                "the reassignments continue and stay throttled: see the throttle with `kq config get`, and remove \
-                 it with `kq config unset`"
+                "the reassignments continue and stay throttled: run the same command again to wait for them and to \
+                 remove the throttle"
                     .into(),
             );
         }
@@ -164,13 +174,6 @@ pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Res
     let off = off.map(|(p, _)| Failure::new("CALLED_OFF", format!("topic {}, partition {} did not move", p.0, p.1)));
     let failures: Vec<Failure> = results.into_values().filter_map(Result::err).chain(late).chain(off).collect();
     Ok(Some(MoveOutcome { rows, failures, wait_failed }))
-}
-
-/// Removes any throttle left by an earlier command. A failure is only a warning.
-fn remove_leftover_throttle(ui: &Ui, kafka: &mut Kafka, topics: impl Iterator<Item = String>) {
-    if let Err(failure) = Throttle::leftover(kafka, topics).and_then(|left| left.remove(kafka)) {
-        ui.warn(format!("a throttle may still be set: {}", failure.message));
-    }
 }
 
 /// Returns the current and the original replicas of the selected reassignments.

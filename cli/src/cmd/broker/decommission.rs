@@ -8,7 +8,7 @@ use crate::client::moves::Results;
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::Assignments;
 use crate::client::reassignment::{COLUMNS, Row, format_partitions};
-use crate::client::{Kafka, quorum};
+use crate::client::{Kafka, quorum, throttle};
 use crate::cmd::Ctx;
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -111,6 +111,12 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &DecommissionSt
         return Ok(());
     }
     let results = cancel_moves(kafka, &origins)?;
+    let mut topics: Vec<String> = origins.keys().map(|partition| partition.0.clone()).collect();
+    topics.dedup();
+    if !topics.is_empty() {
+        // A move or a rebalance may have started these reassignments with a throttle.
+        throttle::remove_leftover(ui, kafka, &topics);
+    }
     show(ui, standing, &origins, &results, "called-off")?;
     let total = origins.len();
     Failure::of_many(results.into_values().filter_map(Result::err).collect(), total)

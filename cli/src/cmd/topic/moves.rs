@@ -46,7 +46,8 @@ pub struct Args {
     #[arg(long, conflicts_with = "status")]
     wait: bool,
     /// Limit replication to this many bytes per second into and out of each broker, until the reassignments complete.
-    /// After an interruption, run the same command again
+    /// A broker keeps a rate that you have set, or a lower one of another move. After an interruption, run the same
+    /// command again
     #[arg(long, value_name = "BYTES", requires = "wait", conflicts_with = "cancel", value_parser = clap::value_parser!(u64).range(1..))]
     throttle: Option<u64>,
     /// Run the plan
