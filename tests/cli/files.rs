@@ -5,6 +5,7 @@ use crate::transcript::{check_kqd, kq, scratch};
 use expect_test::expect;
 use std::fs::File;
 use std::io::Write;
+use std::os::unix::process::CommandExt;
 use std::process::{Command, Output};
 
 /// Writes a file for one test and returns its path.
@@ -134,6 +135,36 @@ fn a_group_name_cannot_forge_a_line() {
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(text.contains("forged") && !text.contains('\x1b') && !text.contains("\nerror: forged"), "{text}");
     }
+}
+
+#[test]
+fn the_scripts_escape_control_characters_in_a_pipe_too() {
+    produce("files-scripts", "-p 0", "x\x1b[2J\ty\n");
+    let (name, shown) = ("s\x1b[2J\t\r\nError: forged", r"s\u{1b}[2J\t\r\nError: forged");
+    stdout(command("group seek --to earliest --topic files-scripts -y").arg(name));
+    let script = |line: &str, last: &[&str]| {
+        let (program, flags) = line.split_once(' ').unwrap();
+        let mut command = kq("none");
+        command.arg0(program).args(["--bootstrap-server", &kqd().address]).args(flags.split(' ')).args(last);
+        stdout(&mut command)
+    };
+    for (line, last) in [
+        ("kafka-consumer-groups.sh --list", &[][..]),
+        ("kafka-consumer-groups.sh --list --state", &[][..]),
+        ("kafka-consumer-groups.sh --describe --group", &[name][..]),
+        ("kafka-consumer-groups.sh --describe --state --group", &[name][..]),
+        ("kafka-consumer-groups.sh --reset-offsets --all-topics --to-latest --dry-run --group", &[name][..]),
+        ("kafka-configs.sh --describe --entity-type groups --entity-name", &[name][..]),
+        ("kafka-consumer-groups.sh --delete --group", &[name][..]),
+        // The group no longer exists, so this prints an error.
+        ("kafka-consumer-groups.sh --describe --group", &[name][..]),
+    ] {
+        let text = script(line, last);
+        assert!(text.contains(shown) && !text.contains(|c: char| c.is_control() && c != '\n'), "{line}: {text:?}");
+    }
+    let record =
+        script("kafka-console-consumer.sh --topic files-scripts --partition 0 --offset 0 --max-messages 1", &[]);
+    assert_eq!(record, "x\x1b[2J\ty\n");
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub mod top;
 pub use column::{Column, Section, section};
 pub use paint::Paint;
 pub use progress::Progress;
-pub use text::printable;
+pub use text::{printable, printable_field, printable_lines};
 
 #[cfg(test)]
 pub use text::table as text_table;

@@ -1,5 +1,6 @@
 //! Progress bars on stderr, shown only on a terminal.
 
+use super::printable;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
 use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
@@ -69,6 +70,7 @@ impl Progress {
 
     /// Prints a line above the bar.
     pub fn line(&self, text: &str) {
+        let text = printable(text);
         match &self.bar {
             Some(bar) => bar.println(text),
             None => eprintln!("{text}"),

@@ -65,6 +65,16 @@ pub fn printable(text: &str) -> String {
     out
 }
 
+/// Like [`printable`], but also escapes tabs, for text in a line whose fields a script may split.
+pub fn printable_field(text: &str) -> String {
+    printable(text).replace('\t', "\\t")
+}
+
+/// Like [`printable`], for text whose line breaks are its own.
+pub fn printable_lines(text: &str) -> String {
+    text.split('\n').map(printable).collect::<Vec<_>>().join("\n")
+}
+
 /// Formats multi-line text inside a message. Continuation lines are indented so that they cannot pass for separate
 /// messages.
 pub fn indented(text: &str) -> String {
@@ -227,6 +237,8 @@ mod tests {
     fn names_stay_text() {
         let name = "g\u{1b}[2J\nerror: x\u{85}\u{9b}\u{7f}\u{2028}é";
         assert_eq!(printable(name), r"g\u{1b}[2J\nerror: x\u{85}\u{9b}\u{7f}\u{2028}é");
+        assert_eq!(printable_field("a\tb\n"), r"a\tb\n");
+        assert_eq!(printable_lines("a\r\n\tb\n"), "a\\r\n\tb\n");
         assert_eq!(indented("a\nerror: \u{1b}"), "a\n    error: \\u{1b}");
         let quoted = yaml(&json!(name));
         assert_eq!(quoted.trim_end(), r#""g\u001b[2J\nerror: x\u0085\u009b\u007f\u2028é""#);

@@ -4,7 +4,7 @@ use super::options::FAILED;
 use crate::client::config_resources::{Bootstrap, ConfigValue};
 use crate::client::{DISCONNECTED, Kafka, UNREACHABLE};
 use crate::output::failure::Failure;
-use crate::output::{Settings, Ui, printable};
+use crate::output::{Settings, Ui, printable_field};
 
 /// Runs a script's work, prints its failure to stderr and returns the exit code. Like Kafka's tools, the scripts ignore
 /// `stray` words that belong to no option.
@@ -19,13 +19,26 @@ pub fn run(stray: &[String], work: impl FnOnce(&mut Ui) -> Result<(), Failure>) 
     ui.finish(result.and(flushed)).min(FAILED)
 }
 
-/// Prints one line to stdout, with control characters other than tabs escaped.
+/// Prints one line to stdout.
 ///
 /// # Errors
 /// Writing to stdout fails.
-pub fn print(ui: &mut Ui, line: &str) -> Result<(), Failure> {
-    ui.text(&printable(line))?;
-    ui.text("\n")
+pub fn print(ui: &mut Ui, text: &str) -> Result<(), Failure> {
+    print_fields(ui, &[text])
+}
+
+/// Prints one line of tab-separated fields to stdout.
+///
+/// # Errors
+/// Writing to stdout fails.
+pub fn print_fields(ui: &mut Ui, fields: &[impl AsRef<str>]) -> Result<(), Failure> {
+    ui.text(&line(fields))
+}
+
+/// Formats a line of a script's output. Names and values come from other clients, so their control characters are
+/// escaped, also in a pipe: they could forge a line or a field, or reach a terminal later.
+pub fn line(fields: &[impl AsRef<str>]) -> String {
+    fields.iter().map(|field| printable_field(field.as_ref())).collect::<Vec<_>>().join("\t") + "\n"
 }
 
 /// Formats a config as `name=value`. A hidden or unset value is `null`.

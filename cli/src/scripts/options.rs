@@ -5,6 +5,7 @@ use crate::client::config_resources::Bootstrap;
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, Settings};
 use crate::output::failure::Failure;
+use crate::output::{printable, printable_lines};
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Args, Parser};
 use std::ffi::OsString;
@@ -38,11 +39,12 @@ pub fn parse<T: Parser>(words: &[OsString]) -> Result<T, u8> {
         }
         ErrorKind::UnknownArgument => {
             let option = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+            let error = printable_lines(&error.to_string());
             eprint!("{} is not a recognized option\n{error}", option.trim_start_matches('-').escape_debug());
             FAILED
         }
         _ => {
-            eprint!("{error}");
+            eprint!("{}", printable_lines(&error.to_string()));
             FAILED
         }
     })
@@ -107,7 +109,7 @@ impl ClusterOptions {
     /// As for [`ClusterOptions::connect_args`], or a client setting is invalid.
     pub fn client(&self) -> Result<Kafka, Failure> {
         let settings = Settings::resolve(&self.connect_args()?, None, &Profiles::default())?;
-        settings.warnings.iter().for_each(|warning| eprintln!("WARN {warning}"));
+        settings.warnings.iter().for_each(|warning| eprintln!("WARN {}", printable(warning)));
         Ok(Kafka::new(settings))
     }
 }

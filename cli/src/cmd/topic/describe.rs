@@ -10,7 +10,7 @@ use crate::client::topic_admin::describe::{
 };
 use crate::cmd::{Ctx, quorum};
 use crate::output::failure::Failure;
-use crate::output::{Column, Format, Ui, section};
+use crate::output::{Column, Format, Ui, printable_field, section};
 use clap::ValueEnum;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -233,7 +233,7 @@ fn print_kafka_format(
                 topic.id,
                 topic.partitions.len(),
                 moving.unwrap_or_else(|| replication_factor(topic)),
-                configs.join(",")
+                printable_field(&configs.join(","))
             ))?;
         }
         for line in lines.iter().filter(|line| line.topic == topic.name) {

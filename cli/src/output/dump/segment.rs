@@ -2,13 +2,14 @@
 
 use super::{base_offset, metadata, share_state, transaction_state, unreadable};
 use crate::client::console::decoder::Decoder;
-use crate::output::Ui;
 use crate::output::failure::Failure;
+use crate::output::text::escape_json;
+use crate::output::{Ui, printable};
 use kq::meta::METADATA_TOPIC;
 use kq::record::batch::{HEADER_BYTES, add_sequence};
 use kq::record::{BatchHeader, Record, check, decode};
 use std::fs::File;
-use std::io::{BufReader, Read, Write};
+use std::io::{BufReader, IsTerminal, Read, Write};
 use std::path::Path;
 
 /// Maximum decompressed size of a batch.
@@ -99,6 +100,7 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, complaints: &mut Vec<
     let mut last_offset = -1;
     let mut gaps: Vec<(i64, i64)> = Vec::new();
     let mut out: Vec<u8> = Vec::new();
+    let is_terminal = std::io::stdout().is_terminal();
     while let Some((position, header, bytes)) = batches.next() {
         let valid = check(&bytes).is_ok();
         batch_line(&header, position, valid, &mut out);
@@ -117,7 +119,15 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, complaints: &mut Vec<
                             gaps.push((last_offset, record.offset));
                         }
                         last_offset = record.offset;
+                        let start = out.len();
                         record_line(&header, &record, depth, &mut out);
+                        // A pipe gets keys and values as they are, but a terminal would act on them.
+                        if is_terminal {
+                            let line = printable(&String::from_utf8_lossy(&out[start..]));
+                            out.truncate(start);
+                            out.extend_from_slice(line.as_bytes());
+                        }
+                        out.push(b'\n');
                     }
                 }
                 Err(error) => {
@@ -182,7 +192,8 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &DumpOptions, ou
         );
         put(out, format_args!(" sequence: {sequence} headerKeys: ["));
         for (index, (key, _)) in record.headers.clone().enumerate() {
-            put(out, format_args!("{}{}", if index > 0 { "," } else { "" }, String::from_utf8_lossy(key)));
+            let key = printable(&String::from_utf8_lossy(key));
+            put(out, format_args!("{}{key}", if index > 0 { "," } else { "" }));
         }
         out.push(b']');
         if batch.is_control() {
@@ -204,12 +215,11 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &DumpOptions, ou
         if let Some(value) = record.value {
             put(out, format_args!("{gap}payload: "));
             match depth.cluster {
-                true => put(out, format_args!("{}", metadata::to_json(record.key, value))),
+                true => put(out, format_args!("{}", escape_json(&metadata::to_json(record.key, value).to_string()))),
                 false => content(depth.value, value, out),
             }
         }
     }
-    out.push(b'\n');
 }
 
 /// Writes a key or value. Invalid UTF-8 is replaced with U+FFFD, and decoding errors are shown inline.

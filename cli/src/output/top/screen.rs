@@ -3,7 +3,7 @@
 use super::sample::{BROKERS, GROUPS, Sample, Sort, TOPICS};
 use super::sampler::Sampler;
 use crate::output::failure::Failure;
-use crate::output::{Section, section};
+use crate::output::{Section, printable_field, section};
 use ratatui::Frame;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -114,7 +114,7 @@ impl Screen {
 
     fn summary_line(&self) -> Line<'_> {
         if let Some(error) = &self.error {
-            return Line::from(Span::styled(error.as_str(), Style::new().fg(Color::Red)));
+            return Line::from(Span::styled(printable_field(error), Style::new().fg(Color::Red)));
         }
         let picture = &self.sample;
         let partitions: usize = picture.topics.iter().map(|topic| topic.partitions).sum();
@@ -136,7 +136,7 @@ fn table(frame: &mut Frame<'_>, area: Rect, rows: &Section, above: usize) {
     let shown = area.height.saturating_sub(1) as usize;
     let text = |name: &str, value: &Value| match value {
         Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
+        Value::String(text) => printable_field(text),
         Value::Number(number) if name.ends_with("bytes") || name.ends_with("bytes_s") => {
             short(number.as_f64().unwrap_or(0.0), 1_024.0)
         }

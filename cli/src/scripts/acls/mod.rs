@@ -3,7 +3,7 @@
 
 mod arguments;
 
-use super::admin::{self, print};
+use super::admin::{self, print, print_fields};
 use super::java_library::{DEFAULT_CAPACITY, sort_by_bucket, string_hash};
 use super::options;
 use crate::client::config_resources::Bootstrap;
@@ -90,7 +90,7 @@ impl Session<'_> {
             let Acl { kind, pattern, name, .. } = group[0];
             let resource = Resource { kind: *kind, pattern: PatternFilter::Exact(*pattern), name: name.clone() };
             print(self.ui, &format!("Current ACLs for resource `{resource}`:"))?;
-            group.iter().try_for_each(|acl| print(self.ui, &format!("\t{}", Entry::of(acl))))?;
+            group.iter().try_for_each(|acl| self.print_entry(&Entry::of(acl)))?;
             print(self.ui, "")?;
         }
         Ok(())
@@ -149,7 +149,11 @@ impl Session<'_> {
     fn print_entries(&mut self, heading: &str, entries: &BTreeSet<Entry>) -> Result<(), Failure> {
         print(self.ui, heading)?;
         self.ui.text(" ")?;
-        entries.iter().try_for_each(|entry| print(self.ui, &format!("\t{entry}")))
+        entries.iter().try_for_each(|entry| self.print_entry(entry))
+    }
+
+    fn print_entry(&mut self, entry: &Entry) -> Result<(), Failure> {
+        print_fields(self.ui, &[String::new(), entry.to_string()])
     }
 }
 

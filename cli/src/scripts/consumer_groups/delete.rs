@@ -5,7 +5,7 @@ use super::errors::{Abort, Exception};
 use super::hash_order::hash_order;
 use super::list::selected_ids;
 use super::stdout::Width::{AtLeast, Fixed};
-use super::stdout::{cell, print, print_error, table};
+use super::stdout::{cell, print, print_error, print_paragraph, table};
 use super::topics::{self, Selection};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
@@ -22,15 +22,15 @@ pub fn groups(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let (failed, deleted): (Vec<String>, Vec<String>) = ids.into_iter().partition(|id| errors.contains_key(id));
     let deleted = hash_order(deleted).iter().map(|id| format!("'{id}'")).collect::<Vec<_>>().join(", ");
     if failed.is_empty() {
-        print(&format!("Deletion of requested consumer groups ({deleted}) was successful.\n"));
+        print(&[format!("Deletion of requested consumer groups ({deleted}) was successful.")]);
         return Ok(());
     }
     print_error("Deletion of some consumer groups failed:");
     for id in hash_order(failed) {
-        print(&format!("* Group '{id}' could not be deleted due to: {}\n", errors[&id]));
+        print(&[format!("* Group '{id}' could not be deleted due to: {}", errors[&id])]);
     }
     if !deleted.is_empty() {
-        print(&format!("\nThese consumer groups were deleted successfully: {deleted}\n"));
+        print_paragraph(&[format!("These consumer groups were deleted successfully: {deleted}")]);
     }
     Ok(())
 }
@@ -72,13 +72,13 @@ pub fn offsets(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
         [topic, cell((index >= 0).then_some(index)), status]
     };
     let columns = [("TOPIC", AtLeast(15), true), ("PARTITION", Fixed(10), true), ("STATUS", Fixed(15), true)];
-    print(&format!("\n{}", table(columns, &statuses.into_iter().map(row).collect::<Vec<_>>())));
+    print_paragraph(&table(columns, &statuses.into_iter().map(row).collect::<Vec<_>>()));
     Ok(())
 }
 
 fn print_summary(group: &str, first_error: Option<Exception>) {
     let Some(error) = first_error else {
-        print(&format!("Request succeeded for deleting offsets from group {group}.\n"));
+        print(&[format!("Request succeeded for deleting offsets from group {group}.")]);
         return;
     };
     match error.code {

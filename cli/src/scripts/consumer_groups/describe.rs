@@ -5,7 +5,7 @@ use super::errors::{Abort, Exception};
 use super::hash_order::hash_order_with_capacity;
 use super::list::{is_consumer_protocol, selected_ids};
 use super::stdout::Width::{AtLeast, Fixed};
-use super::stdout::{MISSING, cell, print, print_error, table};
+use super::stdout::{MISSING, cell, print_error, print_paragraph, table};
 use crate::client::Kafka;
 use crate::client::groups::positions::{PartitionLag, offsets_of};
 use crate::client::groups::{GroupDescription, Member};
@@ -113,7 +113,7 @@ fn print_offsets(group: &GroupDescription, mut partitions: Vec<PartitionLag>, ve
         ("HOST", AtLeast(15), true),
         ("CLIENT-ID", Fixed(0), true),
     ];
-    print(&format!("\n{}", table(columns, &partitions.iter().map(row).collect::<Vec<_>>())));
+    print_paragraph(&table(columns, &partitions.iter().map(row).collect::<Vec<_>>()));
 }
 
 fn print_members(group: &GroupDescription, verbose: bool) {
@@ -156,7 +156,7 @@ fn print_members(group: &GroupDescription, verbose: bool) {
             cell(member.upgraded),
         ]
     };
-    print(&format!("\n{}", table(columns, &members.into_iter().map(row).collect::<Vec<_>>())));
+    print_paragraph(&table(columns, &members.into_iter().map(row).collect::<Vec<_>>()));
 }
 
 /// Formats an assignment as `a:0,1;b:2`.
@@ -193,5 +193,5 @@ fn print_state(kafka: &Kafka, group: &GroupDescription, verbose: bool) {
         cell(group.assignment_epoch),
         group.members.len().to_string(),
     ];
-    print(&format!("\n{}", table(columns, &[row])));
+    print_paragraph(&table(columns, &[row]));
 }

@@ -18,7 +18,7 @@ const TYPES: [&str; 2] = ["Classic", "Consumer"];
 pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let (shows_type, shows_state) = (arguments.group_type.is_some(), arguments.state.is_some());
     if !(shows_type || shows_state) {
-        print(&all_ids(kafka)?.into_iter().map(|id| id + "\n").collect::<String>());
+        print(&all_ids(kafka)?);
         return Ok(());
     }
     let types = filter("--type", &arguments.group_type.clone().flatten().unwrap_or_default(), &TYPES)?;

@@ -37,7 +37,7 @@ const ELEMENT: &str = concat!(
 
 pub fn run(pattern: &str) {
     let verdict = mistake(pattern).map_or_else(|| "valid".to_string(), |mistake| format!("invalid: {mistake}"));
-    print(&format!("The regular expression `{pattern}` is {verdict}.\n"));
+    print(&[format!("The regular expression `{pattern}` is {verdict}.")]);
 }
 
 fn mistake(pattern: &str) -> Option<String> {

@@ -6,7 +6,7 @@ use super::errors::{Abort, Exception, print_cause};
 use super::hash_order::{hash_order, hash_order_with_capacity};
 use super::list::selected_ids;
 use super::stdout::Width::{AtLeast, Fixed};
-use super::stdout::{length, print, print_error, table};
+use super::stdout::{length, print_csv, print_error, print_paragraph, table};
 use super::timestamp;
 use super::topics::{self, Selection};
 use crate::client::Kafka;
@@ -48,9 +48,9 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let positions: BTreeMap<String, usize> = hash_order(ids).into_iter().zip(0..).collect();
     results.sort_by_key(|(id, _)| positions.get(id).copied());
     if arguments.export {
-        print(&format!("{}\n", to_csv(&results, arguments.groups.len() != 1)));
+        print_csv(&format!("{}\n", to_csv(&results, arguments.groups.len() != 1)));
     } else {
-        print(&format!("\n{}", to_table(&results)));
+        print_paragraph(&to_table(&results));
     }
     Ok(())
 }
@@ -168,9 +168,9 @@ fn plan_at_time(kafka: &mut Kafka, partitions: &[TopicPartition], time_ms: i64) 
     let is_past_end = |partition: &TopicPartition| plan.get(partition).is_some_and(|offset| *offset < 0);
     let past_end = hash_order(hash_order(partitions.to_vec()).into_iter().filter(is_past_end));
     for (topic, index) in &past_end {
-        print(&format!(
-            "\nWarn: Partition {index} from topic {topic} is empty. Falling back to latest known offset.\n"
-        ));
+        print_paragraph(&[format!(
+            "Warn: Partition {index} from topic {topic} is empty. Falling back to latest known offset."
+        )]);
     }
     plan.extend(log_offsets(kafka, &past_end, LATEST)?);
     Ok(plan)
@@ -281,9 +281,9 @@ fn rows(results: &[(String, NewOffsets)]) -> Vec<[String; 4]> {
     rows
 }
 
-fn to_table(results: &[(String, NewOffsets)]) -> String {
+fn to_table(results: &[(String, NewOffsets)]) -> Vec<String> {
     if results.is_empty() {
-        return String::new();
+        return Vec::new();
     }
     // Groups without rows count too.
     let width = results.iter().map(|(group, _)| length(group)).fold(15, usize::max);

@@ -8,7 +8,7 @@ use crate::client::moves::{Reassignment, is_under_replicated};
 use crate::client::{Kafka, To};
 use crate::output::Ui;
 use crate::output::failure::Failure;
-use crate::scripts::admin::{self, name_and_value, print};
+use crate::scripts::admin::{self, name_and_value, print_fields};
 use crate::scripts::java_library::{DEFAULT_CAPACITY, sort_as_hash_map};
 use kq::client::{Partition, Topic};
 use kq::error::ErrorCode;
@@ -40,7 +40,7 @@ pub(super) fn run(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(
         entries.retain(|entry| entry.effective.source != Source::DEFAULT);
         let shows_topic = if options.topics_with_overrides { !entries.is_empty() } else { !has_partition_filter };
         if shows_topic {
-            print(ui, &topic_line(topic, &entries, reassignments.get(&(topic.name.clone(), 0))))?;
+            print_fields(ui, &topic_fields(topic, &entries, reassignments.get(&(topic.name.clone(), 0))))?;
         }
         if options.topics_with_overrides {
             continue;
@@ -54,7 +54,7 @@ pub(super) fn run(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(
                 eligible: eligible.get(&key),
             };
             if !has_partition_filter || state.matches_a_filter(options, min_isr) {
-                print(ui, &state.line(&topic.name))?;
+                print_fields(ui, &state.fields(&topic.name))?;
             }
         }
     }
@@ -80,13 +80,16 @@ fn min_isr(entries: &[ConfigEntry]) -> usize {
 }
 
 /// `reassignment` is that of the first partition, which determines the replication factor.
-fn topic_line(topic: &Topic, overrides: &[ConfigEntry], reassignment: Option<&Reassignment>) -> String {
-    let id = if topic.id.is_zero() { String::new() } else { format!("\tTopicId: {}", topic.id) };
+fn topic_fields(topic: &Topic, overrides: &[ConfigEntry], reassignment: Option<&Reassignment>) -> Vec<String> {
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
     let factor = reassignment.map_or(replicas, |reassignment| reassignment.origin().len());
     let configs = overrides.iter().map(|entry| name_and_value(&entry.effective)).collect::<Vec<_>>().join(",");
     let count = topic.partitions.len();
-    format!("Topic: {}{id}\tPartitionCount: {count}\tReplicationFactor: {factor}\tConfigs: {configs}", topic.name)
+    let mut fields = vec![format!("Topic: {}", topic.name)];
+    fields.extend((!topic.id.is_zero()).then(|| format!("TopicId: {}", topic.id)));
+    fields.extend([format!("PartitionCount: {count}"), format!("ReplicationFactor: {factor}")]);
+    fields.push(format!("Configs: {configs}"));
+    fields
 }
 
 struct PartitionState<'a> {
@@ -107,7 +110,8 @@ impl PartitionState<'_> {
             || (options.at_min_isr_partitions && isr == min_isr)
     }
 
-    fn line(&self, topic: &str) -> String {
+    /// The first field is empty, which indents the line.
+    fn fields(&self, topic: &str) -> Vec<String> {
         let mut fields = vec![
             ("Topic", topic.to_owned()),
             ("Partition", self.partition.index.to_string()),
@@ -124,7 +128,7 @@ impl PartitionState<'_> {
             None => ("N/A".to_owned(), "N/A".to_owned()),
         };
         fields.extend([("Elr", elr), ("LastKnownElr", last_known)]);
-        fields.iter().map(|(label, value)| format!("\t{label}: {value}")).collect::<Vec<_>>().concat()
+        std::iter::once(String::new()).chain(fields.iter().map(|(label, value)| format!("{label}: {value}"))).collect()
     }
 }
 
@@ -157,7 +161,7 @@ mod tests {
             eligible: Some(&eligible),
         };
         assert_eq!(
-            state.line("t"),
+            state.fields("t").join("\t"),
             "\tTopic: t\tPartition: 4\tLeader: none\tReplicas: 3,1,2\tIsr: \tAdding Replicas: 3\tRemoving Replicas: 2\
              \tElr: 1\tLastKnownElr: 2"
         );

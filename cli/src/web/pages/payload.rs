@@ -2,7 +2,7 @@
 
 use crate::client::consumer::output::hex_line;
 use crate::client::consumer::scan::Field;
-use crate::output::printable;
+use crate::output::{printable, printable_lines};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 
@@ -45,7 +45,7 @@ impl Payload {
             let (tokens, text) = indent_json(text);
             return Payload { format: "JSON", size, shown, preview, text, tokens };
         }
-        let text = text.split('\n').map(printable).collect::<Vec<_>>().join("\n");
+        let text = printable_lines(text);
         Payload { format: "text", size, shown, preview, text, tokens: Vec::new() }
     }
 }
