@@ -218,6 +218,7 @@ fn seek_describe_lag_copy_delete() {
             exit 1
             $ kq group describe mover --offsets -o tsv
             mover	moved	0	1	5	4					
+            mover	moved	1		2	2					
             exit 0
             $ kq group delete mover
             ! error: delete group mover with all offsets?: cannot ask for confirmation without a terminal

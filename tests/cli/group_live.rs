@@ -166,7 +166,7 @@ fn members_and_state(broker: &Broker, one: &mut Member) {
         "{}: {said}",
         broker.name
     );
-    assert!(rows[1].starts_with("lively-group\tlively\t1\t\t1\t\tm-one\t"), "{}: {said}", broker.name);
+    assert!(rows[1].starts_with("lively-group\tlively\t1\t\t1\t1\tm-one\t"), "{}: {said}", broker.name);
     let said = run(broker, "group list --type consumer -o tsv");
     assert!(said.lines().any(|line| line.starts_with("lively-group\tConsumer\t")), "{}: {said}", broker.name);
 }
@@ -175,7 +175,7 @@ fn members_and_state(broker: &Broker, one: &mut Member) {
 fn lag(broker: &Broker, one: &mut Member) {
     assert_eq!(
         run(broker, "group lag lively-group -o tsv"),
-        "lively-group\tStable\t1\t2\t2\t2\t1\n",
+        "lively-group\tStable\t1\t2\t3\t2\t1\n",
         "{}",
         broker.name
     );
@@ -183,7 +183,7 @@ fn lag(broker: &Broker, one: &mut Member) {
     let mut child = watch.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("run kq");
     let mut lines = BufReader::new(child.stdout.take().expect("piped stdout")).lines();
     let mut next = || lines.next().expect("another line of output").expect("text");
-    assert_eq!(next(), "lively-group\tStable\t1\t2\t2\t2\t1");
+    assert_eq!(next(), "lively-group\tStable\t1\t2\t3\t2\t1");
     one.commit(&[(0, 3), (1, 1)]);
     while next() != "lively-group\tStable\t1\t2\t0\t0\t0" {}
     run_with_stdin(broker, "console-producer -t lively -p 1 -q", "5\n6\n7\n8\n9\n");

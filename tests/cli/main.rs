@@ -17,6 +17,7 @@ mod dump_log;
 mod files;
 mod generated;
 mod group;
+mod group_lag;
 mod group_live;
 mod long_strings;
 mod playground;

@@ -2,6 +2,9 @@
 //!
 //! Lag is measured to the high watermark of a local in-sync replica. For other partitions the scan asks the leader for
 //! its log end offset, and adds that part of the lag once the responses have arrived.
+//!
+//! A partition without a committed offset counts from its log start offset, if the group has one for another partition
+//! of the topic. Leaders do not report that offset to each other, so a remote partition counts from 0.
 
 use super::{SERIES_MAX, Slice, Sources};
 use crate::broker::{HostedPartition, State};
@@ -22,7 +25,7 @@ pub(super) struct GroupScan {
     started_at: Millis,
     /// The partition of the offsets topic and the group to visit next.
     next: (Partition, String),
-    /// If that group has been visited in part, the topic and partition of its next offset.
+    /// If that group has been visited in part, the topic and partition to visit next.
     next_offset: Option<(String, Partition)>,
     states: BTreeMap<&'static str, u64>,
     groups_reported: usize,
@@ -48,7 +51,7 @@ impl Lag {
     }
 }
 
-/// A committed offset of a partition that has no in-sync replica here.
+/// A committed offset, or 0, of a partition that has no in-sync replica here.
 #[derive(Debug)]
 struct RemoteOffset {
     /// The index in `lags`.
@@ -114,32 +117,33 @@ impl GroupScan {
     ) -> bool {
         let state = sources.state;
         for (name, offsets) in shard.offsets_from(group, &first) {
-            let topic = state.image.topic(name);
-            let from = if name == first { first_partition } else { Partition::MIN };
-            for (&partition, stored) in offsets.range(from..) {
+            let has_offset = |topic: &&TopicImage| offsets.values().any(|stored| is_valid(stored, topic));
+            let Some(topic) = state.image.topic(name).filter(has_offset) else {
+                slice.work += 1;
+                continue;
+            };
+            let from = if name == first { first_partition } else { 0 };
+            let remaining = topic.partitions.iter().skip(usize::try_from(from).unwrap_or(0));
+            for (partition, known) in (from..).zip(remaining) {
                 if slice.is_full() {
                     self.next_offset = Some((name.to_owned(), partition));
                     return false;
                 }
                 slice.work += 1;
-                if let Some(topic) = topic {
-                    self.add_offset(sources, (group, topic), partition, stored);
-                }
+                let stored = offsets.get(&partition).filter(|stored| is_valid(stored, topic));
+                self.add_partition(sources, (group, topic), (partition, known), stored.map(|stored| stored.offset));
             }
         }
         true
     }
 
-    fn add_offset(
+    fn add_partition(
         &mut self,
         sources: &mut Sources<'_>,
         (group, topic): (&GroupId, &TopicImage),
-        partition: Partition,
-        stored: &Stored,
+        (partition, known): (Partition, &PartitionImage),
+        committed: Option<Offset>,
     ) {
-        let is_valid = stored.offset >= 0 && (stored.topic_id.is_zero() || stored.topic_id == topic.id);
-        let known = usize::try_from(partition).ok().and_then(|index| topic.partitions.get(index));
-        let Some(known) = known.filter(|_| is_valid) else { return };
         if self.lags.last().is_none_or(|lag| lag.topic != topic.id || lag.group != *group) {
             if self.lags.len() >= SERIES_MAX {
                 self.omitted += u64::from(!std::mem::replace(&mut self.is_truncated, true));
@@ -149,13 +153,14 @@ impl GroupScan {
         }
         let (lag, node) = (self.lags.len() - 1, sources.state.node);
         let hosted = sources.replicas.find(topic.id, partition).and_then(|log| sources.replicas.hosted(log));
-        let end = hosted.and_then(|hosted| local_end(node, known, hosted));
+        let (start, end) = hosted.and_then(|hosted| local_range(node, known, hosted)).unzip();
+        let committed = committed.or(start).unwrap_or(0);
         let is_remote = sources.state.settings.cluster.is_cluster() && known.leader >= 0 && known.leader != node;
         if end.is_some() || !is_remote {
-            return self.lags[lag].add(stored.offset, end);
+            return self.lags[lag].add(committed, end);
         }
         sources.end_offsets.request(known.leader, (topic.id, partition), self.started_at);
-        self.remote.push(RemoteOffset { lag, partition, committed: stored.offset });
+        self.remote.push(RemoteOffset { lag, partition, committed });
     }
 
     /// Adds the lag on other brokers' partitions, and reports the sums. Returns whether all are reported.
@@ -178,11 +183,16 @@ impl GroupScan {
     }
 }
 
-/// The high watermark of a local replica, if it is current.
-fn local_end(node: NodeId, known: &PartitionImage, hosted: &HostedPartition) -> Option<Offset> {
+/// Whether an offset was committed for this topic, and not for an earlier one of the same name.
+fn is_valid(stored: &Stored, topic: &TopicImage) -> bool {
+    stored.offset >= 0 && (stored.topic_id.is_zero() || stored.topic_id == topic.id)
+}
+
+/// The log start offset and the high watermark of a local replica, if it is current.
+fn local_range(node: NodeId, known: &PartitionImage, hosted: &HostedPartition) -> Option<(Offset, Offset)> {
     match &hosted.state {
-        State::Online(leader) => Some(leader.high_watermark()),
-        State::Following(follower) if known.isr.contains(&node) => Some(follower.high_watermark()),
+        State::Online(leader) => Some((leader.start(), leader.high_watermark())),
+        State::Following(follower) if known.isr.contains(&node) => Some((follower.start(), follower.high_watermark())),
         State::Following(_) | State::Opening | State::Offline(_) => None,
     }
 }

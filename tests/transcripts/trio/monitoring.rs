@@ -132,6 +132,32 @@ fn traffic_errors_and_lag_are_reported_once_even_if_the_coordinator_has_no_repli
 }
 
 #[test]
+fn lag_includes_the_partitions_without_a_commit() {
+    let mut world = cluster();
+    assert_eq!(world.create(1, "t", 2, 1), ErrorCode::None);
+    let (leader, _) = world.await_leader(1, "t", 1);
+    for offset in 0..5 {
+        assert_eq!(world.produce(leader, "t", "value"), Ok(offset));
+    }
+    // The records are in partition 0. Each broker coordinates one group, so one has that partition and two ask for it.
+    world.commit(1, "first", "t", 5);
+    for group in ["a", "b", "c"] {
+        let is_committed = (0..300).any(|_| {
+            world.run(100, |_| false);
+            let coordinator = world.coordinator(1, group);
+            world.commit_to(coordinator, group, "t", &[(1, 0)]) == ErrorCode::None
+        });
+        assert!(is_committed, "{:#?}", world.log_lines);
+    }
+    scrape(&mut world, &IDS).check(&[
+        ("kqd_group_lag first t", 0),
+        ("kqd_group_lag a t", 5),
+        ("kqd_group_lag b t", 5),
+        ("kqd_group_lag c t", 5),
+    ]);
+}
+
+#[test]
 fn a_scrape_resumes_within_a_topic_and_within_a_group() {
     let mut world = World::new(&[1]);
     assert!(world.run(1_000, |world| world.is_ready(1)));

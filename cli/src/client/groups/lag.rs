@@ -1,10 +1,11 @@
 //! Sums a group's lag, and finds partitions whose lag is unknown.
 
+use super::GroupDescription;
 use super::positions::{GroupOffsets, PartitionLag};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
 use kq::error::ErrorCode;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// Lag totals over some of a group's partitions.
 #[derive(Debug, PartialEq, Eq)]
@@ -19,40 +20,67 @@ pub struct LagSummary {
     pub max_lag: i64,
 }
 
-/// Sums the lag of a group, or of one of its topics.
-pub fn sum(standing: &GroupOffsets, topic: Option<&str>) -> LagSummary {
-    let mine =
-        |line: &&PartitionLag| line.partition.as_ref().is_some_and(|place| topic.is_none_or(|topic| topic == place.0));
-    let lines: Vec<&PartitionLag> = standing.partitions.iter().filter(mine).collect();
-    let lags = || lines.iter().filter_map(|line| line.lag());
-    let members = standing.described.members.iter();
-    LagSummary {
-        group: standing.described.group.clone(),
-        topic: topic.map(str::to_string),
-        state: standing.described.state.clone(),
-        members: members.filter(|member| topic.is_none_or(|topic| member.assigned.contains_key(topic))).count(),
-        partitions: lines.len(),
-        uncommitted: lines.len() - lags().count(),
-        lag: lags().fold(0, i64::saturating_add),
-        max_lag: lags().max().unwrap_or(0),
+impl LagSummary {
+    fn new(described: &GroupDescription, topic: Option<&str>) -> LagSummary {
+        LagSummary {
+            group: described.group.clone(),
+            topic: topic.map(str::to_string),
+            state: described.state.clone(),
+            members: 0,
+            partitions: 0,
+            uncommitted: 0,
+            lag: 0,
+            max_lag: 0,
+        }
     }
+
+    fn add(&mut self, line: &PartitionLag) {
+        let lag = line.lag();
+        self.partitions += 1;
+        self.uncommitted += usize::from(line.committed.is_none() || lag.is_none());
+        self.lag = self.lag.saturating_add(lag.unwrap_or(0));
+        self.max_lag = self.max_lag.max(lag.unwrap_or(0));
+    }
+}
+
+/// Sums the lag of a group.
+pub fn sum(standing: &GroupOffsets) -> LagSummary {
+    let described = &standing.described;
+    let mut summary = LagSummary { members: described.members.len(), ..LagSummary::new(described, None) };
+    standing.partitions.iter().filter(|line| line.partition.is_some()).for_each(|line| summary.add(line));
+    summary
 }
 
 /// Sums the lag of each of a group's topics.
 pub fn by_topic(standing: &GroupOffsets) -> Vec<LagSummary> {
-    let topics: BTreeSet<&str> =
-        standing.partitions.iter().filter_map(|line| line.partition.as_ref()).map(|place| place.0.as_str()).collect();
-    topics.into_iter().map(|topic| sum(standing, Some(topic))).collect()
+    let mut topics: BTreeMap<&str, LagSummary> = BTreeMap::new();
+    for line in &standing.partitions {
+        let Some((topic, _)) = &line.partition else { continue };
+        let topic = topic.as_str();
+        topics.entry(topic).or_insert_with(|| LagSummary::new(&standing.described, Some(topic))).add(line);
+    }
+    for topic in standing.described.members.iter().flat_map(|member| member.assigned.keys()) {
+        if let Some(summary) = topics.get_mut(topic.as_str()) {
+            summary.members += 1;
+        }
+    }
+    topics.into_values().collect()
 }
 
-/// Returns the first existing partition that has a committed offset but no known log end offset.
+/// Returns the first existing partition whose lag is unknown.
 pub fn first_unknown_lag(kafka: &Kafka, standings: &[GroupOffsets]) -> Option<TopicPartition> {
     let is_dark = |line: &&PartitionLag| {
-        let place = line.partition.as_ref().filter(|_| line.committed.is_some() && line.lag().is_none());
+        let place = line.partition.as_ref().filter(|_| line.lag().is_none());
         place.is_some_and(|(topic, partition)| {
             kafka.cluster.leader(topic, *partition).err() != Some(ErrorCode::UnknownTopicOrPartition)
         })
     };
     let dark = standings.iter().flat_map(|standing| &standing.partitions).find(is_dark);
     dark.and_then(|line| line.partition.clone())
+}
+
+/// Returns a notice if some of the lag is that of partitions without a committed offset.
+pub fn uncommitted_notice<'a>(lines: impl Iterator<Item = &'a PartitionLag>) -> Option<String> {
+    let lag = lines.filter(|line| line.committed.is_none()).filter_map(PartitionLag::lag).fold(0, i64::saturating_add);
+    (lag > 0).then(|| format!("partitions without a committed offset count with all their records: {lag} of the lag"))
 }

@@ -2,12 +2,12 @@
 
 use crate::client::Kafka;
 use crate::client::groups::{Committed, GroupDescription, Member, Offsets};
-use crate::client::offsets::{LATEST, TopicPartition};
+use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::output::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A partition that is assigned in a group or has a committed offset.
+/// A partition that is assigned in a group or has a committed offset, or another partition of such a topic.
 pub struct PartitionLag {
     pub group: String,
     /// `None` for a member without partitions.
@@ -16,6 +16,8 @@ pub struct PartitionLag {
     pub committed: Option<Committed>,
     /// The lag that a share group's coordinator reports. It leaves out the completed records above the start offset.
     pub share_lag: Option<i64>,
+    /// The log start offset. It is fetched only if there is no committed offset.
+    pub start: Option<i64>,
     /// The log end offset.
     pub end: Option<i64>,
     /// The member that the partition is assigned to. It is shared, because it lists all of its partitions.
@@ -24,10 +26,23 @@ pub struct PartitionLag {
 }
 
 impl PartitionLag {
-    /// Returns `None` if there is no committed offset or the log end offset is unknown. For a share group whose
-    /// coordinator reports no lag, the result is an upper bound.
+    fn of_group(described: &GroupDescription) -> PartitionLag {
+        PartitionLag {
+            group: described.group.clone(),
+            partition: None,
+            committed: None,
+            share_lag: None,
+            start: None,
+            end: None,
+            member: None,
+        }
+    }
+
+    /// Returns `None` if the log's offsets are unknown. Without a committed offset, the whole log counts. That is an
+    /// upper bound, as is the result for a share group whose coordinator reports no lag.
     pub fn lag(&self) -> Option<i64> {
-        self.share_lag.or_else(|| Some(self.end?.saturating_sub(self.committed.as_ref()?.offset).max(0)))
+        let position = self.committed.as_ref().map(|committed| committed.offset).or(self.start);
+        self.share_lag.or_else(|| Some(self.end?.saturating_sub(position?).max(0)))
     }
 }
 
@@ -64,6 +79,53 @@ pub fn fetch_group_offsets(
 /// # Errors
 /// If a coordinator or leader is unreachable.
 pub fn offsets_of(
+    kafka: &mut Kafka,
+    described: Vec<GroupDescription>,
+    failures: &mut Vec<Failure>,
+) -> Result<Vec<GroupOffsets>, Failure> {
+    let mut groups = assigned_or_committed(kafka, described, failures)?;
+    groups.iter_mut().for_each(|group| add_other_partitions(kafka, group));
+    let uncommitted = groups.iter().flat_map(|group| &group.partitions).filter(|line| line.committed.is_none());
+    let places: BTreeSet<&TopicPartition> = uncommitted.filter_map(|line| line.partition.as_ref()).collect();
+    let starts = known_offsets(kafka, places.iter().copied(), EARLIEST)?;
+    let ends = known_offsets(kafka, places.iter().copied(), LATEST)?;
+    for group in &mut groups {
+        let assigned = owners(&group.described);
+        group.partitions.retain_mut(|line| {
+            let (Some(place), None) = (&line.partition, &line.committed) else { return true };
+            (line.start, line.end) = (starts.get(place).copied(), ends.get(place).copied());
+            // An empty partition that the group has never used would only lengthen the listing.
+            assigned.contains_key(place) || line.lag() != Some(0)
+        });
+    }
+    Ok(groups)
+}
+
+/// Adds the remaining partitions of the group's topics, from the cached metadata. Many clients commit only where they
+/// have read a record, so records that reach another partition while the group is stopped would not count.
+fn add_other_partitions(kafka: &Kafka, group: &mut GroupOffsets) {
+    let mut listed: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+    for (topic, index) in group.partitions.iter().filter_map(|line| line.partition.as_ref()) {
+        listed.entry(topic.as_str()).or_default().insert(*index);
+    }
+    let mut others = Vec::new();
+    for (topic, indexes) in listed {
+        let partitions = kafka.cluster.topics.get(topic).into_iter().flat_map(|known| &known.partitions);
+        others.extend(partitions.filter(|known| !indexes.contains(&known.index)).map(|known| PartitionLag {
+            partition: Some((topic.to_owned(), known.index)),
+            ..PartitionLag::of_group(&group.described)
+        }));
+    }
+    group.partitions.extend(others);
+    group.partitions.sort_by(|a, b| (a.partition.is_none(), &a.partition).cmp(&(b.partition.is_none(), &b.partition)));
+}
+
+/// Like [`offsets_of`], but only for the partitions that Kafka's tool lists, and with no lag for those without a
+/// committed offset.
+///
+/// # Errors
+/// If a coordinator or leader is unreachable.
+pub fn assigned_or_committed(
     kafka: &mut Kafka,
     described: Vec<GroupDescription>,
     failures: &mut Vec<Failure>,
@@ -111,10 +173,18 @@ pub fn log_end_offsets(
 ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let topics: BTreeSet<String> = places.iter().map(|place| place.0.clone()).collect();
     kafka.refresh(&topics.into_iter().collect::<Vec<_>>())?;
+    known_offsets(kafka, places.iter(), LATEST)
+}
+
+fn known_offsets<'a>(
+    kafka: &mut Kafka,
+    places: impl Iterator<Item = &'a TopicPartition>,
+    timestamp: i64,
+) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     // Committed offsets can outlive their topic, so skip partitions without a leader.
     let there: Vec<TopicPartition> =
-        places.iter().filter(|place| kafka.cluster.leader(&place.0, place.1).is_ok()).cloned().collect();
-    let found = kafka.list_offsets(&there, LATEST)?;
+        places.filter(|place| kafka.cluster.leader(&place.0, place.1).is_ok()).cloned().collect();
+    let found = kafka.list_offsets(&there, timestamp)?;
     Ok(found.into_iter().filter_map(|(place, found)| Some((place, found.ok()?.0))).collect())
 }
 
@@ -142,17 +212,15 @@ fn lines(
         partition: Some(place.clone()),
         committed: offsets.get(place).cloned(),
         share_lag: share_lags.get(place).copied(),
+        start: None,
         end: ends.get(place).copied(),
         member: owners.get(place).filter(|_| !described.is_share()).cloned(),
     };
-    let idle = described.members.iter().filter(|member| member.assigned.is_empty()).map(|member| PartitionLag {
-        group: described.group.clone(),
-        partition: None,
-        committed: None,
-        share_lag: None,
-        end: None,
-        member: Some(Arc::new(member.clone())),
-    });
+    let idle = described
+        .members
+        .iter()
+        .filter(|member| member.assigned.is_empty())
+        .map(|member| PartitionLag { member: Some(Arc::new(member.clone())), ..PartitionLag::of_group(described) });
     places.into_iter().map(line).chain(idle).collect()
 }
 

@@ -1,6 +1,7 @@
 //! `kq group describe`.
 
 use crate::args::CommonArgs;
+use crate::client::groups::lag::uncommitted_notice;
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::client::groups::{GroupDescription, Member};
 use crate::cmd::Ctx;
@@ -125,6 +126,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.is_for_people() {
         for group in described.iter().filter(|group| group.members.is_empty()) {
             ui.note(format!("group {} has no active members", group.group));
+        }
+        if let Some(notice) = uncommitted_notice(lines.iter()) {
+            ui.note(notice);
         }
     }
     if !described.is_empty() || named.is_empty() || !ui.is_for_people() {

@@ -2,7 +2,7 @@
 
 use crate::args::CommonArgs;
 use crate::client::Kafka;
-use crate::client::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum};
+use crate::client::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum, uncommitted_notice};
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::cmd::Ctx;
 use crate::output::failure::{Failure, Kind};
@@ -29,8 +29,8 @@ enum By {
 
 /// Show the lag of groups; exit with 10 if it exceeds --max-lag
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Partitions without a committed offset have no lag; `kq group describe` lists \
-         them. The lag of a share group is the number of records that are neither acknowledged nor \
+#[command(after_help = "A partition of the group's topics that has no committed offset counts with all of its \
+         records. The lag of a share group is the number of records that are neither acknowledged nor \
          archived.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing \
          --max-lag 1000 || page-someone\n  kq group lag --watch")]
 pub struct Args {
@@ -57,7 +57,7 @@ const GROUPS: &[Column<LagSummary>] = &[
     Column::new("group", "string: group id", |s| json!(s.group)),
     Column::new("state", "string: Stable, Empty, …", |s| json!(s.state)),
     Column::new("members", "integer: number of members", |s| json!(s.members)),
-    Column::new("partitions", "integer: partitions that are assigned or have a committed offset", |s| {
+    Column::new("partitions", "integer: partitions that are assigned, or have a committed offset or lag", |s| {
         json!(s.partitions)
     }),
     Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
@@ -71,7 +71,7 @@ const TOPICS: &[Column<LagSummary>] = &[
     Column::new("group", "string: group id", |s| json!(s.group)),
     Column::new("topic", "string: topic name", |s| json!(s.topic)),
     Column::new("members", "integer: number of members that consume the topic", |s| json!(s.members)),
-    Column::new("partitions", "integer: partitions that are assigned or have a committed offset", |s| {
+    Column::new("partitions", "integer: partitions that are assigned, or have a committed offset or lag", |s| {
         json!(s.partitions)
     }),
     Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
@@ -128,10 +128,13 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let groups = named_or_all(kafka, &args.groups)?;
     let mut failures = Vec::new();
     let standings = fetch_group_offsets(kafka, &groups, &mut failures)?;
-    // A partition with unknown lag must not pass the --max-lag check.
-    let dark = first_unknown_lag(kafka, &standings).filter(|_| args.max_lag.is_some());
+    let dark = first_unknown_lag(kafka, &standings);
+    let notice = uncommitted_notice(standings.iter().flat_map(|standing| &standing.partitions));
     let none = standings.is_empty() && !args.groups.is_empty() && ui.is_for_people();
     let over = if none { Vec::new() } else { show(ui, args, standings)? };
+    if let Some(notice) = notice.filter(|_| ui.is_for_people()) {
+        ui.note(notice);
+    }
     Failure::of_many(failures, groups.len())?;
     match over.first() {
         None => match dark {
@@ -140,7 +143,8 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
                     "the log end offset of topic {topic}, partition {partition} is unknown: its leader is \
                          unavailable"
                 );
-                if args.watch {
+                // A partition with unknown lag must not pass the --max-lag check.
+                if args.watch || args.max_lag.is_none() {
                     ui.warn(message);
                     return Ok(());
                 }
@@ -169,7 +173,7 @@ fn show(ui: &mut Ui, args: &Args, standings: Vec<GroupOffsets>) -> Result<Vec<(S
     };
     match args.by {
         By::Group => {
-            let sums: Vec<LagSummary> = standings.iter().map(|standing| sum(standing, None)).collect();
+            let sums: Vec<LagSummary> = standings.iter().map(sum).collect();
             sums.iter().for_each(|sum| check(format!("group {}", sum.group), sum.lag));
             ui.rows(GROUPS, &sums)?;
         }

@@ -7,7 +7,7 @@ use super::list::{is_consumer_protocol, selected_ids};
 use super::stdout::Width::{AtLeast, Fixed};
 use super::stdout::{MISSING, cell, print_error, print_paragraph, table};
 use crate::client::Kafka;
-use crate::client::groups::positions::{PartitionLag, offsets_of};
+use crate::client::groups::positions::{PartitionLag, assigned_or_committed};
 use crate::client::groups::{GroupDescription, Member};
 use crate::output::failure::Failure;
 use crate::output::printable;
@@ -34,7 +34,7 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     } else {
         let abort = |failure: &Failure| Exception::of(failure, "offsetFetch(api=FIND_COORDINATOR)").abort_wrapped();
         let mut failures = Vec::new();
-        let offsets = offsets_of(kafka, groups, &mut failures).map_err(|failure| abort(&failure))?;
+        let offsets = assigned_or_committed(kafka, groups, &mut failures).map_err(|failure| abort(&failure))?;
         if let Some(failure) = failures.first() {
             return Err(abort(failure));
         }

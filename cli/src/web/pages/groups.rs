@@ -2,7 +2,7 @@
 
 use super::{DETAILS_TIMEOUT, matches_search};
 use crate::client::Kafka;
-use crate::client::groups::lag::{LagSummary, first_unknown_lag, sum};
+use crate::client::groups::lag::{LagSummary, first_unknown_lag, sum, uncommitted_notice};
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
 use crate::client::groups::{GroupDescription, GroupListing, Member, explain};
 use crate::output::failure::Failure;
@@ -37,10 +37,10 @@ pub fn heading(group: &GroupDescription) -> Value {
     }
 }
 
-/// The group's lag, unless it has no committed offset or an offline partition would make the sum too low.
+/// The group's lag, unless it has no existing partition or an offline partition would make the sum too low.
 fn total_lag(kafka: &Kafka, offsets: &GroupOffsets, summary: &LagSummary) -> Option<i64> {
     let is_complete = first_unknown_lag(kafka, std::slice::from_ref(offsets)).is_none();
-    (is_complete && summary.uncommitted < summary.partitions).then_some(summary.lag)
+    (is_complete && offsets.partitions.iter().any(|line| line.lag().is_some())).then_some(summary.lag)
 }
 
 /// Whether the group's offsets can be shown. Streams groups are described by another API.
@@ -60,7 +60,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     match fetched {
         Ok(all) => {
             for offsets in &all {
-                let summary = sum(offsets, None);
+                let summary = sum(offsets);
                 let lag = total_lag(kafka, offsets, &summary);
                 details.insert(summary.group, (summary.members, summary.partitions, lag));
             }
@@ -90,7 +90,7 @@ pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut failures = Vec::new();
     let offsets = offsets_of(kafka, vec![described], &mut failures)?.remove(0);
     Failure::of_many(failures, 1)?;
-    let summary = sum(&offsets, None);
+    let summary = sum(&offsets);
     let mut partitions: Vec<&PartitionLag> = offsets.partitions.iter().filter(|row| row.partition.is_some()).collect();
     if request.get("sort") == Some("lag") {
         partitions.sort_by_key(|row| std::cmp::Reverse(row.lag()));
@@ -112,6 +112,7 @@ pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         rows => partitions.into_iter().map(row).collect::<Vec<_>>(),
         lag => total_lag(kafka, &offsets, &summary),
         lag_max => summary.max_lag,
+        lag_notice => uncommitted_notice(offsets.partitions.iter()),
         partition_count => summary.partitions,
     };
     Ok(Reply::page("group.html", page))
