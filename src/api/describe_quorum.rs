@@ -128,8 +128,11 @@ fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData)
     let state = |standing: NodeProgress| ReplicaState {
         replica_id: standing.node,
         replica_directory_id: standing.directory,
-        // The log end offset is one past the last entry.
-        log_end_offset: standing.end.map_or(-1, |end| i64::try_from(end).unwrap_or(i64::MAX).saturating_add(1)),
+        // The log end offset is one past the last entry. A leader does not know it before the node's first message.
+        log_end_offset: standing
+            .end
+            .filter(|_| standing.heard.is_some() || Some(standing.node) == leader)
+            .map_or(-1, |end| i64::try_from(end).unwrap_or(i64::MAX).saturating_add(1)),
         last_fetch_timestamp: standing.heard.unwrap_or(-1),
         last_caught_up_timestamp: standing.caught_up.unwrap_or(if Some(standing.node) == leader { cx.now } else { -1 }),
     };

@@ -268,6 +268,15 @@ fn partitions_move_and_a_broker_leaves() {
         story.starts_with("broker 4 was unregistered from the cluster\nwarning: node 4 is down but still a voter"),
         "{story}"
     );
+    eventually("the dead voter makes the cluster unhealthy", || {
+        let (code, _, story) = run_unchecked(home, "cluster health");
+        code == Some(10) && story.contains("quorum voter 4 is down")
+    });
+    let quorum: serde_json::Value = serde_json::from_str(&run(home, "quorum status -o json")).unwrap();
+    let members = quorum["data"]["members"].as_array().unwrap();
+    assert!(members[3]["state"] == "down" && members[3]["lag"].is_null(), "{quorum}");
+    assert!(members.iter().any(|member| member["role"] == "leader" && member["state"] == "up"), "{quorum}");
+    run(home, "quorum remove 4");
     run(home, "cluster health --exit-when-healthy --timeout 30s");
     assert_eq!(run(home, "broker list -o tsv").lines().count(), 3);
     let read = run(home, "console-consumer --topic orders --from-beginning --max-messages 100 -q");

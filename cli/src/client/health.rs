@@ -17,6 +17,9 @@ pub struct Health {
     pub awaits_zookeeper: bool,
     /// Non-voting members of the quorum.
     pub observers: Vec<i32>,
+    /// Voters of the quorum that are down.
+    #[serde(default)]
+    pub down_voters: Vec<i32>,
     /// Number of registered brokers.
     pub brokers: usize,
     /// Registered brokers that are down.
@@ -50,6 +53,8 @@ impl Health {
             let ids: Vec<String> = self.fenced.iter().map(i32::to_string).collect();
             reasons.push(format!("down: broker {}", ids.join(", broker ")));
         }
+        let voters = self.down_voters.iter().filter(|id| !self.fenced.contains(id));
+        reasons.extend(voters.map(|id| format!("quorum voter {id} is down")));
         for (count, what) in [
             (self.leaderless, "without a leader"),
             (self.under_min_isr, "below min.insync.replicas"),
@@ -86,7 +91,7 @@ pub fn fetch_health(kafka: &mut Kafka) -> Result<Health, Failure> {
 pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>), Failure> {
     let brokers = rows(kafka)?;
     // ZooKeeper-mode Kafka brokers have no quorum, so take the controller from the metadata.
-    let (controller, observers) = match quorum::leader(kafka) {
+    let (controller, members) = match quorum::leader(kafka) {
         Err(failure) if failure.code == "PROTOCOL" => (kafka.cluster.controller, Vec::new()),
         leader => leader?,
     };
@@ -97,7 +102,8 @@ pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>),
     let mut health = Health {
         controller,
         awaits_zookeeper: controller.is_none() && quorum::uses_zookeeper(kafka),
-        observers,
+        observers: members.iter().filter(|member| member.role == quorum::OBSERVER).map(|member| member.id).collect(),
+        down_voters: members.iter().filter(|member| member.is_down_voter()).map(|member| member.id).collect(),
         brokers: brokers.len(),
         fenced: brokers.iter().filter(|row| row.fenced).map(|row| row.broker.id).collect(),
         topics: topics.len(),

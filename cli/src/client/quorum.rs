@@ -19,6 +19,10 @@ const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum number of brokers that are asked for their configuration.
 const CONFIG_BROKERS_MAX: usize = 3;
 
+/// A member is down after this long without contact, or after `controller.quorum.fetch.timeout.ms` if that is longer.
+/// This is Kafka's default for that setting.
+const SILENCE_MS_MIN: i64 = 2_000;
+
 /// Failure code for a quorum without a leader.
 const NO_CONTROLLER: &str = "NO_CONTROLLER";
 
@@ -52,12 +56,22 @@ pub struct Member {
     pub role: &'static str,
     /// The log end offset, if the leader knows it.
     pub end: Option<i64>,
-    /// Number of records behind the leader.
+    /// Number of records behind the leader. Unknown for a member that is down.
     pub lag: Option<i64>,
     /// Name, host and port of the controller listener.
     pub listener: Option<(String, String, u16)>,
     /// Id of the metadata log directory. Zero if the broker does not report it.
     pub directory: Uuid,
+    /// Time since the leader last heard from the member, if it has since its election.
+    pub silent_ms: Option<i64>,
+    /// Whether the member is in contact with the leader. `None` if the broker reports no times (before KIP-836).
+    pub is_up: Option<bool>,
+}
+
+impl Member {
+    pub fn is_down_voter(&self) -> bool {
+        self.role != OBSERVER && self.is_up == Some(false)
+    }
 }
 
 /// Describes the quorum and its members, waiting up to the command's deadline.
@@ -86,7 +100,14 @@ pub fn describe(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failur
         high_watermark: quorum.high_watermark,
         voters: quorum.current_voters.len(),
     };
-    Ok((vec![summary], members(&response, quorum)))
+    let mut found = members(&response, quorum, SILENCE_MS_MIN);
+    if found.iter().any(|member| member.silent_ms > Some(SILENCE_MS_MIN))
+        && let Some(value) = broker_setting(kafka, "controller.quorum.fetch.timeout.ms")
+        && let Ok(timeout_ms) = value.trim().parse::<i64>()
+    {
+        found = members(&response, quorum, timeout_ms.max(SILENCE_MS_MIN));
+    }
+    Ok((vec![summary], found))
 }
 
 /// Like [`describe`], but gives up early if there is no leader.
@@ -122,8 +143,13 @@ fn describe_if_led(kafka: &mut Kafka) -> Result<Option<Description>, Failure> {
 /// Whether the brokers have `zookeeper.connect` set. Unlike [`describe`], this works without a controller. Returns
 /// false if no broker responds.
 pub fn uses_zookeeper(kafka: &mut Kafka) -> bool {
-    if kafka.cluster.brokers.is_empty() && kafka.refresh::<&str>(&[]).is_err() {
-        return false;
+    broker_setting(kafka, "zookeeper.connect").is_some_and(|value| !value.trim().is_empty())
+}
+
+/// Returns a setting of the first broker that responds.
+fn broker_setting(kafka: &mut Kafka, name: &str) -> Option<String> {
+    if kafka.cluster.brokers.is_empty() {
+        kafka.refresh::<&str>(&[]).ok()?;
     }
     let ids: Vec<i32> = kafka.cluster.brokers.keys().copied().take(CONFIG_BROKERS_MAX).collect();
     let settings = ids.into_iter().find_map(|id| {
@@ -133,18 +159,17 @@ pub fn uses_zookeeper(kafka: &mut Kafka) -> bool {
             kafka.with_timeout(timeout, |kafka| kafka.describe_configs(&[Entity::Broker(id)], Documented::No));
         described.ok()?.pop()?.ok()
     });
-    let connect = settings.into_iter().flatten().find(|setting| setting.name == "zookeeper.connect");
-    connect.and_then(|setting| setting.value).is_some_and(|value| !value.trim().is_empty())
+    settings?.into_iter().find(|setting| setting.name == name)?.value
 }
 
-/// Returns the quorum leader, if any, and the observers. With ZooKeeper, the leader is the controller.
+/// Returns the quorum leader, if any, and all members. With ZooKeeper, the leader is the controller.
 ///
 /// # Errors
 /// If no broker is reachable, or the cluster has no metadata quorum.
-pub fn leader(kafka: &mut Kafka) -> Result<(Option<i32>, Vec<i32>), Failure> {
+pub fn leader(kafka: &mut Kafka) -> Result<(Option<i32>, Vec<Member>), Failure> {
     let Some((summary, members)) = describe_if_led(kafka)? else { return Ok((None, Vec::new())) };
     let leader = summary.first().map(|summary| summary.leader).filter(|id| *id >= 0);
-    Ok((leader, members.iter().filter(|member| member.role == OBSERVER).map(|member| member.id).collect()))
+    Ok((leader, members))
 }
 
 /// Returns false only if the metadata quorum is known to have no leader.
@@ -161,7 +186,7 @@ pub fn is_voter(kafka: &mut Kafka, id: i32) -> bool {
     })
 }
 
-fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) -> Vec<Member> {
+fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>, silence_ms_max: i64) -> Vec<Member> {
     let voters = quorum
         .current_voters
         .iter()
@@ -169,11 +194,17 @@ fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) 
     let observers = quorum.observers.iter().map(|observer| (observer, OBSERVER));
     let all: Vec<_> = voters.chain(observers).collect();
     let known = |end: i64| (end >= 0).then_some(end);
-    let leader = all.iter().find(|(_, role)| *role == "leader").and_then(|(state, _)| known(state.log_end_offset));
+    let leader = all.iter().find(|(_, role)| *role == "leader").map(|(state, _)| *state);
+    let leader_end = leader.and_then(|state| known(state.log_end_offset));
+    // The leader reports the current time for itself, so this machine's clock plays no part.
+    let now = leader.and_then(|state| known(state.last_fetch_timestamp.max(state.last_caught_up_timestamp)));
     let mut members: Vec<Member> = all
         .iter()
         .map(|(state, role)| {
             let end = known(state.log_end_offset);
+            let contact = if *role == "leader" { now } else { known(state.last_fetch_timestamp) };
+            let silent_ms = now.zip(contact).map(|(now, contact)| (now - contact).max(0));
+            let is_up = now.map(|_| silent_ms.is_some_and(|ms| ms <= silence_ms_max));
             let listener = response.nodes.iter().find(|node| node.node_id == state.replica_id);
             let listener = listener.and_then(|node| node.listeners.first());
             let listener = listener.map(|one| (one.name.to_string(), one.host.to_string(), one.port));
@@ -181,12 +212,46 @@ fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) 
                 id: state.replica_id,
                 role,
                 end,
-                lag: leader.zip(end).map(|(leader, end)| (leader - end).max(0)),
+                lag: leader_end.zip(end).filter(|_| is_up != Some(false)).map(|(leader, end)| (leader - end).max(0)),
                 listener,
                 directory: state.replica_directory_id,
+                silent_ms,
+                is_up,
             }
         })
         .collect();
     members.sort_by_key(|member| member.id);
     members
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kq::api::describe_quorum::ReplicaState;
+
+    /// The lag, the time since the last contact and the state of voters with these times, of which the first leads.
+    fn states(last_fetches: &[i64]) -> Vec<(Option<i64>, Option<i64>, Option<bool>)> {
+        let voter = |(replica_id, last_fetch_timestamp): (i32, &i64)| ReplicaState {
+            replica_id,
+            log_end_offset: if replica_id == 1 { 10 } else { 9 },
+            last_fetch_timestamp: *last_fetch_timestamp,
+            ..Default::default()
+        };
+        let current_voters = (1..).zip(last_fetches).map(voter).collect();
+        let quorum = PartitionResult { leader_id: 1, current_voters, ..Default::default() };
+        let found = members(&DescribeQuorumResponse::default(), &quorum, SILENCE_MS_MIN);
+        found.iter().map(|member| (member.lag, member.silent_ms, member.is_up)).collect()
+    }
+
+    #[test]
+    fn a_silent_voter_is_down_and_has_no_lag() {
+        let expected = [
+            (Some(0), Some(0), Some(true)),
+            (Some(1), Some(500), Some(true)),
+            (None, Some(2_001), Some(false)),
+            (None, None, Some(false)),
+        ];
+        assert_eq!(states(&[50_000, 49_500, 47_999, -1]), expected);
+        assert_eq!(states(&[-1, -1]), [(Some(0), None, None), (Some(1), None, None)]);
+    }
 }

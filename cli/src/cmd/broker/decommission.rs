@@ -139,7 +139,8 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Decommissi
     ui.note(format!("broker {id} was unregistered from the cluster"));
     if quorum::is_voter(kafka, id) {
         ui.warn(format!(
-            "node {id} is down but still a voter in the metadata quorum, so it counts toward the quorum size"
+            "node {id} is down but still a voter in the metadata quorum, so it counts toward the quorum size; \
+             remove it with `kq quorum remove {id}`"
         ));
     }
     Ok(())

@@ -57,12 +57,20 @@ const MEMBERS: &[Column<Member>] = &[
     Column::new("id", "integer: node id", |m| json!(m.id)),
     Column::new("role", "string: leader, follower, or observer (does not vote)", |m| json!(m.role)),
     Column::new("log_end", "integer or null: log end offset; null if the leader does not know it", |m| json!(m.end)),
-    Column::new("lag", "integer or null: number of records behind the leader", |m| json!(m.lag)),
+    Column::new("lag", "integer or null: number of records behind the leader; null if the member is down", |m| {
+        json!(m.lag)
+    }),
     Column::new("address", "string or null: address of the controller listener", |m| {
         json!(m.listener.as_ref().map(|(_, host, port)| format!("{host}:{port}")))
     }),
     Column::wide("directory", "string or null: id of the metadata log directory", |m| {
         json!((!m.directory.is_zero()).then(|| m.directory.to_text()))
+    }),
+    Column::new("state", "string or null: up, or down if the leader has lost contact; null before Kafka 3.3", |m| {
+        json!(m.is_up.map(|is_up| if is_up { "up" } else { "down" }))
+    }),
+    Column::new("last_contact_ms", "integer or null: time since the last contact; null if this leader had none", |m| {
+        json!(m.silent_ms)
     }),
 ];
 
@@ -73,6 +81,9 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &StatusArgs) -> Result<(), Failure> {
         (summary, members) = quorum::describe_with_short_timeout(&mut kafka)?;
         for words in summary.iter().filter_map(|summary| summary.zookeeper_message.as_deref()) {
             ui.note(words);
+        }
+        for member in members.iter().filter(|member| member.is_down_voter()) {
+            ui.warn(format!("voter {} is down, but counts toward the quorum size", member.id));
         }
     }
     ui.sections(&[section("summary", SUMMARY, &summary), section("members", MEMBERS, &members)])
