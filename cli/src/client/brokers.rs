@@ -8,6 +8,7 @@ use kq::api::describe_log_dirs::{
 };
 use kq::client::Broker;
 use kq::error::ErrorCode;
+use std::collections::BTreeMap;
 
 /// A broker and its partition counts.
 pub struct Row {
@@ -32,23 +33,22 @@ pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
     kafka.refresh_all()?;
     let fenced = fenced(kafka)?;
     let cluster = &kafka.cluster;
-    let partitions = || cluster.topics.values().flat_map(|topic| &topic.partitions);
     let row = |(broker, fenced): (&Broker, bool)| {
-        let id = broker.id;
-        Row {
-            broker: broker.clone(),
-            leaders: partitions().filter(|p| p.leader == Some(id)).count(),
-            replicas: partitions().filter(|p| p.replicas.contains(&id)).count(),
-            out_of_sync: partitions().filter(|p| p.replicas.contains(&id) && !p.isr.contains(&id)).count(),
-            controller: cluster.controller == Some(id),
-            fenced,
-        }
+        let controller = cluster.controller == Some(broker.id);
+        (broker.id, Row { broker: broker.clone(), leaders: 0, replicas: 0, out_of_sync: 0, controller, fenced })
     };
     let up = cluster.brokers.values().map(|broker| (broker, false));
     let fenced = fenced.iter().filter(|broker| !cluster.brokers.contains_key(&broker.id)).map(|broker| (broker, true));
-    let mut rows: Vec<Row> = up.chain(fenced).map(row).collect();
-    rows.sort_by_key(|row| row.broker.id);
-    Ok(rows)
+    let mut rows: BTreeMap<i32, Row> = up.chain(fenced).map(row).collect();
+    for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
+        for id in &partition.replicas {
+            let Some(row) = rows.get_mut(id) else { continue };
+            row.leaders += usize::from(partition.leader == Some(*id));
+            row.replicas += 1;
+            row.out_of_sync += usize::from(!partition.isr.contains(id));
+        }
+    }
+    Ok(rows.into_values().collect())
 }
 
 /// Whether the cluster reports fenced brokers (KIP-1073).

@@ -161,8 +161,8 @@ impl Kafka {
         let mut all = Vec::new();
         let mut rest = entities;
         while let Some(first) = rest.first() {
-            let same = rest.iter().take_while(|entity| entity.to(Direction::Read) == first.to(Direction::Read)).count();
-            let (now, later) = rest.split_at(same.min(500));
+            let same = rest.iter().take_while(|entity| entity.to(Direction::Read) == first.to(Direction::Read));
+            let (now, later) = rest.split_at(same.take(500).count());
             all.extend(self.describe_at(first.to(Direction::Read), now, documented)?);
             rest = later;
         }

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 
 /// Maximum partitions per response.
 const PAGE: i32 = 2000;
+/// Number of topics in one request. The request for each page names them all again.
+const REQUEST_TOPICS_MAX: usize = 500;
 
 /// Replicas outside the ISR that may become the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,27 +30,29 @@ impl Kafka {
     pub fn eligible(&mut self, topics: &[String]) -> Result<BTreeMap<TopicPartition, Eligible>, Failure> {
         let mut found = BTreeMap::new();
         let supported = self.link(To::Any)?.connection().version_of::<DescribeTopicPartitions>().is_ok();
-        let mut from: Option<(String, i32)> = None;
-        while supported && !topics.is_empty() {
-            let topics = topics.iter().map(|name| TopicRequest { name: name.as_str().into() }).collect();
-            let cursor =
-                from.take().map(|(topic, partition_index)| Cursor { topic_name: topic.into(), partition_index });
-            let request = DescribeTopicPartitionsRequest { topics, response_partition_limit: PAGE, cursor };
-            let answer = self.call::<DescribeTopicPartitions>(To::Any, &request)?;
-            let response = answer.read()?;
-            for topic in &response.topics {
-                let name = topic.name.as_deref().unwrap_or_default();
-                for partition in &topic.partitions {
-                    let eligible = Eligible {
-                        elr: partition.eligible_leader_replicas.clone().unwrap_or_default(),
-                        last_known: partition.last_known_elr.clone().unwrap_or_default(),
-                    };
-                    found.insert((name.to_string(), partition.partition_index), eligible);
+        for topics in topics.chunks(REQUEST_TOPICS_MAX).filter(|_| supported) {
+            let mut from: Option<(String, i32)> = None;
+            loop {
+                let topics = topics.iter().map(|name| TopicRequest { name: name.as_str().into() }).collect();
+                let cursor =
+                    from.take().map(|(topic, partition_index)| Cursor { topic_name: topic.into(), partition_index });
+                let request = DescribeTopicPartitionsRequest { topics, response_partition_limit: PAGE, cursor };
+                let answer = self.call::<DescribeTopicPartitions>(To::Any, &request)?;
+                let response = answer.read()?;
+                for topic in &response.topics {
+                    let name = topic.name.as_deref().unwrap_or_default();
+                    for partition in &topic.partitions {
+                        let eligible = Eligible {
+                            elr: partition.eligible_leader_replicas.clone().unwrap_or_default(),
+                            last_known: partition.last_known_elr.clone().unwrap_or_default(),
+                        };
+                        found.insert((name.to_string(), partition.partition_index), eligible);
+                    }
                 }
-            }
-            match &response.next_cursor {
-                Some(next) => from = Some((next.topic_name.to_string(), next.partition_index)),
-                None => break,
+                match &response.next_cursor {
+                    Some(next) => from = Some((next.topic_name.to_string(), next.partition_index)),
+                    None => break,
+                }
             }
         }
         Ok(found)

@@ -3,7 +3,7 @@
 use super::{DISCONNECTED, Kafka, To, UNREACHABLE};
 use crate::output::failure::Failure;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use kq::client::{Verdict, verdict};
+use kq::client::{Partition, Verdict, verdict};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +25,12 @@ pub type OffsetAndTimestamp = (i64, i64);
 type PartitionResults = Vec<(TopicPartition, Result<OffsetAndTimestamp, ErrorCode>)>;
 
 impl Kafka {
+    /// Returns a partition from the cached metadata.
+    pub fn partition(&self, (topic, index): &TopicPartition) -> Option<&Partition> {
+        let partitions = &self.cluster.topics.get(topic)?.partitions;
+        partitions.get(partitions.binary_search_by_key(index, |partition| partition.index).ok()?)
+    }
+
     /// Looks up each partition's offset for `timestamp`: [`EARLIEST`], [`LATEST`], [`MAX_TIMESTAMP`], or a time in
     /// milliseconds to find the first record at or after it. The topics must be in the metadata ([`Kafka::refresh`]).
     ///
@@ -119,8 +125,9 @@ impl Kafka {
 /// # Errors
 /// If a listed partition does not exist.
 pub fn select_partitions(kafka: &Kafka, topic: &str, chosen: &[i32]) -> Result<Vec<TopicPartition>, Failure> {
-    let all: Vec<i32> =
-        kafka.cluster.topics.get(topic).map_or(Vec::new(), |t| t.partitions.iter().map(|p| p.index).collect());
+    let chosen: BTreeSet<i32> = chosen.iter().copied().collect();
+    let all: BTreeSet<i32> =
+        kafka.cluster.topics.get(topic).map_or(BTreeSet::new(), |t| t.partitions.iter().map(|p| p.index).collect());
     if let Some(missing) = chosen.iter().find(|p| !all.contains(p)) {
         let what = format!("topic {topic} has no partition {missing}");
         return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), what).hint(format!(

@@ -7,6 +7,7 @@ use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::error::ErrorCode;
 use kq::meta::Refusal;
+use std::collections::BTreeSet;
 
 /// The controller's error for each topic that it did not change. A message is empty if the controller sent none.
 type TopicErrors = Vec<(String, Refusal)>;
@@ -64,8 +65,9 @@ impl Kafka {
     /// See [`Kafka::call`].
     pub fn create_partitions(&mut self, topics: &[CreatePartitionsTopic<'_>]) -> Result<Option<Refusal>, Failure> {
         self.change_topics(topics.iter().map(|topic| topic.name.to_string()).collect(), |kafka, pending| {
+            let pending: BTreeSet<&str> = pending.iter().map(String::as_str).collect();
             let request = CreatePartitionsRequest {
-                topics: topics.iter().filter(|topic| pending.iter().any(|name| *name == topic.name)).cloned().collect(),
+                topics: topics.iter().filter(|topic| pending.contains(&*topic.name)).cloned().collect(),
                 timeout_ms: kafka.timeout_ms(),
                 validate_only: false,
             };

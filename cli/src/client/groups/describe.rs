@@ -11,7 +11,7 @@ use kq::api::describe_groups::{self as classic, DescribeGroups, DescribeGroupsRe
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use kq::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// First DescribeGroups version that returns an error for an unknown group (KIP-1043).
 const NOT_FOUND_FROM: i16 = 6;
@@ -132,8 +132,8 @@ impl Kafka {
                     if matches!(error.code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
             };
             descriptions.retain(|(_, result)| !elsewhere(result));
-            let rest: Vec<String> =
-                groups.iter().filter(|group| !descriptions.iter().any(|(name, _)| name == *group)).cloned().collect();
+            let described: BTreeSet<&String> = descriptions.iter().map(|(name, _)| name).collect();
+            let rest: Vec<String> = groups.iter().filter(|group| !described.contains(group)).cloned().collect();
             if !rest.is_empty() {
                 descriptions.extend(describe_classic_groups(kafka, id, &rest)?);
             }

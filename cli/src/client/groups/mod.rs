@@ -173,10 +173,10 @@ impl Kafka {
                 }
                 group_results.extend(ask(self, id, &groups)?);
             }
+            let mut group_results: BTreeMap<String, Result<T, GroupError>> = group_results.into_iter().collect();
             let mut again: BTreeMap<String, GroupError> = BTreeMap::new();
             for group in &open {
-                match group_results.iter().position(|(name, _)| name == group).map(|at| group_results.swap_remove(at).1)
-                {
+                match group_results.remove(group) {
                     Some(Ok(value)) => drop(done.insert(group.clone(), Ok(value))),
                     Some(Err(error)) if error.is_retriable() => drop(again.insert(group.clone(), error)),
                     Some(Err(error)) => {

@@ -41,8 +41,8 @@ pub fn predict_error(kafka: &Kafka, group: &GroupDescription, place: &TopicParti
     if group.is_share() && !group.is_inactive() {
         return Some(ErrorCode::NonEmptyGroup);
     }
-    let (topic, partition) = place;
-    let exists = kafka.topic(topic).is_ok_and(|topic| topic.partitions.iter().any(|p| p.index == *partition));
+    let topic = &place.0;
+    let exists = kafka.partition(place).is_some();
     let is_read = group.members.iter().any(|m| m.subscribed.contains(topic) || m.assigned.contains_key(topic));
     match exists {
         false => Some(ErrorCode::UnknownTopicOrPartition),

@@ -1,6 +1,6 @@
 //! Replaces the offsets of a group that has no members.
 
-use super::select::{TopicSelection, filter_selected};
+use super::select::{TopicSelection, is_selected};
 use super::{OffsetKind, Offsets, explain};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
@@ -71,8 +71,7 @@ pub fn offsets_to_copy(
     let not_found = || explain(ErrorCode::GroupIdNotFound, format!("group {group}"), None);
     let kind = kafka.find_group(group)?.ok_or_else(not_found)?.offset_kind();
     let theirs = kafka.group_offsets(group, kind)?;
-    let wanted = filter_selected(topics, theirs.keys().cloned());
-    let offsets: Offsets = theirs.into_iter().filter(|(place, _)| wanted.contains(place)).collect();
+    let offsets: Offsets = theirs.into_iter().filter(|(place, _)| is_selected(topics, place)).collect();
     if offsets.is_empty() {
         return Err(Failure::new("NO_OFFSET", format!("group {group} has no {} to copy", kind.plural()))
             .hint(format!("run `kq group describe {group}` to see its offsets")));

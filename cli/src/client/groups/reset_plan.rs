@@ -1,7 +1,7 @@
 //! Computes the new offsets for `kq group seek`, and reads and writes them in Kafka's CSV format.
 
 use super::reset_target::Target;
-use super::select::{TopicSelection, existing, filter_selected};
+use super::select::{TopicSelection, existing, filter_selected, is_selected};
 use crate::client::Kafka;
 use crate::client::groups::{OffsetKind, Offsets};
 use crate::client::offsets::{EARLIEST, LATEST, OffsetAndTimestamp, TopicPartition};
@@ -35,8 +35,7 @@ pub fn plan(
                 Failure::usage(format!("--to file:{}: cannot read the file", path.display())).because(error)
             })?;
             let rows = read_csv(&text, group).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
-            let wanted = filter_selected(selected, rows.keys().cloned());
-            rows.into_iter().filter(|(place, _)| wanted.contains(place)).collect()
+            rows.into_iter().filter(|(place, _)| is_selected(selected, place)).collect()
         }
         Target::Group(other) => {
             let mut theirs = kafka.group_offsets(other, OffsetKind::Committed)?;
@@ -118,6 +117,17 @@ fn read_csv(text: &str, group: &str) -> Result<Plan, String> {
 /// # Errors
 /// A message that names the malformed line.
 pub fn read_csv_rows(text: &str, group: &str, default_group: Option<&str>) -> Result<Plan, String> {
+    read_csv_groups(text, default_group)?.remove(group).unwrap_or_else(|| Ok(Plan::new()))
+}
+
+/// The rows of each group in an offsets file, or a message if they contradict each other.
+pub type Plans = BTreeMap<String, Result<Plan, String>>;
+
+/// Like [`read_csv_rows`], for all groups.
+///
+/// # Errors
+/// A message that names the malformed line.
+pub fn read_csv_groups(text: &str, default_group: Option<&str>) -> Result<Plans, String> {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     // Read from the right: only the group id, on the left, can contain a delimiter.
     let delimiter = first.bytes().rfind(|byte| b",;\t".contains(byte)).unwrap_or(b',');
@@ -126,7 +136,7 @@ pub fn read_csv_rows(text: &str, group: &str, default_group: Option<&str>) -> Re
     }
     let mut reader = csv::ReaderBuilder::new();
     reader.has_headers(false).flexible(true).delimiter(delimiter).trim(csv::Trim::All);
-    let mut plan = Plan::new();
+    let mut plans = Plans::new();
     for row in reader.from_reader(text.as_bytes()).records() {
         let row = row.map_err(|error| error.to_string())?;
         let cells: Vec<&str> = row.iter().map(|cell| cell.trim_matches('"')).collect();
@@ -142,17 +152,18 @@ pub fn read_csv_rows(text: &str, group: &str, default_group: Option<&str>) -> Re
         };
         match (partition.parse(), offset.parse()) {
             (Ok(partition @ 0..), Ok(offset @ 0..)) if !topic.is_empty() => {
-                if owner == Some(group)
-                    && plan.insert((topic.into(), partition), offset).is_some_and(|other| other != offset)
-                {
-                    return Err(wrong("contradicts an earlier line"));
+                let Some(owner) = owner else { continue };
+                let rows = plans.entry(owner.to_owned()).or_insert_with(|| Ok(Plan::new()));
+                let earlier = rows.as_mut().ok().and_then(|plan| plan.insert((topic.into(), partition), offset));
+                if earlier.is_some_and(|earlier| earlier != offset) {
+                    *rows = Err(wrong("contradicts an earlier line"));
                 }
             }
             _ if partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset") => {}
             _ => return Err(wrong("is not in the form TOPIC,PARTITION,OFFSET")),
         }
     }
-    Ok(plan)
+    Ok(plans)
 }
 
 /// Formats a plan as Kafka's CSV, without the group column.

@@ -37,12 +37,17 @@ impl TopicSelection {
     }
 }
 
-/// Filters `places` by the selection. An empty selection matches every partition.
+/// Whether the selection includes this partition. An empty selection matches every partition.
+pub fn is_selected(selected: &[TopicSelection], place: &TopicPartition) -> bool {
+    selected.is_empty() || selected.iter().any(|selected| selected.has(place))
+}
+
+/// Filters `places` by the selection.
 pub fn filter_selected(
     selected: &[TopicSelection],
     places: impl Iterator<Item = TopicPartition>,
 ) -> Vec<TopicPartition> {
-    places.filter(|place| selected.is_empty() || selected.iter().any(|selected| selected.has(place))).collect()
+    places.filter(|place| is_selected(selected, place)).collect()
 }
 
 /// Expands the selection using the current cluster metadata.

@@ -111,9 +111,10 @@ impl Kafka {
             let answer = kafka.call::<DeleteShareGroupOffsets>(To::Broker(id), &request)?;
             let response = answer.read()?;
             let mut codes: Vec<(TopicPartition, i16)> = Vec::new();
+            let by_topic: BTreeMap<&str, i16> =
+                response.responses.iter().map(|topic| (&*topic.topic_name, topic.error_code)).collect();
             for partition in partitions {
-                let topic = response.responses.iter().find(|topic| topic.topic_name == partition.0.as_str());
-                let code = topic.map_or(ErrorCode::UnknownServerError.code(), |topic| topic.error_code);
+                let code = by_topic.get(partition.0.as_str()).copied().unwrap_or(ErrorCode::UnknownServerError.code());
                 codes.push((partition.clone(), code));
             }
             Ok(check(response.error_code, response.error_message.as_deref()).map(|()| codes))

@@ -350,9 +350,8 @@ impl<'a> Execution<'a> {
 
 /// Returns a partition's replicas from the cached metadata, or `None` if its topic was deleted.
 fn cached_replicas<'k>(kafka: &'k Kafka, partition: &TopicPartition, change: &PartitionChange) -> Option<&'k [i32]> {
-    let topic = kafka.cluster.topics.get(&partition.0).filter(|topic| topic.id == change.topic_id)?;
-    let at = topic.partitions.binary_search_by_key(&partition.1, |one| one.index).ok()?;
-    Some(&topic.partitions[at].replicas)
+    kafka.cluster.topics.get(&partition.0).filter(|topic| topic.id == change.topic_id)?;
+    Some(&kafka.partition(partition)?.replicas)
 }
 
 /// Fails if a reassignment cannot complete because a new replica, or every old one, is down.

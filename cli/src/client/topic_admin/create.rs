@@ -1,5 +1,6 @@
 //! Creates topics, and retries while the controller changes.
 
+use super::select::sort_as_named;
 use crate::client::{Kafka, To};
 use crate::output::failure::Failure;
 use kq::api::create_topics::{
@@ -83,7 +84,7 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
                 result: result.to_string(),
             });
         }
-        rows.sort_by_key(|row| new.names.iter().position(|name| *name == row.topic));
+        sort_as_named(&mut rows, new.names, |row| &row.topic);
         return Ok((rows, failures));
     }
 }

@@ -1,11 +1,13 @@
 //! Deletes topics, and retries while the controller changes.
 
+use super::select::sort_as_named;
 use crate::client::configs::{Documented, Entity};
 use crate::client::{Kafka, To};
 use crate::output::failure::Failure;
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
+use std::collections::BTreeSet;
 
 /// The result for one topic.
 pub struct Row {
@@ -23,6 +25,7 @@ pub fn delete(
     let mut retry = kafka.retry();
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     let mut open = names.to_vec();
+    let existed: BTreeSet<&String> = existed.iter().copied().collect();
     while !open.is_empty() {
         let request = DeleteTopicsRequest {
             topics: open
@@ -39,7 +42,7 @@ pub fn delete(
             let name = result.name.as_deref().unwrap_or_default().to_string();
             let code = match ErrorCode::from_code(result.error_code) {
                 // If the controller fails over before responding, the retry finds the topic already deleted.
-                ErrorCode::UnknownTopicOrPartition if existed.contains(&&name) => ErrorCode::None,
+                ErrorCode::UnknownTopicOrPartition if existed.contains(&name) => ErrorCode::None,
                 code => code,
             };
             let missing = code == ErrorCode::UnknownTopicOrPartition;
@@ -63,7 +66,7 @@ pub fn delete(
         }
         open = again;
     }
-    rows.sort_by_key(|row| names.iter().position(|name| *name == row.topic));
+    sort_as_named(&mut rows, names, |row| &row.topic);
     Ok((rows, failures))
 }
 

@@ -80,18 +80,16 @@ pub fn scope(
     };
     let mut scope = Vec::new();
     for name in &names {
-        let partitions = kafka.topic(name)?.partitions.clone();
+        kafka.topic(name)?;
         let places = select_partitions(kafka, name, chosen)?;
-        let of = |place: &TopicPartition| partitions.iter().find(|partition| partition.index == place.1).cloned();
-        scope.extend(places.into_iter().filter_map(|place| Some((place.clone(), of(&place)?))));
+        scope.extend(places.into_iter().filter_map(|place| Some((place.clone(), kafka.partition(&place)?.clone()))));
     }
     Ok(scope)
 }
 
 /// Returns the partition's leader from the cached metadata.
 pub fn leader_of(kafka: &Kafka, place: &TopicPartition) -> Option<i32> {
-    let topic = kafka.cluster.topics.get(&place.0)?;
-    topic.partitions.iter().find(|partition| partition.index == place.1)?.leader
+    kafka.partition(place)?.leader
 }
 
 /// Waits briefly for the new leaders to appear in the metadata.

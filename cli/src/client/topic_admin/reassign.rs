@@ -10,7 +10,7 @@ use crate::client::reassignment_file;
 use crate::client::throttle;
 use crate::output::Ui;
 use crate::output::failure::Failure;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -217,10 +217,8 @@ fn targets(
     if let Some((place, _)) = wanted.iter().find(|(place, _)| !now.contains_key(*place)) {
         return Err(Failure::usage(format!("topic {} has no partition {}", place.0, place.1)));
     }
-    let known: Vec<i32> = kafka.cluster.brokers.keys().copied().collect();
-    if let Some(id) =
-        wanted.values().flatten().find(|id| !known.contains(id) && !now.values().flatten().any(|n| n == *id))
-    {
+    let known: BTreeSet<i32> = kafka.cluster.brokers.keys().chain(now.values().flatten()).copied().collect();
+    if let Some(id) = wanted.values().flatten().find(|id| !known.contains(id)) {
         return Err(broker_unavailable(*id));
     }
     now.retain(|place, _| wanted.contains_key(place));
@@ -244,7 +242,8 @@ fn spread_all(
     }
     let (mut wanted, mut load) = (Assignments::new(), Load::default());
     for name in names {
-        let mine = goes.iter().filter(|(place, _)| place.0 == *name).map(|(place, to)| (place.clone(), to.clone()));
+        let mine =
+            goes.range((name.clone(), 0)..=(name.clone(), i32::MAX)).map(|(place, to)| (place.clone(), to.clone()));
         let spread = spread(&mine.collect(), &chosen, &mut load).map_err(|most| {
             let (has, many) = (chosen.len(), if chosen.len() == 1 { "broker" } else { "brokers" });
             Failure::usage(format!(
@@ -263,17 +262,13 @@ pub fn ongoing(kafka: &mut Kafka, topics: &[String]) -> Result<Vec<Ongoing>, Fai
     let mut names: Vec<&String> = moves.keys().map(|place| &place.0).collect();
     names.dedup();
     kafka.refresh(&names)?;
-    let isr = |topic: &str, index: i32| {
-        let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions)?;
-        Some(&partitions.iter().find(|partition| partition.index == index)?.isr)
-    };
     let row = |((topic, partition), moving): (&(String, i32), &crate::client::moves::Reassignment)| Ongoing {
         topic: topic.clone(),
         partition: *partition,
         replicas: moving.replicas.clone(),
         target: moving.target(),
-        behind: match isr(topic, *partition) {
-            Some(isr) => moving.target().into_iter().filter(|id| !isr.contains(id)).collect(),
+        behind: match kafka.partition(&(topic.clone(), *partition)) {
+            Some(known) => moving.target().into_iter().filter(|id| !known.isr.contains(id)).collect(),
             None => moving.target(),
         },
         adding: moving.adding.clone(),

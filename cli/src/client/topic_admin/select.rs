@@ -1,8 +1,9 @@
-//! Selects topics by regex.
+//! Selects topics by regex, and orders results like the selection.
 
 use crate::client::Kafka;
 use crate::output::failure::Failure;
 use regex_lite::Regex;
+use std::collections::BTreeMap;
 
 /// Compiles a regex that must match the entire name.
 pub fn full_match_regex(pattern: &str) -> Result<Regex, Failure> {
@@ -16,4 +17,11 @@ pub fn matching(kafka: &mut Kafka, pattern: &str) -> Result<Vec<String>, Failure
     kafka.refresh_all()?;
     let topics = kafka.cluster.topics.values().filter(|topic| !topic.internal && regex.is_match(&topic.name));
     Ok(topics.map(|topic| topic.name.clone()).collect())
+}
+
+/// Sorts rows into the order of their topics in `names`.
+pub fn sort_as_named<T>(rows: &mut [T], names: &[String], topic: impl Fn(&T) -> &String) {
+    // In reverse, so that the first position of a repeated name counts.
+    let positions: BTreeMap<&String, usize> = names.iter().enumerate().rev().map(|(at, name)| (name, at)).collect();
+    rows.sort_by_cached_key(|row| positions.get(topic(row)).copied());
 }

@@ -55,11 +55,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.change.dry_run {
         let row = |name: &String| Row {
             topic: name.clone(),
-            result: if existed.contains(&name) { "exists" } else { "absent" },
+            result: if kafka.topic(name).is_ok() { "exists" } else { "absent" },
         };
         ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>())?;
         let is_disabled = is_deletion_disabled(&mut kafka);
-        let failure = |name: &String| match existed.contains(&name) {
+        let failure = |name: &String| match kafka.topic(name).is_ok() {
             _ if is_disabled => Some(delete_failure(ErrorCode::TopicDeletionDisabled, name)),
             false if !args.if_exists => Some(delete_failure(ErrorCode::UnknownTopicOrPartition, name)),
             _ => None,

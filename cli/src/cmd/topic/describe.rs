@@ -219,13 +219,18 @@ fn print_kafka_format(
     lines: &[PartitionRow],
 ) -> Result<(), Failure> {
     let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
+    let mut by_topic: BTreeMap<&str, Vec<&PartitionRow>> = BTreeMap::new();
+    for line in lines {
+        by_topic.entry(line.topic.as_str()).or_default().push(line);
+    }
     for d in described {
         let topic = &d.topic;
+        let lines = by_topic.get(topic.name.as_str()).map_or(&[][..], Vec::as_slice);
         if !args.filters() {
             let configs: Vec<String> =
                 d.changed().map(|s| format!("{}={}", s.name, s.value.as_deref().unwrap_or(""))).collect();
             // Replicas being added do not count toward the replication factor.
-            let first = lines.iter().find(|line| line.topic == topic.name && line.partition.index == 0);
+            let first = lines.iter().find(|line| line.partition.index == 0);
             let moving = first.and_then(|line| line.moving.as_ref()).map(|moving| moving.origin().len());
             ui.text(&format!(
                 "Topic: {}\tTopicId: {}\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: {}\n",
@@ -236,7 +241,7 @@ fn print_kafka_format(
                 printable_field(&configs.join(","))
             ))?;
         }
-        for line in lines.iter().filter(|line| line.topic == topic.name) {
+        for line in lines {
             let p = &line.partition;
             let leader = p.leader.map_or("none".to_string(), |leader| leader.to_string());
             let moving = line.moving.as_ref().map(|moving| {

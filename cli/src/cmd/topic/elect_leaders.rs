@@ -82,7 +82,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut rows = Vec::new();
     for (place, before) in &scope {
         // If no topic is named, show only the partitions that need an election.
-        if args.names.is_empty() && !wanted.contains(place) {
+        if args.names.is_empty() && !args.kind.is_needed(before) {
             continue;
         }
         let result = match results.remove(place) {
@@ -93,7 +93,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 failures.push(failure);
                 code
             }
-            None if wanted.contains(place) => "planned".into(),
+            None if args.kind.is_needed(before) => "planned".into(),
             None => "unneeded".into(),
         };
         let now = leader_of(&kafka, place);

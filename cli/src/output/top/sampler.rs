@@ -5,7 +5,8 @@ use super::sample::{Broker, Group, Sample, Topic};
 use crate::client::Kafka;
 use crate::client::brokers;
 use crate::client::brokers::Row;
-use crate::client::groups::positions::{GroupOffsets, fetch_group_offsets, log_end_offsets, named_or_all};
+use crate::client::groups::lag::sum;
+use crate::client::groups::positions::{fetch_group_offsets, log_end_offsets, named_or_all};
 use crate::client::offsets::TopicPartition;
 use crate::output::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -75,40 +76,36 @@ impl Sampler {
             .flat_map(|group| &group.partitions)
             .filter_map(|line| Some(((line.group.clone(), line.partition.clone()?), line.committed.as_ref()?.offset)));
         let now = Counters { at: Instant::now(), ends, sizes, committed: committed.collect() };
-        let cluster = &self.kafka.cluster;
+        let records = Rates::new(self.history.back(), &now, |counted| &counted.ends);
+        let growth = Rates::new(self.history.back(), &now, |counted| &counted.sizes);
+        let commits = Rates::new(self.history.front(), &now, |counted| &counted.committed);
+        let mut lags: BTreeMap<&str, i64> = BTreeMap::new();
+        for line in groups.iter().flat_map(|group| &group.partitions) {
+            if let (Some((topic, _)), Some(lag)) = (&line.partition, line.lag()) {
+                let total = lags.entry(topic.as_str()).or_default();
+                *total = total.saturating_add(lag);
+            }
+        }
+        let topics = self.kafka.cluster.topics.values().map(|topic| Topic {
+            name: topic.name.clone(),
+            partitions: topic.partitions.len(),
+            out_of_sync: topic.partitions.iter().filter(|p| p.isr.len() < p.replicas.len()).count(),
+            bytes: replicas.get(&topic.name).copied(),
+            records_s: records.of(&topic.name),
+            bytes_s: growth.of(&topic.name),
+            lag: lags.get(topic.name.as_str()).copied().unwrap_or(0),
+        });
+        let group_rows = groups.iter().map(sum).map(|summary| Group {
+            records_s: commits.of(&summary.group),
+            name: summary.group,
+            state: summary.state,
+            members: summary.members,
+            lag: summary.lag,
+        });
         let picture = Sample {
             brokers: brokers.iter().map(|row| broker(row, bytes.get(&row.broker.id), &self.gauges)).collect(),
-            topics: cluster
-                .topics
-                .values()
-                .map(|topic| {
-                    let own = |place: &TopicPartition| place.0 == topic.name;
-                    Topic {
-                        name: topic.name.clone(),
-                        partitions: topic.partitions.len(),
-                        out_of_sync: topic.partitions.iter().filter(|p| p.isr.len() < p.replicas.len()).count(),
-                        bytes: replicas.get(&topic.name).copied(),
-                        records_s: Self::rate(self.history.back(), &now, |counted| &counted.ends, own),
-                        bytes_s: Self::rate(self.history.back(), &now, |counted| &counted.sizes, own),
-                        lag: lag(&groups, |place| place.0 == topic.name),
-                    }
-                })
-                .collect(),
-            groups: groups
-                .iter()
-                .map(|group| Group {
-                    name: group.described.group.clone(),
-                    state: group.described.state.clone(),
-                    members: group.described.members.len(),
-                    lag: lag(std::slice::from_ref(group), |_| true),
-                    records_s: Self::rate(
-                        self.history.front(),
-                        &now,
-                        |counted| &counted.committed,
-                        |key| key.0 == group.described.group,
-                    ),
-                })
-                .collect(),
+            topics: topics.collect(),
+            groups: group_rows.collect(),
         };
         while self.history.get(1).is_some_and(|counted| counted.at.elapsed() > COMMIT_RATE_WINDOW) {
             self.history.pop_front();
@@ -116,20 +113,36 @@ impl Sampler {
         self.history.push_back(now);
         Ok(picture)
     }
+}
 
-    /// Returns the growth per second of the selected counters, ignoring those missing from the earlier sample.
-    fn rate<K: Ord>(
+/// The growth of counters between two samples, summed by the name that their keys start with: a topic or a group.
+struct Rates {
+    /// The time between the samples, or `None` if there is no earlier one.
+    seconds: Option<f64>,
+    growth: BTreeMap<String, i64>,
+}
+
+impl Rates {
+    /// Ignores the counters that the earlier sample lacks.
+    fn new<K: Ord>(
         before: Option<&Counters>,
         now: &Counters,
-        of: impl Fn(&Counters) -> &BTreeMap<K, i64>,
-        chosen: impl Fn(&K) -> bool,
-    ) -> Option<f64> {
-        let before = before?;
-        let grown = of(now)
-            .iter()
-            .filter(|(key, _)| chosen(key))
-            .map(|(key, value)| of(before).get(key).map_or(0, |before| (value - before).max(0)));
-        Some(grown.sum::<i64>() as f64 / (now.at - before.at).as_secs_f64())
+        of: impl Fn(&Counters) -> &BTreeMap<(String, K), i64>,
+    ) -> Rates {
+        let mut growth: BTreeMap<String, i64> = BTreeMap::new();
+        let Some(before) = before else { return Rates { seconds: None, growth } };
+        for (key, value) in of(now) {
+            if let Some(earlier) = of(before).get(key).filter(|earlier| *earlier < value) {
+                let total = growth.entry(key.0.clone()).or_default();
+                *total = total.saturating_add(value.saturating_sub(*earlier));
+            }
+        }
+        Rates { seconds: Some((now.at - before.at).as_secs_f64()), growth }
+    }
+
+    /// Returns the growth per second.
+    fn of(&self, name: &str) -> Option<f64> {
+        Some(self.growth.get(name).copied().unwrap_or(0) as f64 / self.seconds?)
     }
 }
 
@@ -145,7 +158,23 @@ fn broker(row: &Row, bytes: Option<&i64>, gauges: &Gauges) -> Broker {
     }
 }
 
-fn lag(groups: &[GroupOffsets], chosen: impl Fn(&TopicPartition) -> bool) -> i64 {
-    let lines = groups.iter().flat_map(|group| &group.partitions);
-    lines.filter(|line| line.partition.as_ref().is_some_and(&chosen)).filter_map(|line| line.lag()).sum()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_summed_by_name_and_ignore_new_and_shrinking_counters() {
+        let start = Instant::now();
+        let counters = |seconds: u64, ends: &[(&str, i32, i64)]| Counters {
+            at: start + Duration::from_secs(seconds),
+            ends: ends.iter().map(|&(topic, partition, end)| ((topic.to_owned(), partition), end)).collect(),
+            sizes: BTreeMap::new(),
+            committed: BTreeMap::new(),
+        };
+        let before = counters(0, &[("a", 0, 10), ("a", 1, 10), ("b", 0, 10)]);
+        let now = counters(2, &[("a", 0, 14), ("a", 1, 16), ("a", 2, 99), ("b", 0, 0)]);
+        let rates = Rates::new(Some(&before), &now, |counted| &counted.ends);
+        assert_eq!(["a", "b", "c"].map(|topic| rates.of(topic)), [Some(5.0), Some(0.0), Some(0.0)]);
+        assert_eq!(Rates::new(None, &now, |counted| &counted.ends).of("a"), None);
+    }
 }

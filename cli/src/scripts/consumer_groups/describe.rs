@@ -81,8 +81,11 @@ fn print_offsets(group: &GroupDescription, mut partitions: Vec<PartitionLag>, ve
         return;
     }
     // Members with more partitions come first, and unassigned partitions last.
+    let counts: BTreeMap<usize, usize> =
+        group.members.iter().map(|member| (member.response_index, member.partitions())).collect();
     partitions.sort_by_key(|line| {
-        line.member.as_ref().map_or((Reverse(0), 0), |member| (Reverse(member.partitions()), member.response_index))
+        let index = line.member.as_ref().map(|member| member.response_index);
+        index.map_or((Reverse(0), 0), |index| (Reverse(counts[&index]), index))
     });
     let row = |line: &PartitionLag| {
         let (committed, member) = (line.committed.as_ref(), line.member.as_ref());

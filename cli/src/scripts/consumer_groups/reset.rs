@@ -10,7 +10,7 @@ use super::stdout::{length, print_csv, print_error, print_paragraph, table};
 use super::timestamp;
 use super::topics::{self, Selection};
 use crate::client::Kafka;
-use crate::client::groups::reset_plan::{Plan, read_csv_rows};
+use crate::client::groups::reset_plan::{Plan, Plans, read_csv_groups};
 use crate::client::groups::{Committed, Offsets};
 use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::output::printable;
@@ -31,6 +31,7 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     arguments.shift()?;
     let ids = selected_ids(kafka, arguments)?;
     let mut results: Vec<(String, NewOffsets)> = Vec::new();
+    let mut file = None;
     for (id, description) in descriptions(kafka, &ids).map_err(Exception::abort_wrapped)? {
         let offsets = match description {
             Ok(group) if !group.is_inactive() => {
@@ -41,7 +42,7 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
                 NewOffsets::new()
             }
             Err(exception) if exception.code != ErrorCode::GroupIdNotFound => return Err(exception.abort_wrapped()),
-            _ => reset_group(kafka, arguments, &id)?,
+            _ => reset_group(kafka, arguments, &id, &mut file)?,
         };
         results.push((id, offsets));
     }
@@ -55,13 +56,25 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     Ok(())
 }
 
-fn reset_group(kafka: &mut Kafka, arguments: &Arguments, group: &str) -> Result<NewOffsets, Abort> {
+/// `file` holds the rows of `--from-file` once the first group has needed them.
+fn reset_group(
+    kafka: &mut Kafka,
+    arguments: &Arguments,
+    group: &str,
+    file: &mut Option<Plans>,
+) -> Result<NewOffsets, Abort> {
     kafka.reset_deadline();
     let partitions = selected_partitions(kafka, arguments, group)?;
     check_partitions(kafka, &partitions)?;
     let (partitions, plan) = match arguments.from_file.first() {
         Some(path) => {
-            let plan = plan_from_file(kafka, path, group, arguments.groups.len() == 1)?;
+            if file.is_none() {
+                // Rows without a group column apply only if the command names a single group.
+                *file = Some(read_file(path, (arguments.groups.len() == 1).then_some(group))?);
+            }
+            let rows = file.as_mut().and_then(|plans| plans.remove(group)).transpose();
+            let rows = rows.map_err(|reason| Abort::Failed(format!("{path}: {reason}")))?;
+            let plan = plan_from_file(kafka, group, rows.unwrap_or_default())?;
             (plan.keys().cloned().collect(), plan)
         }
         None => {
@@ -176,18 +189,20 @@ fn plan_at_time(kafka: &mut Kafka, partitions: &[TopicPartition], time_ms: i64) 
     Ok(plan)
 }
 
-/// Rows without a group column apply only if the command names a single group.
-fn plan_from_file(kafka: &mut Kafka, path: &str, group: &str, is_only_group: bool) -> Result<Plan, Abort> {
+fn read_file(path: &str, default_group: Option<&str>) -> Result<Plans, Abort> {
     let text = crate::args::read_plan(Path::new(path)).map_err(|error| {
         eprintln!("ERROR {}: {error}", printable(path));
         Abort::Failed(format!("java.io.IOException: Unable to read file {path}"))
     })?;
-    let plan = read_csv_rows(&text, group, is_only_group.then_some(group)).map_err(|reason| {
+    read_csv_groups(&text, default_group).map_err(|reason| {
         // Of all malformed rows, Kafka's tool treats only a negative offset as a usage error.
         let mut offsets = text.lines().filter_map(|line| line.rsplit(',').next()?.trim().parse::<i64>().ok());
         let message = format!("{path}: {reason}");
         if offsets.any(i64::is_negative) { Abort::Usage(message) } else { Abort::Failed(message) }
-    })?;
+    })
+}
+
+fn plan_from_file(kafka: &mut Kafka, group: &str, plan: Plan) -> Result<Plan, Abort> {
     if plan.is_empty() {
         print_error(&format!("No reset plan for group {group} found"));
         return Ok(plan);
