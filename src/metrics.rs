@@ -71,7 +71,7 @@ metrics! {
 
     GROUPS: Gauge "kqd_groups", "Groups coordinated here, by state.";
     GROUP_MEMBERS: Gauge "kqd_group_members", "Members of a group coordinated here.";
-    GROUP_LAG: Gauge "kqd_group_lag", "Records after a group's committed offsets, summed over a topic.";
+    GROUP_LAG: Gauge "kqd_group_lag", "Records that a group has not committed, summed over a topic.";
     GROUP_REBALANCES: Counter "kqd_group_rebalances_total", "Rebalances of the groups coordinated here.";
 
     SHARE_GROUP_LAG: Gauge "kqd_share_group_lag",

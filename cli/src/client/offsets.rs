@@ -128,7 +128,7 @@ pub fn select_partitions(kafka: &Kafka, topic: &str, chosen: &[i32]) -> Result<V
     let chosen: BTreeSet<i32> = chosen.iter().copied().collect();
     let all: BTreeSet<i32> =
         kafka.cluster.topics.get(topic).map_or(BTreeSet::new(), |t| t.partitions.iter().map(|p| p.index).collect());
-    if let Some(missing) = chosen.iter().find(|p| !all.contains(p)) {
+    if let Some(missing) = chosen.iter().find(|p| !all.contains(*p)) {
         let what = format!("topic {topic} has no partition {missing}");
         return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), what).hint(format!(
             "the topic has {} partition(s), numbered 0 to {}",
@@ -136,6 +136,6 @@ pub fn select_partitions(kafka: &Kafka, topic: &str, chosen: &[i32]) -> Result<V
             all.len().saturating_sub(1)
         )));
     }
-    let wanted = all.iter().filter(|p| chosen.is_empty() || chosen.contains(p));
+    let wanted = all.iter().filter(|p| chosen.is_empty() || chosen.contains(*p));
     Ok(wanted.map(|&partition| (topic.to_string(), partition)).collect())
 }

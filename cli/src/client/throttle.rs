@@ -105,6 +105,7 @@ struct RateChange {
 
 impl RateChange {
     fn of_rebalance(kafka: &mut Kafka, rate: Option<u64>) -> Result<RateChange, Failure> {
+        kafka.reset_deadline();
         let moves = kafka.moves()?;
         let wanted = rate.map(|rate| Owner::Rebalance.mark(rate));
         Ok(RateChange { wanted, busy: busy_brokers(kafka, &moves)?, is_rebalance: true })

@@ -218,7 +218,7 @@ fn targets(
         return Err(Failure::usage(format!("topic {} has no partition {}", place.0, place.1)));
     }
     let known: BTreeSet<i32> = kafka.cluster.brokers.keys().chain(now.values().flatten()).copied().collect();
-    if let Some(id) = wanted.values().flatten().find(|id| !known.contains(id)) {
+    if let Some(id) = wanted.values().flatten().find(|id| !known.contains(*id)) {
         return Err(broker_unavailable(*id));
     }
     now.retain(|place, _| wanted.contains_key(place));
