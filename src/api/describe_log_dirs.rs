@@ -8,6 +8,7 @@ use crate::error::ErrorCode;
 use crate::event::{DirUse, Effect, QueryResult, StorageQuery};
 use crate::message;
 use crate::wire::Str;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub enum DescribeLogDirs {}
 
@@ -58,7 +59,7 @@ message! {
 }
 
 /// The requested partitions; `None` means all.
-type PartitionFilter = Option<Vec<(String, Vec<i32>)>>;
+type PartitionFilter = Option<BTreeMap<String, BTreeSet<i32>>>;
 
 pub(super) fn handle(
     broker: &mut Broker,
@@ -66,8 +67,13 @@ pub(super) fn handle(
     request: DescribeLogDirsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let wanted: PartitionFilter =
-        request.topics.map(|topics| topics.into_iter().map(|t| (t.topic.into_owned(), t.partitions)).collect());
+    let wanted: PartitionFilter = request.topics.map(|topics| {
+        let mut wanted: BTreeMap<String, BTreeSet<i32>> = BTreeMap::new();
+        for topic in topics {
+            wanted.entry(topic.topic.into_owned()).or_default().extend(topic.partitions);
+        }
+        wanted
+    });
     let to = cx.to;
     let then = move |broker: &Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
         let response = match answer {
@@ -89,12 +95,13 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeL
     }
     let mut topics: Vec<DescribeLogDirsTopic<'static>> = Vec::new();
     // The progress of a future replica is unknown, so it is reported as empty.
+    let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
     let coming = dir.coming.into_iter().map(|log| (log, 0, true));
     for (log, size, is_future_key) in dir.logs.into_iter().map(|(log, size)| (log, size, false)).chain(coming) {
         let Some(hosted) = broker.replicas.hosted(log) else { continue };
         let name = &hosted.name;
         let asked = wanted.as_ref().is_none_or(|wanted| {
-            wanted.iter().any(|(topic, partitions)| *topic == name.topic && partitions.contains(&name.partition))
+            wanted.get(&name.topic).is_some_and(|partitions| partitions.contains(&name.partition))
         });
         if !asked {
             continue;
@@ -105,12 +112,11 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeL
             offset_lag: if is_future_key { hosted.known_high_watermark() } else { 0 },
             is_future_key,
         };
-        match topics.iter_mut().find(|topic| topic.name == name.topic.as_str()) {
-            Some(topic) => topic.partitions.push(partition),
-            None => {
-                topics.push(DescribeLogDirsTopic { name: name.topic.clone().into(), partitions: vec![partition] });
-            }
+        let position = *positions.entry(name.topic.as_str()).or_insert(topics.len());
+        if position == topics.len() {
+            topics.push(DescribeLogDirsTopic { name: name.topic.clone().into(), partitions: Vec::new() });
         }
+        topics[position].partitions.push(partition);
     }
     DescribeLogDirsResult {
         error_code: 0,

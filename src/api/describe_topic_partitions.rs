@@ -99,7 +99,11 @@ fn answer(
     };
     let mut names: Vec<String> = if request.topics.is_empty() {
         let all = broker.state.image.topics_from(&from_topic).map(|topic| &topic.name);
-        all.filter(|name| access.permits(Operation::Describe, ResourceKind::Topic, name)).cloned().collect()
+        // Each topic but the cursor's takes at least one partition of the limit, and one more is the next cursor.
+        all.filter(|name| access.permits(Operation::Describe, ResourceKind::Topic, name))
+            .take(left + 2)
+            .cloned()
+            .collect()
     } else {
         request.topics.iter().map(|topic| topic.name.to_string()).filter(|name| *name >= from_topic).collect()
     };

@@ -4,7 +4,7 @@ use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
 use crate::client::offsets::TopicPartition;
 use crate::client::rebalance::{self, BrokerChange, Goal, Progress, RebalancePlan, THROTTLE_DEFAULT};
-use crate::client::{Kafka, reassignment_file};
+use crate::client::{Kafka, reassignment_file, throttle};
 use crate::cmd::Ctx;
 use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
@@ -194,14 +194,12 @@ fn describe(ui: &Ui, plan: &RebalancePlan, goal: &Goal) {
     let (replicas, size) = (plan.replica_moves(), HumanBytes(plan.bytes()));
     ui.note(format!("replicas to move: {replicas} ({size}); leaders to change: {}", plan.leader_changes));
     if plan.leftover_throttle {
-        ui.note("the throttle of an earlier rebalance is still set; it is removed when this one finishes");
+        ui.note("the throttle of an earlier command is still set; it is removed when the rebalance finishes");
     }
     if let Some(rate) = goal.throttle.filter(|_| replicas > 0) {
         ui.note(format!("copying is limited to {}/s for each broker; --throttle changes that", HumanBytes(rate)));
         for id in &plan.user_throttled {
-            ui.warn(format!(
-                "broker {id} keeps the throttle rate that it already has: see `kq config get broker {id}`"
-            ));
+            ui.warn(throttle::kept_rate_warning(*id));
         }
     }
 }

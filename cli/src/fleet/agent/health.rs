@@ -77,6 +77,8 @@ impl Health {
     fn report(&self, kafka: &mut Kafka) -> Result<HealthReport, Failure> {
         let (mut health, rows) = fetch_health_and_brokers(kafka)?;
         health.expect_brokers(&self.brokers, kafka);
+        // Plans wait for the brokers only, so that they work while a controller's host is down.
+        health.down_voters.clear();
         let load: Vec<_> = rows.iter().map(|row| (row.broker.id, row.leaders, row.out_of_sync)).collect();
         let reasons = health.reasons();
         Ok(HealthReport { id: kafka.cluster.id.clone(), health, reasons, load })
