@@ -35,6 +35,8 @@ pub struct MetadataSummary {
     pub written_ms: Millis,
     /// The voters, including those that get their vote back when they return.
     pub voters: Vec<NodeId>,
+    /// The voters that have their vote now, and so decide a majority. A node with two identities appears twice.
+    pub active_voters: Vec<NodeId>,
     /// The result of all entries, committed or not.
     pub image: Image,
 }
@@ -92,6 +94,7 @@ impl StoredMetadata {
             index: journal.index,
             written_ms: batches(bytes).map_while(Result::ok).last().map_or(0, |(header, _)| header.max_timestamp),
             voters: journal.voter_ids(),
+            active_voters: journal.active_voter_ids(),
             image,
         };
         Ok(Some(StoredMetadata { journal, summary }))

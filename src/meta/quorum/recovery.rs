@@ -47,6 +47,11 @@ impl StoredJournal {
         ids
     }
 
+    /// The node ids of the voters that have their vote now.
+    pub fn active_voter_ids(&self) -> Vec<NodeId> {
+        self.voters.iter().map(Voter::node).collect()
+    }
+
     /// A journal that holds `data` as its snapshot, in the same position and with the same voters as this one.
     pub fn compacted(&self, now: Millis, data: Vec<u8>) -> Vec<u8> {
         let vacant = self.vacant.iter().map(|node| Voter { peer: new_peer_id(*node, 0), ..Voter::default() });
