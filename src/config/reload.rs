@@ -31,7 +31,8 @@ impl BrokerSettings {
         let (old, new) = (&self.static_values, &file.static_values);
         let names = old.iter().chain(new.iter()).map(|(name, _)| name);
         let changed: BTreeSet<&str> = names.filter(|name| old.get(name) != new.get(name)).collect();
-        let voters_are_live = changed.contains(VOTERS) && is_resized(&self.cluster.voters, &file.cluster.voters);
+        let voters_are_live =
+            changed.contains(VOTERS) && can_follow(self.node_id, &self.cluster.voters, &file.cluster.voters);
         let is_live = |name: &str| match name {
             VOTERS | OFFSETS_REPLICATION_FACTOR => voters_are_live,
             // These defaults follow the offsets topic's. They are read only when their state log is created.
@@ -70,10 +71,14 @@ fn is_reloadable(name: &str) -> bool {
     table::find(name).is_some_and(|setting| setting.dynamic != Dynamic::ReadOnly) && !REGISTERED.contains(&name)
 }
 
-/// Whether voters were only added or removed: at least one remains, and those that remain keep their addresses.
-fn is_resized(old: &[Voter], new: &[Voter]) -> bool {
-    let has_moved = |voter: &Voter| new.iter().any(|other| other.id == voter.id && other != voter);
-    old.iter().any(|voter| new.contains(voter)) && !old.iter().any(has_moved)
+/// Whether a running node can follow the change: voters were only added, removed or given another host, and at least
+/// one is unchanged. The node's own address needs a restart. So does a new port, which may belong to another listener.
+fn can_follow(node_id: i32, old: &[Voter], new: &[Voter]) -> bool {
+    let needs_restart = |voter: &Voter| {
+        let mut changed = new.iter().filter(|other| other.id == voter.id && *other != voter);
+        changed.any(|other| other.id == node_id || other.port != voter.port)
+    };
+    old.iter().any(|voter| new.contains(voter)) && !old.iter().any(needs_restart)
 }
 
 #[cfg(test)]
@@ -116,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn voters_can_be_added_and_removed_but_not_moved() {
+    fn other_voters_can_be_added_removed_and_given_another_host() {
         let file = |voters: &str| {
             format!("node.id=1\nlisteners=PLAINTEXT://a:9092,CONTROLLER://a:9093\n{VOTERS}=1@a:9093,{voters}")
         };
@@ -130,7 +135,9 @@ mod tests {
         assert_eq!((two.transactions.state_log_replication_factor, two.transactions.state_log_min_isr), (2, 1));
         let grown = check(&file("2@b:9093"), &three, &derived, &[]).transactions;
         assert_eq!((grown.state_log_replication_factor, grown.state_log_min_isr), (3, 2));
-        check(&three, &file("2@b:9093,3@d:9093"), &[], &[VOTERS]);
+        assert_eq!(check(&three, &file("2@b:9093,3@d:9093"), &[VOTERS], &[]).cluster.voters[2].host, "d");
+        check(&three, &file("2@b:9093,3@c:9095"), &[], &[VOTERS]);
+        check(&three, &three.replace("1@a:", "1@d:"), &[], &[VOTERS]);
     }
 
     #[test]

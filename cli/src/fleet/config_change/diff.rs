@@ -47,8 +47,8 @@ pub fn diff(old: &str, new: &str) -> Vec<SettingChange> {
     changes.filter(|change| change.old != change.new).collect()
 }
 
-/// Whether a kqd that runs with the file `old` needs neither a reload nor a restart for `new`. Added and removed voters
-/// do not count, because a running node gets the voters from the metadata log.
+/// Whether a kqd that runs with the file `old` needs neither a reload nor a restart for `new`. Added, removed and
+/// replaced voters do not count, because a running node gets the voters from the metadata log.
 pub fn is_equivalent(old: &str, new: &str) -> bool {
     old == new || diff(old, new).iter().all(|change| change.name == "controller.quorum.voters" && !change.needs_restart)
 }
@@ -108,7 +108,7 @@ mod tests {
             format!("node.id=1\nlisteners=PLAINTEXT://a:1,CONTROLLER://a:2\ncontroller.quorum.voters=1@a:2,{rest}\n")
         };
         for (rest, expected) in
-            [("2@b:2\n# A comment.", true), ("2@b:2,3@c:2", true), ("2@c:2", false), ("2@b:2\nnum.io.threads=4", false)]
+            [("2@b:2\n# A comment.", true), ("2@b:2,3@c:2", true), ("2@b:3", false), ("2@b:2\nnum.io.threads=4", false)]
         {
             assert_eq!(is_equivalent(&file("2@b:2"), &file(rest)), expected, "{rest}");
         }
