@@ -5,6 +5,7 @@ use crate::client::profile::Profiles;
 use crate::cmd::Ctx;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Remove, RemoveZnodes, Stop};
+use crate::fleet::survey::cluster_id;
 use crate::fleet::topology::Topology;
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -61,6 +62,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.fleet.dry_run || nodes.len() < topology.nodes.len() {
         return Ok(());
     }
+    cluster_id::clear(&topology)?;
     let mut profiles = Profiles::load()?;
     let known = profiles.profiles.get(&topology.name).and_then(|profile| profile.bootstrap_server.clone());
     if known == Some(topology.bootstrap()) {

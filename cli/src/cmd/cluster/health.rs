@@ -150,7 +150,10 @@ fn verdict(health: &Health) -> Result<(), Failure> {
     let hint = match health.controller {
         Some(_) => "for details, run `kq broker list` and `kq topic describe --under-replicated --unavailable`",
         None if health.awaits_zookeeper => ZOOKEEPER_HINT,
-        None => "start the quorum voters; without a majority, the rest of this report may be stale",
+        None => {
+            "start the quorum voters, or run `kq cluster recover` if a majority is lost; the rest of this report \
+             may be stale"
+        }
     };
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))
 }

@@ -9,6 +9,7 @@ mod fleet;
 mod health;
 mod init;
 mod rebalance;
+mod recover;
 mod restart;
 mod rotate_certs;
 mod scale;
@@ -37,6 +38,8 @@ pub enum Verb {
     Rollback(upgrade::RollbackArgs),
     ScaleOut(scale::OutArgs),
     ScaleIn(scale::InArgs),
+    Replace(scale::ReplaceArgs),
+    Recover(recover::Args),
     Rebalance(rebalance::Args),
     RotateCerts(rotate_certs::Args),
     Status(status::Args),
@@ -71,6 +74,10 @@ impl Verb {
             Verb::ScaleIn(args) => {
                 perform("cluster.scale-in", args.scale.fleet.settings(), |ui| scale::scale_in(ui, ctx, &args))
             }
+            Verb::Replace(args) => {
+                perform("cluster.replace", args.fleet.settings(), |ui| scale::replace(ui, ctx, &args))
+            }
+            Verb::Recover(args) => perform("cluster.recover", args.fleet.settings(), |ui| recover::run(ui, ctx, &args)),
             Verb::Rebalance(args) => {
                 perform("cluster.rebalance", args.common.settings(), |ui| rebalance::run(ui, ctx, &args))
             }

@@ -1,9 +1,9 @@
-//! `kq cluster scale-out` and `scale-in`.
+//! `kq cluster scale-out`, `scale-in` and `replace`.
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::client::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
-use crate::fleet::scale::{self, Leaving, NewHosts, ScaleOptions};
+use crate::fleet::scale::{self, Leaving, NewHosts, Replacement, ScaleOptions};
 use crate::fleet::topology::{HostArgs, Role};
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -60,7 +60,35 @@ pub struct InArgs {
     pub scale: ScaleArgs,
 }
 
-/// Flags of both commands.
+/// Give the node of a dead host to a new host. No replica is reassigned, and no other broker restarts
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "The new host takes over the node's ID, roles, rack and settings, and copies its replicas from the \
+         other brokers. The command edits cluster.toml, deploys the release that the others run, starts kqd and waits \
+         until it has caught up. It is refused while kqd runs on the old host. `kq resume` continues after an \
+         interruption.\n\nExamples:\n  kq cluster replace kq2 kq4\n  kq cluster replace id=2 kq4 --address 10.0.0.4 \
+         --dry-run"
+)]
+pub struct ReplaceArgs {
+    /// The dead host or its node id: `kq2`, `id=2`
+    #[arg(value_name = "OLD")]
+    old: String,
+    /// The new host
+    #[arg(value_name = "NEW")]
+    new: String,
+    /// The name under which nodes and clients reach the new host [default: the host's name]
+    #[arg(long, value_name = "NAME")]
+    address: Option<String>,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    yes: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
+}
+
+/// Flags of `scale-out` and `scale-in`.
 #[derive(clap::Args, Debug)]
 pub struct ScaleArgs {
     /// Limit the moves to this many bytes per second for each broker; 0 for no limit
@@ -77,15 +105,17 @@ pub struct ScaleArgs {
 
 impl ScaleArgs {
     fn options(&self, ctx: &Ctx) -> Result<ScaleOptions<'_>, Failure> {
-        let hosts = &self.fleet.hosts;
-        if !hosts.nodes.is_empty() || !hosts.exclude.is_empty() || hosts.role.is_some() {
-            return Err(
-                Failure::usage("-N, -R and -x do not apply to this command").hint("name the hosts as arguments")
-            );
-        }
         let throttle = Some(self.throttle).filter(|rate| *rate > 0);
-        Ok(ScaleOptions { hosts, throttle, within: self.wait.within, resumed: ctx.resumes.is_some() })
+        Ok(ScaleOptions { throttle, ..unthrottled(&self.fleet, self.wait, ctx)? })
     }
+}
+
+fn unthrottled<'a>(fleet: &'a FleetArgs, wait: WaitArgs, ctx: &Ctx) -> Result<ScaleOptions<'a>, Failure> {
+    let hosts = &fleet.hosts;
+    if !hosts.nodes.is_empty() || !hosts.exclude.is_empty() || hosts.role.is_some() {
+        return Err(Failure::usage("-N, -R and -x do not apply to this command").hint("name the hosts as arguments"));
+    }
+    Ok(ScaleOptions { hosts, throttle: None, within: wait.within, resumed: ctx.resumes.is_some() })
 }
 
 fn selection(hosts: &[String]) -> HostArgs {
@@ -125,6 +155,29 @@ pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
             _ => ", and delete kqd and its data there",
         };
         ui.confirm(&format!("move all replicas off {hosts}{cleanup}?"))?;
+    }
+    fleet.execute(ui, ctx, &plan)
+}
+
+pub fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return crate::fleet::plan::print_schema(ui);
+    }
+    let (options, fleet) = (unthrottled(&args.fleet, args.wait, ctx)?, &args.fleet);
+    let topology = fleet.hosts.topology()?;
+    let new = selection(std::slice::from_ref(&args.new)).choose(None)?;
+    let old = match selection(std::slice::from_ref(&args.old)).nodes(&topology) {
+        // The interrupted run had already changed the file.
+        Err(_) if options.resumed => vec![topology.member(&new[0].host)?],
+        nodes => nodes?,
+    };
+    let (&[node], [new]) = (old.as_slice(), new.as_slice()) else {
+        return Err(Failure::usage("OLD and NEW must each name one host").hint("replace several hosts one at a time"));
+    };
+    let replacement = Replacement { node, host: new.host.clone(), address: args.address.clone() };
+    let plan = scale::replace(ui, &topology, &replacement, &options)?;
+    if !(args.yes || fleet.dry_run || options.resumed) {
+        ui.confirm(&format!("give up the data on {}, and run node {} on {}?", node.host, node.id, new.host))?;
     }
     fleet.execute(ui, ctx, &plan)
 }

@@ -14,9 +14,9 @@ use std::time::Duration;
 #[command(
     after_help = "--accept-lost-logs gives up data, so it asks for confirmation unless -N names the brokers. It \
          applies to this start only. A broker that is running is restarted, after the safety check of a rolling \
-         restart.\n\nExit codes: 0 healthy, 3 a port is in use, 4 a host is unreachable, 5 kqd exited, 124 not \
-         healthy within --wait.\n\nExamples:\n  kq cluster start\n  kq cluster start -N kq2\n  kq cluster start \
-         -N kq2 --accept-lost-logs"
+         restart.\n\nExit codes: 0 healthy, 3 a port is in use or the quorum is lost, 4 a host is unreachable, 5 kqd \
+         exited, 124 not healthy within --wait.\n\nExamples:\n  kq cluster start\n  kq cluster start -N kq2\n  kq \
+         cluster start -N kq2 --accept-lost-logs"
 )]
 pub struct Args {
     /// Recreate partitions as empty if their only replica was in a lost log directory

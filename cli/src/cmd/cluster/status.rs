@@ -4,9 +4,10 @@ use super::health::node_id;
 use crate::args::OutputArgs;
 use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::fleet::agent::health::{Health, HealthReport};
-use crate::fleet::agent::service::{InspectCertificate, ServiceStatus, State};
+use crate::fleet::agent::service::{InspectCertificate, InspectData, ServiceStatus, State, StoredData};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
+use crate::fleet::survey::{HostData, RECOVER_HINT, Responses, Survey, cluster_id};
 use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Ui, section};
@@ -36,6 +37,8 @@ struct NodeReport {
     service: ServiceStatus,
     health: Option<HealthReport>,
     certificate_problem: Option<String>,
+    /// `None` with ZooKeeper, or if the data directories cannot be inspected.
+    stored: Option<StoredData>,
 }
 
 struct ClusterSummary {
@@ -119,10 +122,14 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let topology = args.hosts.topology()?;
     let nodes = args.hosts.nodes(&topology)?;
     let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));
-    let (mut rows, mut failures, mut picture) = (Vec::new(), Vec::new(), None);
+    let (mut rows, mut failures, mut picture) = (Vec::new(), Vec::new(), None::<HealthReport>);
+    let mut responses = Responses::new();
     for (node, answer) in nodes.iter().zip(answers) {
         let standing = match answer {
-            Ok(NodeReport { service: standing, health: seen, certificate_problem }) => {
+            Ok(NodeReport { service: standing, health: seen, certificate_problem, stored }) => {
+                if let Some(stored) = stored {
+                    responses.insert(node.id, Ok(HostData { service: standing.clone(), stored }));
+                }
                 if let Some(problem) = certificate_problem {
                     ui.warn(format!("{}: {problem}; run `kq cluster rotate-certs`", node.host));
                 }
@@ -140,16 +147,36 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         let load = picture.as_ref().and_then(|p| p.load.iter().find(|(id, ..)| *id == row.node.id));
         row.load = load.map(|(_, leaders, out_of_sync)| (*leaders, *out_of_sync));
     }
+    let problems = match topology.zookeeper() {
+        None => metadata_problems(ui, &Survey::new(&topology, responses, cluster_id::load(&topology))),
+        Some(_) => Vec::new(),
+    };
+    if let Some(picture) = &mut picture {
+        picture.reasons.extend(problems.iter().cloned());
+    }
     let whole = ClusterSummary { name: topology.name.clone(), state: picture, is_table: ui.is_for_people() };
     ui.sections(&[section("cluster", CLUSTER, std::slice::from_ref(&whole)), section("nodes", NODES, &rows)])?;
     ui.flush()?;
     Failure::of_hosts(ui, failures, nodes.len())?;
-    verdict(&whole, &rows)
+    verdict(&whole, &rows, &problems)
+}
+
+/// The problems that only `kq cluster recover` solves. The brokers of a cluster that formed by accident report none.
+fn metadata_problems(ui: &Ui, survey: &Survey<'_>) -> Vec<String> {
+    if let Some(warning) = survey.new_cluster_warning() {
+        ui.warn(warning);
+    }
+    let mut problems = survey.conflicts(|_| true);
+    if survey.is_quorum_lost() {
+        problems.push("too few voters have the cluster's metadata for a quorum".to_owned());
+    }
+    problems
 }
 
 fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeReport, Failure> {
     let (mut agent, place) = start_agent_read_only(topology, node, args.hosts.connect_options())?;
     let standing = agent.call(&State(place.clone()))?;
+    let stored = if topology.zookeeper().is_none() { agent.call(&InspectData(place.clone())).ok() } else { None };
     let certificate_problem = if topology.security.is_some() && standing.whole {
         agent.call(&InspectCertificate { deployment: place, names: node.certificate_names() })?.problem
     } else {
@@ -159,11 +186,11 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
         topology.nodes.iter().filter(|node| node.is(crate::fleet::topology::Role::Broker)).map(|node| node.id);
     let question = Health { access: topology.access(node), brokers: brokers.collect(), within: Duration::ZERO };
     let picture = if standing.running.is_some() { agent.call(&question).ok() } else { None };
-    Ok(NodeReport { service: standing, health: picture, certificate_problem })
+    Ok(NodeReport { service: standing, health: picture, certificate_problem, stored })
 }
 
-fn verdict(whole: &ClusterSummary, rows: &[Row]) -> Result<(), Failure> {
-    let mut reasons: Vec<String> = whole.state.iter().flat_map(|picture| picture.reasons.clone()).collect();
+fn verdict(whole: &ClusterSummary, rows: &[Row], metadata_problems: &[String]) -> Result<(), Failure> {
+    let mut reasons = whole.state.as_ref().map_or(metadata_problems, |picture| picture.reasons.as_slice()).to_vec();
     reasons.extend(
         rows.iter()
             .filter(|row| !matches!(row.state(), "up" | "outdated"))
@@ -179,6 +206,7 @@ fn verdict(whole: &ClusterSummary, rows: &[Row]) -> Result<(), Failure> {
     let message = format!("cluster {} is unhealthy: {}", whole.name, reasons.join("; "));
     let hint = match whole.state.as_ref().is_some_and(|report| report.health.awaits_zookeeper) {
         true => ZOOKEEPER_HINT,
+        false if !metadata_problems.is_empty() => RECOVER_HINT,
         false => "run `kq cluster start` to start stopped nodes, and `kq logs` to see why they stopped",
     };
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))

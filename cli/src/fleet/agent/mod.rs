@@ -17,6 +17,7 @@ pub mod lock;
 pub mod membership;
 pub mod metrics;
 pub mod rebalance;
+pub mod rejoin;
 pub mod service;
 pub mod tail;
 pub mod zookeeper;
@@ -125,6 +126,12 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         rebalance::Rebalance::NAME => one::<rebalance::Rebalance>(question, link),
         features::FeaturesInUse::NAME => one::<features::FeaturesInUse>(question, link),
         features::MissingFeatures::NAME => one::<features::MissingFeatures>(question, link),
+        service::InspectData::NAME => one::<service::InspectData>(question, link),
+        service::AssessLoss::NAME => one::<service::AssessLoss>(question, link),
+        service::ExportMetadata::NAME => one::<service::ExportMetadata>(question, link),
+        service::RecoverQuorum::NAME => one::<service::RecoverQuorum>(question, link),
+        service::SetAside::NAME => one::<service::SetAside>(question, link),
+        rejoin::AwaitRejoin::NAME => one::<rejoin::AwaitRejoin>(question, link),
         other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }
 }

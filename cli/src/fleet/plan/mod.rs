@@ -14,7 +14,7 @@ mod run;
 pub use host_context::{HostContext, start_agent, start_agent_read_only, start_client_agent};
 pub use record::{Intent, Record};
 pub use redact::HIDDEN;
-pub use run::{RunOptions, run};
+pub use run::{RunOptions, print_schema, run};
 
 use crate::fleet::topology::{Node, Security, Topology};
 use crate::output::failure::Failure;
@@ -33,6 +33,11 @@ pub trait Step: Send + Sync {
     /// Whether the step can only complete on one host if it also runs on the others. If so, it starts on all hosts at
     /// once, ignoring the concurrency limit.
     fn needs_all_hosts(&self) -> bool {
+        false
+    }
+
+    /// Whether the step may start kqd. The run then first checks that this cannot form a new cluster by accident.
+    fn starts_kqd(&self) -> bool {
         false
     }
 
@@ -67,6 +72,8 @@ pub struct Plan {
     cluster: Topology,
     nodes: Vec<Node>,
     steps: Vec<Planned>,
+    /// The plan restores the quorum before it starts nodes that have no metadata.
+    recovers: bool,
 }
 
 impl Plan {
@@ -74,7 +81,15 @@ impl Plan {
     pub fn new(title: impl Into<String>, cluster: &Topology, nodes: &[&Node]) -> Plan {
         assert!(!nodes.is_empty(), "a plan needs at least one host");
         let nodes = nodes.iter().map(|node| (*node).clone()).collect();
-        Plan { title: title.into(), resume_args: Vec::new(), cluster: cluster.clone(), nodes, steps: Vec::new() }
+        let (title, cluster) = (title.into(), cluster.clone());
+        Plan { title, resume_args: Vec::new(), cluster, nodes, steps: Vec::new(), recovers: false }
+    }
+
+    /// Marks a plan that may start nodes although the quorum is lost now.
+    #[must_use]
+    pub fn recovering(mut self) -> Plan {
+        self.recovers = true;
+        self
     }
 
     /// Records a choice that the run made, as an extra argument to use on resume.
@@ -118,6 +133,15 @@ impl Plan {
             Some(security) => add(self, security),
             None => self,
         }
+    }
+
+    /// The IDs of the nodes whose start could form a new cluster. With ZooKeeper, the nodes form none themselves.
+    fn guarded_starts(&self) -> Vec<i32> {
+        if self.recovers || self.cluster.zookeeper().is_some() {
+            return Vec::new();
+        }
+        let starting = self.steps.iter().filter(|planned| planned.step.starts_kqd());
+        starting.flat_map(|planned| &planned.on).map(|at| self.nodes[*at].id).collect()
     }
 
     /// The host names of a step.

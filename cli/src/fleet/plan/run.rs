@@ -8,6 +8,7 @@ use super::progress::RunReporter;
 use super::record::{Intent, Record};
 use super::{Plan, Planned};
 use crate::fleet::host::each;
+use crate::fleet::survey::{check_start, record_new_cluster};
 use crate::fleet::topology::HostArgs;
 use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
@@ -34,17 +35,31 @@ const OUTCOMES: &[Column<Outcome>] = &[
     Column::new("took_ms", "integer: duration in milliseconds", |o| json!(o.took_ms)),
 ];
 
+/// Describes the output of a run, for `-o schema`.
+///
+/// # Errors
+/// The output cannot be written.
+pub fn print_schema(ui: &mut Ui) -> Result<(), Failure> {
+    ui.rows(OUTCOMES, &[])
+}
+
 /// Prints the plan and executes it.
 ///
 /// # Errors
-/// The failure of the first step that failed, with its host, cause and hint, or the interruption.
+/// The failure of the first step that failed, with its host, cause and hint, or the interruption. A plan that starts
+/// kqd is refused if that could form a new cluster where one existed.
 pub fn run(ui: &mut Ui, plan: &Plan, order: &RunOptions<'_>) -> Result<(), Failure> {
     if ui.wants_schema() {
-        return ui.rows(OUTCOMES, &[]);
+        return print_schema(ui);
     }
+    let starting = plan.guarded_starts();
+    let is_new = !starting.is_empty() && check_start(ui, &plan.cluster, &starting, order.hosts, order.dry_run)?;
     let record = if order.dry_run { None } else { Some(open(plan, order)?) };
     let mut outcomes = Vec::new();
     let result = perform_until_interrupted(ui, plan, order, record.as_ref(), &mut outcomes);
+    if is_new && !order.dry_run && result.is_ok() {
+        record_new_cluster(ui, &plan.cluster, order.hosts);
+    }
     if !ui.is_for_people() {
         ui.rows(OUTCOMES, &outcomes)?;
     }

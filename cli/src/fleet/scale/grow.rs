@@ -1,18 +1,13 @@
 //! The plan of `kq cluster scale-out`.
 
-use super::{ScaleOptions, affects_others, host_list, ids, inspect, invalid_result, refusal, require_running, voters};
+use super::join::{Installation, check_hosts};
+use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, voters};
 use crate::client::rebalance::Goal;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;
-use crate::fleet::agent::service::{self, State};
-use crate::fleet::check::collect::collect;
-use crate::fleet::plan::{Plan, start_agent_read_only};
-use crate::fleet::release::Release;
-use crate::fleet::step::{
-    Boot, Check, CheckSecurity, Healthy, IssueCertificate, Membership, MoveReplicas, Prepare, PushConfig, PushRelease,
-    SaveTopology, Service, Start, Switch, UpdateConfig,
-};
-use crate::fleet::topology::{Edit, NewNode, Node, Role, Topology, check_writable};
+use crate::fleet::plan::Plan;
+use crate::fleet::step::{CheckSecurity, Healthy, Membership, MoveReplicas, SaveTopology, UpdateConfig};
+use crate::fleet::topology::{Edit, NewNode, Node, Role, Topology, check_writable, host_list, node_ids};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 
@@ -51,40 +46,28 @@ pub fn scale_out(ui: &Ui, before: &Topology, new: &NewHosts, options: &ScaleOpti
     let after = edit.preview(&before.path).map_err(|failure| {
         invalid_result(format!("cannot add {} to cluster {}", new.hosts.join(", "), before.name), failure)
     })?;
+    let nodes: Vec<&Node> = after.nodes.iter().collect();
     let joining: Vec<&Node> = after.nodes.iter().filter(|node| new.hosts.contains(&node.host)).collect();
     if !options.resumed {
         require_unregistered(&joining, &report)?;
         require_running(before, &report, &[])?;
-        check_hosts(ui, &after, &joining, &report, options)?;
+        check_hosts(ui, &after, &nodes, &joining, &report, options)?;
     }
 
-    let (mut agent, place) = start_agent_read_only(before, member, options.hosts.connect_options())?;
-    let running = agent.call(&State(place.clone()))?.running.and_then(|running| running.release);
-    let release = Release::find(running.as_deref().or(before.version.as_deref()))?;
-    let starts_at_boot = agent.call(&service::Boot { place, wanted: true, dry_run: true }).unwrap_or(false);
-
-    let (new_ids, version, within) = (ids(&joining), release.version.clone(), options.within);
+    let (installation, new_ids, within) =
+        (Installation::like(before, member, options)?, node_ids(&joining), options.within);
     let title = format!("add {} to cluster {}", host_list(&joining), after.name);
-    let mut plan = Plan::new(title, &after, &after.nodes.iter().collect::<Vec<_>>())
-        .on(&new_ids, Check { version: Some(version.clone()) })
+    let plan = Plan::new(title, &after, &nodes)
+        .on(&new_ids, installation.check())
         .if_secured(|plan, security| plan.all(CheckSecurity(security)))
-        .one(member.id, SaveTopology(edit))
-        .on(&new_ids, Prepare)
-        .on(&new_ids, PushRelease::new(release, &after, joining.len())?)
-        .if_secured(|plan, security| plan.on(&new_ids, IssueCertificate { security, renew: false }))
-        .on(&new_ids, PushConfig)
-        .on(&new_ids, Service)
-        .on(&new_ids, Switch { version })
-        .on(&new_ids, Start { within });
-    if starts_at_boot {
-        plan = plan.on(&new_ids, Boot::Enabled);
-    }
+        .one(member.id, SaveTopology(edit));
+    let mut plan = installation.add_steps(plan, &after, &new_ids, within)?;
     for node in joining.iter().filter(|node| node.is(Role::Controller)) {
         plan = plan.one(member.id, Membership { node_id: node.id, change: MembershipChange::AddVoter, within });
     }
     let members: Vec<&Node> = after.nodes.iter().filter(|node| !new_ids.contains(&node.id)).collect();
     if affects_others(&after, &new_ids) {
-        plan = plan.on(&ids(&members), UpdateConfig);
+        plan = plan.on(&node_ids(&members), UpdateConfig);
     }
     plan = plan.one(member.id, Healthy { within });
     if new.rebalance && joining.iter().any(|node| node.is(Role::Broker)) {
@@ -130,40 +113,4 @@ fn require_unregistered(joining: &[&Node], report: &HealthReport) -> Result<(), 
         Some(node) => Err(Failure::usage(format!("cannot add {}: the cluster has a broker {}", node.host, node.id))
             .hint("to finish an interrupted scale-out, run `kq resume`; to move replicas, `kq cluster rebalance`")),
     }
-}
-
-/// Checks that the new hosts and the others reach each other, and that the new hosts hold no other node's data.
-fn check_hosts(
-    ui: &Ui,
-    topology: &Topology,
-    joining: &[&Node],
-    report: &HealthReport,
-    options: &ScaleOptions<'_>,
-) -> Result<(), Failure> {
-    let hosts: Vec<String> = topology.nodes.iter().map(|node| node.host.clone()).collect();
-    let collected = collect(topology, &hosts, options.hosts.connect_options(), options.hosts.concurrency());
-    let is_new = |host: &str| joining.iter().any(|node| node.host == host);
-    let check = |(node, facts): (&Node, Result<_, Failure>)| {
-        let facts: crate::fleet::check::collect::HostFacts = facts?;
-        let host = &node.host;
-        if let Some((other, port, why)) =
-            facts.unreachable_ports.iter().find(|(other, ..)| is_new(host) || is_new(other))
-        {
-            return Err(refusal("UNREACHABLE", format!("{host} cannot reach port {port} of {other}"))
-                .because(why)
-                .hint("check the firewall, and give --address if the hosts know each other by another name")
-                .on(host));
-        }
-        for disk in facts.inspection.disks.iter().filter(|disk| is_new(host) && node.data_dirs.contains(&disk.path)) {
-            if let (Some(id), Some(cluster)) = (disk.node, &disk.cluster)
-                && (id != node.id || report.id.as_ref() != Some(cluster))
-            {
-                let message = format!("{} on {host} belongs to node {id} of cluster {cluster}", disk.path.display());
-                return Err(refusal("OTHER_CLUSTER", message).hint("empty the directory, or use another").on(host));
-            }
-        }
-        Ok(())
-    };
-    let failures = topology.nodes.iter().zip(collected).filter_map(|host| check(host).err()).collect();
-    Failure::of_hosts(ui, failures, hosts.len()).map_err(|failure| failure.hint("nothing was changed"))
 }

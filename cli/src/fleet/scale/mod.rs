@@ -1,10 +1,13 @@
-//! Plans that add hosts to a running cluster or remove them, without restarting the others. Each checks its input
+//! Plans that add, replace or remove hosts of a running cluster, without restarting the others. Each checks its input
 //! before any host changes. A resumed run skips the checks that its own earlier steps would fail.
 
 mod grow;
+mod join;
+mod replace;
 mod shrink;
 
 pub use grow::{NewHosts, scale_out};
+pub use replace::{Replacement, replace};
 pub use shrink::{Leaving, scale_in};
 
 use super::agent::health::{Health, HealthReport};
@@ -14,7 +17,7 @@ use super::topology::{HostArgs, Node, Role, Topology};
 use crate::output::failure::{Failure, Kind};
 use std::time::Duration;
 
-/// The options that both directions share.
+/// The options that these plans share.
 pub struct ScaleOptions<'a> {
     pub hosts: &'a HostArgs,
     /// Replication limit in bytes per second for each broker.
@@ -44,7 +47,10 @@ fn require_running(topology: &Topology, report: &HealthReport, excused: &[i32]) 
     }
     Err(refusal("UNHEALTHY", format!("cluster {} is not healthy; nothing was changed", topology.name))
         .because(report.reasons.join("; "))
-        .hint("run `kq cluster start`, or remove a host that is gone for good with `kq cluster scale-in --dead HOST`"))
+        .hint(
+            "run `kq cluster start`; for a host that is gone for good, run `kq cluster replace OLD NEW`, or remove it \
+             with `kq cluster scale-in --dead HOST`",
+        ))
 }
 
 /// Explains that the topology would be invalid after the change, although the file itself is valid.
@@ -55,14 +61,6 @@ fn invalid_result(message: String, mut failure: Failure) -> Failure {
 
 fn refusal(code: &str, message: String) -> Failure {
     Failure { kind: Kind::Preflight, ..Failure::new(code, message) }
-}
-
-fn ids(nodes: &[&Node]) -> Vec<i32> {
-    nodes.iter().map(|node| node.id).collect()
-}
-
-fn host_list(nodes: &[&Node]) -> String {
-    nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ")
 }
 
 fn voters(topology: &Topology) -> usize {

@@ -1,13 +1,13 @@
 //! The plan of `kq cluster scale-in`.
 
-use super::{ScaleOptions, affects_others, host_list, ids, inspect, invalid_result, refusal, require_running, voters};
+use super::{ScaleOptions, affects_others, inspect, invalid_result, refusal, require_running, voters};
 use crate::client::rebalance::Goal;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;
 use crate::fleet::agent::rebalance::Rebalance;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
-use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable};
+use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, host_list, node_ids};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 
@@ -33,15 +33,22 @@ pub fn scale_in(
     leaving: &Leaving<'_>,
     options: &ScaleOptions<'_>,
 ) -> Result<Plan, Failure> {
-    let (leaving_ids, hosts, within) = (ids(&leaving.nodes), host_list(&leaving.nodes), options.within);
+    let (leaving_ids, hosts, within) = (node_ids(&leaving.nodes), host_list(&leaving.nodes), options.within);
     if leaving_ids.len() == before.nodes.len() {
         return Err(Failure::usage(format!("cannot remove every host of cluster {}", before.name))
             .hint("to remove the cluster, run `kq cluster destroy`"));
     }
     let edit = Edit::Remove(leaving.nodes.iter().map(|node| node.host.clone()).collect());
-    let after = edit
-        .preview(&before.path)
-        .map_err(|failure| invalid_result(format!("cluster {} cannot do without {hosts}", before.name), failure))?;
+    let suggest_replacement = |failure: Failure| match leaving.nodes.first().filter(|_| leaving.dead) {
+        Some(node) => {
+            let other = failure.hint.as_ref().map(|hint| format!("{hint}; or ")).unwrap_or_default();
+            failure.hint(format!("{other}give the node a new host with `kq cluster replace {} NEW`", node.host))
+        }
+        None => failure,
+    };
+    let after = edit.preview(&before.path).map_err(|failure| {
+        suggest_replacement(invalid_result(format!("cluster {} cannot do without {hosts}", before.name), failure))
+    })?;
     check_writable(&before.path)?;
     let staying: Vec<&Node> = after.nodes.iter().collect();
     let member = staying[0];
@@ -52,9 +59,9 @@ pub fn scale_in(
         require_running(before, &report, &leaving_ids)?;
         require_down(leaving, &report)?;
         let trial = Rebalance { access: after.access(member), goal: goal.clone(), dry_run: true, within };
-        trial.call(&mut agent, |_| true).map_err(|failure| Failure {
-            hint: failure.hint.clone(),
-            ..refusal(&failure.code, format!("cannot drain {hosts}; nothing was changed")).because(&failure)
+        trial.call(&mut agent, |_| true).map_err(|failure| {
+            let refused = refusal(&failure.code, format!("cannot drain {hosts}; nothing was changed"));
+            suggest_replacement(Failure { hint: failure.hint.clone(), ..refused.because(&failure) })
         })?;
     }
     if voters(&after) < TOLERANT_VOTERS_MIN && voters(before) >= TOLERANT_VOTERS_MIN {
@@ -70,13 +77,13 @@ pub fn scale_in(
     for node_id in with_role(Role::Controller) {
         plan = plan.one(member.id, Membership { node_id, change: MembershipChange::RemoveVoter, within });
     }
-    plan = plan.on(&ids(reachable), Stop { within, force: false, unless: None });
+    plan = plan.on(&node_ids(reachable), Stop { within, force: false, unless: None });
     for node_id in with_role(Role::Broker) {
         plan = plan.one(member.id, Membership { node_id, change: MembershipChange::Unregister, within });
     }
-    plan = plan.on(&ids(reachable), Remove { keep_data: leaving.keep_data, keep_logs: leaving.keep_data });
+    plan = plan.on(&node_ids(reachable), Remove { keep_data: leaving.keep_data, keep_logs: leaving.keep_data });
     if affects_others(before, &leaving_ids) {
-        plan = plan.on(&ids(&staying), UpdateConfig);
+        plan = plan.on(&node_ids(&staying), UpdateConfig);
     }
     Ok(plan.one(member.id, Healthy { within }).one(member.id, SaveTopology(edit)))
 }

@@ -46,6 +46,10 @@ impl Step for AcceptLostLogs {
         true
     }
 
+    fn starts_kqd(&self) -> bool {
+        true
+    }
+
     fn dry_run(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
         host.planned.started = true;
         host.state()?.require_deployed(&host.deployment).map(|()| String::new())

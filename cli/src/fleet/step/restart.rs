@@ -194,6 +194,10 @@ impl Step for Restart {
         !self.probes && self.position.is_none()
     }
 
+    fn starts_kqd(&self) -> bool {
+        true
+    }
+
     fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.planned.release = self.release.clone();
         let state = site.state()?;

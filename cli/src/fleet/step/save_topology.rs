@@ -1,4 +1,4 @@
-//! Step: add nodes to the topology file or remove them, on the operator's machine.
+//! Step: change the nodes in the topology file, on the operator's machine.
 
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::topology::Edit;

@@ -30,6 +30,10 @@ impl Step for Start {
         true
     }
 
+    fn starts_kqd(&self) -> bool {
+        true
+    }
+
     fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.state()?.require_deployed(&site.deployment).map(|()| String::new())
     }

@@ -1,12 +1,13 @@
-//! Edits a topology file, keeping its comments and layout: adds or removes nodes, or adds `[security]`.
+//! Edits a topology file, keeping its comments and layout: adds, moves or removes nodes, or adds `[security]`.
 
+use super::read::plain_name;
 use super::security::MIGRATION_SECTION;
-use super::{Role, Topology};
+use super::{Node, Role, Topology};
 use crate::output::failure::Failure;
 use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
-use toml_edit::{Array, DocumentMut, Item, RawString, Table, TableLike, value};
+use toml_edit::{Array, DocumentMut, Item, RawString, Table, TableLike, Value, value};
 
 /// A node to add. Fields that are `None` keep the topology's defaults.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +25,12 @@ pub enum Edit {
     Add(Vec<NewNode>),
     /// Removes the nodes on these hosts.
     Remove(Vec<String>),
+    /// Moves the node on host `old` to host `new`. Its `address` defaults to the new host's name.
+    Replace {
+        old: String,
+        new: String,
+        address: Option<String>,
+    },
 }
 
 impl Edit {
@@ -61,6 +68,11 @@ impl Edit {
                 }
             }
             Edit::Remove(hosts) => hosts.iter().for_each(|host| remove(&mut document, host)),
+            Edit::Replace { old, new, address } => {
+                if current.node(new).is_none() {
+                    change_host(&mut document, current.member(old)?, new, address.as_deref());
+                }
+            }
         }
         let edited = document.to_string();
         Ok(if text.contains("\r\n") { edited.replace("\r\n", "\n").replace('\n', "\r\n") } else { edited })
@@ -167,6 +179,54 @@ fn remove(document: &mut DocumentMut, host: &str) {
     }
 }
 
+/// Also changes the fields that name the node's old address.
+fn change_host(document: &mut DocumentMut, node: &Node, host: &str, address: Option<&str>) {
+    let mut tables: Vec<&mut dyn TableLike> = match &mut document["nodes"] {
+        Item::ArrayOfTables(nodes) => nodes.iter_mut().map(|table| table as &mut dyn TableLike).collect(),
+        other => {
+            let nodes = other.as_array_mut().expect("a valid topology lists its nodes");
+            nodes.iter_mut().filter_map(Value::as_inline_table_mut).map(|table| table as &mut dyn TableLike).collect()
+        }
+    };
+    tables.retain(|table| table.get("host").and_then(Item::as_str) == Some(node.host.as_str()));
+    let table = tables.pop().expect("the node is in the file");
+    let new_address = address.map_or_else(|| plain_name(host), str::to_owned);
+    for (key, text) in [("host", host), ("address", new_address.as_str())] {
+        match table.get_mut(key).and_then(Item::as_value_mut) {
+            Some(old) => set_text(old, text),
+            None if address.is_some() => {
+                table.insert(key, value(text));
+            }
+            None => {}
+        }
+    }
+    let old_prefix = format!("{}:", node.address);
+    let move_endpoint = |endpoint: &mut Value| {
+        let text = endpoint.as_str().unwrap_or_default().to_owned();
+        let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + "://".len()));
+        if let Some(port) = rest.strip_prefix(old_prefix.as_str()) {
+            set_text(endpoint, &format!("{scheme}{new_address}:{port}"));
+        }
+    };
+    if let Some(advertised) = table.get_mut("advertised").and_then(Item::as_value_mut) {
+        move_endpoint(advertised);
+    }
+    if let Some(listeners) = table.get_mut("listeners").and_then(Item::as_array_mut) {
+        listeners.iter_mut().for_each(move_endpoint);
+    }
+    let server = table.get_mut("server").and_then(Item::as_table_like_mut);
+    if let Some(listener) = server.and_then(|server| server.get_mut("http.listener")?.as_value_mut()) {
+        move_endpoint(listener);
+    }
+}
+
+/// Replaces a string, and keeps the comments around it.
+fn set_text(old: &mut Value, text: &str) {
+    let decor = old.decor().clone();
+    *old = Value::from(text);
+    *old.decor_mut() = decor;
+}
+
 fn text_of(raw: Option<&RawString>) -> String {
     raw.and_then(RawString::as_str).unwrap_or_default().replace("\r\n", "\n")
 }
@@ -206,6 +266,26 @@ mod tests {
         assert!(without_b.contains("# Second room.") && !without_b.contains("slow disk"), "{without_b}");
         let without_a = edited(&Edit::Remove(vec!["a".into()]), FILE);
         assert_eq!(without_a.matches('#').count(), FILE.matches('#').count(), "{without_a}");
+    }
+
+    #[test]
+    fn a_replaced_node_keeps_its_fields_and_comments_but_not_its_address() {
+        let replace = |address: Option<&str>, text: &str| {
+            edited(&Edit::Replace { old: "b".into(), new: "root@c".into(), address: address.map(str::to_owned) }, text)
+        };
+        let file = |fields: &str| FILE.replace("host = \"b\"\n", fields);
+        assert_eq!(replace(None, FILE), file("host = \"root@c\"\n"));
+        assert_eq!(replace(Some("10.0.0.3"), FILE), file("host = \"root@c\"\naddress = \"10.0.0.3\"\n"));
+        let full = |host: &str, address: &str| {
+            file(&format!(
+                "host = \"{host}\" # leased\n# The fast network.\naddress = \"{address}\"\n\
+                 advertised = \"{address}:19092\"\nlisteners = [\"PLAINTEXT://{address}:9092\"]\n\
+                 server = {{ \"http.listener\" = \"{address}:9644\" }}\n"
+            ))
+        };
+        assert_eq!(replace(None, &full("b", "10.0.0.2")), full("root@c", "c"));
+        let inline = "nodes = [{ id = 1, host = \"a\" }, { id = 2, host = \"b\" }]\n[cluster]\nname = \"prod\"\n";
+        assert_eq!(replace(None, inline), inline.replace("\"b\"", "\"root@c\""));
     }
 
     #[test]

@@ -213,6 +213,15 @@ impl Topology {
     }
 }
 
+pub fn node_ids(nodes: &[&Node]) -> Vec<i32> {
+    nodes.iter().map(|node| node.id).collect()
+}
+
+/// The hosts of the nodes, for a message.
+pub fn host_list(nodes: &[&Node]) -> String {
+    nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ")
+}
+
 /// The `zookeeper.connect` entry. As in kqd, an empty value counts as unset.
 fn zookeeper_entry(settings: &[Entry]) -> Option<&Entry> {
     settings.iter().find(|entry| entry.key == ZOOKEEPER_CONNECT && !entry.value.trim().is_empty())

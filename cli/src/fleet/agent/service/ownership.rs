@@ -7,6 +7,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// Prefix of the file in which `kqd --recover-quorum` saves the old metadata.
+const METADATA_BACKUP: &str = "metadata-before-recovery-";
+
 /// Whether this entry of a data directory was created by kqd.
 pub fn is_data(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -14,7 +17,7 @@ pub fn is_data(path: &Path) -> bool {
     let of_partition = parse_dir_name(name).is_some() && path.join(METADATA_FILE).is_file();
     let file =
         name.ends_with("-checkpoint") || [META_PROPERTIES, CLEAN_SHUTDOWN, CACHE_TRUSTED, ".lock"].contains(&name);
-    of_partition || is_deleted_dir(name) || file
+    of_partition || is_deleted_dir(name) || file || name.starts_with(METADATA_BACKUP)
 }
 
 /// Whether this entry of the server log directory was written by kqd.

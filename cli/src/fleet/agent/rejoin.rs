@@ -1,0 +1,100 @@
+//! Waits until nodes have rejoined the cluster. Unlike a health check, it tolerates other brokers that are down and
+//! partitions that have lost every replica.
+
+use super::{AgentRequest, Link};
+use crate::client::Kafka;
+use crate::client::quorum::{self, OBSERVER};
+use crate::fleet::topology::BrokerAccess;
+use crate::output::failure::{Failure, Kind};
+use serde::{Deserialize, Serialize};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Interval between checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Timeout of a single check.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for votes and leaders once the replicas are in sync. Some may never return without an operator.
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
+
+/// Request: wait until the brokers are in the ISR of each of their partitions that has a leader, and the controllers
+/// vote.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AwaitRejoin {
+    pub access: BrokerAccess,
+    pub brokers: Vec<i32>,
+    pub controllers: Vec<i32>,
+    /// Maximum time to wait.
+    pub within: Duration,
+}
+
+/// The problems that remain after [`AwaitRejoin`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Remaining {
+    /// Number of partitions without a leader.
+    pub leaderless: usize,
+    /// Controllers without a vote.
+    pub non_voters: Vec<i32>,
+}
+
+impl AgentRequest for AwaitRejoin {
+    const NAME: &'static str = "await-rejoin";
+    type Response = Remaining;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within + 2 * CHECK_TIMEOUT
+    }
+
+    fn handle(self, _: &mut Link) -> Result<Remaining, Failure> {
+        let mut kafka = self.access.client(CHECK_TIMEOUT)?;
+        let (began, mut in_sync_at) = (Instant::now(), None::<Instant>);
+        loop {
+            kafka.reset_deadline();
+            let checked = self.check(&mut kafka);
+            let is_late = began.elapsed() > self.within;
+            match checked {
+                Ok(remaining) => {
+                    let waited = in_sync_at.get_or_insert_with(Instant::now).elapsed();
+                    let is_complete = remaining.leaderless == 0 && remaining.non_voters.is_empty();
+                    if is_complete || is_late || waited > GRACE_PERIOD {
+                        return Ok(remaining);
+                    }
+                }
+                Err(failure) if is_late => {
+                    let message = format!("the nodes have not caught up after {:?}", self.within);
+                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) }
+                        .because(failure)
+                        .hint("they keep copying in the background; `kq cluster health` shows the progress"));
+                }
+                Err(_) => {}
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+impl AwaitRejoin {
+    /// Fails while a broker is down or out of sync.
+    fn check(&self, kafka: &mut Kafka) -> Result<Remaining, Failure> {
+        let members = if self.controllers.is_empty() { Vec::new() } else { quorum::describe(kafka)?.1 };
+        // The voter of a lost disk stays listed, and lags, until the node's new identity has replaced it.
+        let votes = |id: i32| {
+            let voters = members.iter().filter(|member| member.id == id && member.role != OBSERVER);
+            voters.map(|voter| voter.lag).eq([Some(0)])
+        };
+        let non_voters = self.controllers.iter().copied().filter(|id| !votes(*id)).collect();
+        kafka.refresh_all()?;
+        let partitions = || kafka.cluster.topics.values().flat_map(|topic| &topic.partitions);
+        for id in &self.brokers {
+            if !kafka.cluster.brokers.contains_key(id) {
+                return Err(Failure::new("UNHEALTHY", format!("broker {id} is down")));
+            }
+            let hosted = partitions().filter(|partition| partition.leader.is_some() && partition.replicas.contains(id));
+            let behind = hosted.filter(|partition| !partition.isr.contains(id)).count();
+            if behind > 0 {
+                return Err(Failure::new("UNHEALTHY", format!("out-of-sync replicas on broker {id}: {behind}")));
+            }
+        }
+        Ok(Remaining { leaderless: partitions().filter(|partition| partition.leader.is_none()).count(), non_voters })
+    }
+}

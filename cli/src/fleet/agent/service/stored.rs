@@ -1,0 +1,238 @@
+//! Reads what a host's data directories hold, whether or not kqd is running: the cluster that they belong to, and the
+//! copy of its metadata.
+
+use super::Deployment;
+use super::ownership::is_data;
+use crate::fleet::agent::{AgentRequest, Link};
+use crate::fleet::host::Agent;
+use crate::output::failure::{Failure, Kind};
+use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
+use kq::log::parse_dir_name;
+use kq::meta::{Image, METADATA_TOPIC, directory};
+use kq::types::Uuid;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// A [`PartitionSample`] names at most this many partitions.
+const NAMES_MAX: usize = 10;
+/// Size of the frames that carry exported metadata.
+const FRAME_BYTES: usize = 1 << 20;
+
+/// Request: describe the data directories. Makes no changes.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct InspectData(pub Deployment);
+
+/// The content of a host's data directories.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StoredData {
+    /// `None` if the directories hold neither metadata nor partitions. Their `meta.properties` may then have a
+    /// placeholder.
+    pub cluster_id: Option<String>,
+    /// The IDs of the directories (KIP-858).
+    pub directory_ids: Vec<String>,
+    /// The copy of the metadata if there is one, or the reason why it cannot be read.
+    pub metadata: Result<Option<MetadataCopy>, String>,
+}
+
+/// A node's copy of the metadata log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MetadataCopy {
+    /// Each recovery of the quorum raises it.
+    pub formation: u64,
+    pub term: u64,
+    pub index: u64,
+    /// The time of the last entry, in milliseconds since the Unix epoch.
+    pub written_ms: i64,
+    /// The nodes that have a vote now. After a recovery, that is only the first node until others have rejoined.
+    pub voters: Vec<i32>,
+}
+
+impl StoredData {
+    /// The copy of the metadata, if there is a readable one.
+    pub fn copy(&self) -> Option<&MetadataCopy> {
+        self.metadata.as_ref().ok()?.as_ref()
+    }
+}
+
+impl AgentRequest for InspectData {
+    const NAME: &'static str = "inspect-data";
+    type Response = StoredData;
+
+    fn handle(self, _: &mut Link) -> Result<StoredData, Failure> {
+        let dirs = &self.0.data_dirs;
+        for dir in dirs {
+            kqd::refuse_foreign(dir).map_err(|why| Failure { kind: Kind::Preflight, ..Failure::new("DATA", why) })?;
+        }
+        let is_denied =
+            |dir: &&PathBuf| fs::read_dir(dir).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+        let summary = match (kqd::recovery::describe(&log_dirs(&self.0)), dirs.iter().find(is_denied)) {
+            // An agent without sudo must not take a directory that it cannot read for an empty one.
+            (Ok(None), Some(dir)) => Err(format!("no permission to read {}", dir.display())),
+            (summary, _) => summary,
+        };
+        let identities: Vec<MetaProperties> = dirs.iter().filter_map(|dir| identity(dir)).collect();
+        let cluster_id = match &summary {
+            Ok(Some(summary)) => Some(summary.cluster_id.to_text()),
+            Ok(None) if !dirs.iter().any(|dir| has_partitions(dir)) => None,
+            _ => identities.first().map(|identity| identity.cluster_id.clone()),
+        };
+        let metadata = summary.map(|summary| {
+            summary.map(|summary| MetadataCopy {
+                formation: summary.formation,
+                term: summary.term,
+                index: summary.index,
+                written_ms: summary.written_ms,
+                voters: summary.active_voters,
+            })
+        });
+        let directory_ids = identities.iter().map(|identity| identity.directory_id.to_text()).collect();
+        Ok(StoredData { cluster_id, directory_ids, metadata })
+    }
+}
+
+/// Request: find the partitions that lose records if only these brokers keep their data, according to this host's
+/// metadata. Makes no changes.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AssessLoss {
+    pub deployment: Deployment,
+    /// The ID of each surviving node, with the IDs of its directories.
+    pub survivors: Vec<(i32, Vec<String>)>,
+}
+
+/// The result of [`AssessLoss`].
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Loss {
+    /// Partitions without a surviving replica.
+    pub without_replica: PartitionSample,
+    /// Partitions whose surviving replicas are neither in the ISR nor in the ELR.
+    pub out_of_sync: PartitionSample,
+}
+
+/// A number of partitions, and the names of the first ones.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct PartitionSample {
+    pub count: usize,
+    pub names: Vec<String>,
+}
+
+impl AgentRequest for AssessLoss {
+    const NAME: &'static str = "assess-loss";
+    type Response = Loss;
+
+    fn handle(self, _: &mut Link) -> Result<Loss, Failure> {
+        let summary = kqd::recovery::describe(&log_dirs(&self.deployment)).map_err(unreadable)?;
+        let summary = summary.ok_or_else(|| unreadable("the metadata log is empty".to_owned()))?;
+        let parse = |ids: &[String]| ids.iter().filter_map(|id| Uuid::from_text(id)).collect::<Vec<Uuid>>();
+        let survivors: BTreeMap<i32, Vec<Uuid>> = self.survivors.iter().map(|(id, dirs)| (*id, parse(dirs))).collect();
+        Ok(assess(&summary.image, &survivors))
+    }
+}
+
+/// Request: send the metadata as one file. Its content precedes the response, in frames that end with an empty one.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ExportMetadata(pub Deployment);
+
+impl ExportMetadata {
+    /// Sends the request and returns the file, which holds the SCRAM credentials.
+    ///
+    /// # Errors
+    /// The metadata cannot be read, or the connection is broken.
+    pub fn fetch(&self, agent: &mut Agent) -> Result<Vec<u8>, Failure> {
+        agent.begin(self)?;
+        let (mut content, mut frame) = (Vec::new(), Vec::new());
+        loop {
+            let received = agent.link().receive(&mut frame);
+            received.map_err(|error| agent.connection_failure(error))?;
+            if frame.is_empty() {
+                return agent.end::<ExportMetadata>().map(|()| content);
+            }
+            content.extend_from_slice(&frame);
+        }
+    }
+}
+
+impl AgentRequest for ExportMetadata {
+    const NAME: &'static str = "export-metadata";
+    type Response = ();
+
+    fn idle_timeout(&self) -> Duration {
+        Duration::from_secs(120)
+    }
+
+    fn handle(self, link: &mut Link) -> Result<(), Failure> {
+        let export = kqd::recovery::export(&log_dirs(&self.0));
+        let content: &[u8] = export.as_deref().unwrap_or_default();
+        let sent = content.chunks(FRAME_BYTES).chain([&[][..]]).try_for_each(|frame| link.send(frame));
+        sent.map_err(|error| Failure::new("AGENT", "cannot send the metadata").because(error))?;
+        export.map(drop).map_err(unreadable)
+    }
+}
+
+/// The `meta.properties` of a data directory, if it has a valid one.
+pub(super) fn identity(dir: &Path) -> Option<MetaProperties> {
+    MetaProperties::parse(&fs::read_to_string(dir.join(META_PROPERTIES)).ok()?).ok()
+}
+
+fn has_partitions(dir: &Path) -> bool {
+    let is_partition = |name: &str| parse_dir_name(name).is_some_and(|(topic, _)| topic != METADATA_TOPIC);
+    let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.any(|entry| entry.file_name().to_str().is_some_and(is_partition) && is_data(&entry.path()))
+}
+
+fn log_dirs(deployment: &Deployment) -> Vec<String> {
+    deployment.data_dirs.iter().map(|dir| dir.to_string_lossy().into_owned()).collect()
+}
+
+fn unreadable(why: String) -> Failure {
+    Failure::new("METADATA", "cannot read the metadata").because(why)
+}
+
+fn assess(image: &Image, survivors: &BTreeMap<i32, Vec<Uuid>>) -> Loss {
+    let mut loss = Loss::default();
+    for topic in image.topics() {
+        for (index, partition) in topic.partitions.iter().enumerate() {
+            let survives =
+                |id: &i32| survivors.get(id).is_some_and(|dirs| directory::is_online(partition.directory(*id), dirs));
+            if partition.isr.iter().chain(&partition.elr).any(survives) {
+                continue;
+            }
+            let has_replica = partition.replicas.iter().any(survives);
+            let sample = if has_replica { &mut loss.out_of_sync } else { &mut loss.without_replica };
+            sample.count += 1;
+            if sample.names.len() < NAMES_MAX {
+                sample.names.push(format!("{}-{index}", topic.name));
+            }
+        }
+    }
+    loss
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kq::meta::record::Record;
+
+    #[test]
+    fn a_replica_survives_only_with_its_directory() {
+        let (topic, kept, lost) = (Uuid([1; 16]), Uuid([7; 16]), Uuid([8; 16]));
+        let mut image = Image::default();
+        image.replay(&Record::topic("orders", topic));
+        let partitions = [
+            (vec![1, 2], vec![2, 1], vec![kept, lost]),
+            (vec![1, 2], vec![2], vec![kept, lost]),
+            (vec![2, 3], vec![2, 3], vec![lost, lost]),
+            (vec![1, 2], vec![1, 2], vec![lost, lost]),
+        ];
+        for (index, (replicas, isr, directories)) in (0..).zip(partitions) {
+            image.replay(&Record::new_partition(topic, index, replicas, isr, directories));
+        }
+        let loss = assess(&image, &BTreeMap::from([(1, vec![kept])]));
+        assert_eq!(loss.out_of_sync.names, ["orders-1"]);
+        assert_eq!(loss.without_replica.names, ["orders-2", "orders-3"]);
+        assert_eq!((loss.out_of_sync.count, loss.without_replica.count), (1, 2));
+    }
+}

@@ -1,0 +1,97 @@
+//! Checks new hosts and installs kqd on them, for `scale-out` and `replace`.
+
+use super::{ScaleOptions, refusal};
+use crate::fleet::agent::health::HealthReport;
+use crate::fleet::agent::service::{self, State};
+use crate::fleet::check::collect::{HostFacts, collect};
+use crate::fleet::plan::{Plan, start_agent_read_only};
+use crate::fleet::release::Release;
+use crate::fleet::step::{Boot, Check, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Start, Switch};
+use crate::fleet::topology::{Node, Topology};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use std::time::Duration;
+
+/// How kqd is installed on new hosts.
+pub(super) struct Installation {
+    release: Release,
+    starts_at_boot: bool,
+}
+
+impl Installation {
+    /// Takes the release and the boot setting from a member of the cluster.
+    pub(super) fn like(
+        topology: &Topology,
+        member: &Node,
+        options: &ScaleOptions<'_>,
+    ) -> Result<Installation, Failure> {
+        let (mut agent, place) = start_agent_read_only(topology, member, options.hosts.connect_options())?;
+        let running = agent.call(&State(place.clone()))?.running.and_then(|running| running.release);
+        let release = Release::find(running.as_deref().or(topology.version.as_deref()))?;
+        let starts_at_boot = agent.call(&service::Boot { place, wanted: true, dry_run: true }).unwrap_or(false);
+        Ok(Installation { release, starts_at_boot })
+    }
+
+    /// The preflight step for the new hosts.
+    pub(super) fn check(&self) -> Check {
+        Check { version: Some(self.release.version.clone()) }
+    }
+
+    /// Adds the steps that deploy and start the nodes with these IDs.
+    pub(super) fn add_steps(
+        self,
+        plan: Plan,
+        topology: &Topology,
+        ids: &[i32],
+        within: Duration,
+    ) -> Result<Plan, Failure> {
+        let version = self.release.version.clone();
+        let plan = plan
+            .on(ids, Prepare)
+            .on(ids, PushRelease::new(self.release, topology, ids.len())?)
+            .if_secured(|plan, security| plan.on(ids, IssueCertificate { security, renew: false }))
+            .on(ids, PushConfig)
+            .on(ids, Service)
+            .on(ids, Switch { version })
+            .on(ids, Start { within });
+        Ok(if self.starts_at_boot { plan.on(ids, Boot::Enabled) } else { plan })
+    }
+}
+
+/// Checks that the `joining` hosts and the others among `nodes` reach each other, and that the former hold no other
+/// node's data.
+pub(super) fn check_hosts(
+    ui: &Ui,
+    topology: &Topology,
+    nodes: &[&Node],
+    joining: &[&Node],
+    report: &HealthReport,
+    options: &ScaleOptions<'_>,
+) -> Result<(), Failure> {
+    let hosts: Vec<String> = nodes.iter().map(|node| node.host.clone()).collect();
+    let collected = collect(topology, &hosts, options.hosts.connect_options(), options.hosts.concurrency());
+    let is_new = |host: &str| joining.iter().any(|node| node.host == host);
+    let check = |(node, facts): (&Node, Result<_, Failure>)| {
+        let facts: HostFacts = facts?;
+        let host = &node.host;
+        if let Some((other, port, why)) =
+            facts.unreachable_ports.iter().find(|(other, ..)| is_new(host) || is_new(other))
+        {
+            return Err(refusal("UNREACHABLE", format!("{host} cannot reach port {port} of {other}"))
+                .because(why)
+                .hint("check the firewall, and give --address if the hosts know each other by another name")
+                .on(host));
+        }
+        for disk in facts.inspection.disks.iter().filter(|disk| is_new(host) && node.data_dirs.contains(&disk.path)) {
+            if let (Some(id), Some(cluster)) = (disk.node, &disk.cluster)
+                && (id != node.id || report.id.as_ref() != Some(cluster))
+            {
+                let message = format!("{} on {host} belongs to node {id} of cluster {cluster}", disk.path.display());
+                return Err(refusal("OTHER_CLUSTER", message).hint("empty the directory, or use another").on(host));
+            }
+        }
+        Ok(())
+    };
+    let failures = nodes.iter().copied().zip(collected).filter_map(|host| check(host).err()).collect();
+    Failure::of_hosts(ui, failures, hosts.len()).map_err(|failure| failure.hint("nothing was changed"))
+}

@@ -1,0 +1,43 @@
+//! Step: wait until nodes have their replicas and votes back.
+
+use crate::fleet::agent::rejoin::AwaitRejoin;
+use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::topology::Role;
+use crate::output::failure::Failure;
+use std::time::Duration;
+
+/// Waits for some nodes only, so other brokers may be down. Needs to run on only one host.
+pub struct Rejoined {
+    pub node_ids: Vec<i32>,
+    /// Maximum time to wait.
+    pub within: Duration,
+}
+
+impl Step for Rejoined {
+    fn title(&self) -> String {
+        "Wait until the nodes have caught up".to_owned()
+    }
+
+    fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+
+    fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
+        let cluster = host.cluster;
+        let with_role = |role: Role| -> Vec<i32> {
+            let nodes = cluster.nodes.iter().filter(|node| self.node_ids.contains(&node.id) && node.is(role));
+            nodes.map(|node| node.id).collect()
+        };
+        let (brokers, controllers) = (with_role(Role::Broker), with_role(Role::Controller));
+        let request = AwaitRejoin { access: cluster.access(host.node), brokers, controllers, within: self.within };
+        let remaining = host.call_interruptible(&request)?;
+        let mut details = vec!["in sync".to_owned()];
+        if remaining.leaderless > 0 {
+            details.push(format!("partitions without a leader: {} (see `kq topic describe`)", remaining.leaderless));
+        }
+        for id in remaining.non_voters {
+            details.push(format!("controller {id} does not vote yet (see `kq quorum status`)"));
+        }
+        Ok(details.join("; "))
+    }
+}

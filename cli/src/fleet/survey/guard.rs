@@ -1,0 +1,102 @@
+//! Keeps a plan that starts kqd from forming a new cluster where one existed, and from starting nodes of several
+//! clusters as if they were one.
+
+use super::{DataState, Survey, cluster_id};
+use crate::fleet::topology::{HostArgs, Role, Topology, host_list};
+use crate::output::Ui;
+use crate::output::failure::{Failure, Kind};
+
+/// The hint for hosts that have lost the metadata or disagree about it.
+pub const RECOVER_HINT: &str = "`kq cluster recover` restores the cluster from the hosts that have its data; to give \
+     up all data and begin anew, run `kq cluster destroy`";
+
+/// Checks that the nodes with the IDs in `starting` may start, and records the cluster's ID. Returns true if they form
+/// the cluster for the first time.
+///
+/// # Errors
+/// They could form a new cluster in place of the old one, or they belong to different clusters or formations.
+pub fn check_start(
+    ui: &Ui,
+    topology: &Topology,
+    starting: &[i32],
+    args: &HostArgs,
+    dry_run: bool,
+) -> Result<bool, Failure> {
+    let mut survey = Survey::take(topology, args);
+    // Running nodes may have been read in the middle of forming the cluster.
+    if refusal(&survey, starting, || false).is_some() && survey.hosts.iter().any(|host| host.is_running()) {
+        survey = Survey::take(topology, args);
+    }
+    if let Some(failure) = refusal(&survey, starting, || survey.has_active_controller(args.connect_options())) {
+        return Err(Failure { kind: Kind::Preflight, ..failure });
+    }
+    if let Some(warning) = survey.new_cluster_warning() {
+        ui.warn(warning);
+    }
+    if !dry_run {
+        record(ui, &survey);
+    }
+    Ok(survey.is_complete() && !survey.was_formed())
+}
+
+/// Records the ID of a cluster that has just formed.
+pub fn record_new_cluster(ui: &Ui, topology: &Topology, args: &HostArgs) {
+    record(ui, &Survey::take(topology, args));
+}
+
+/// A host that did not respond may hold the real cluster, so a new ID needs a response from all.
+fn record(ui: &Ui, survey: &Survey<'_>) {
+    if let Some(id) = &survey.cluster_id
+        && (survey.is_complete() || survey.recorded.is_some())
+    {
+        cluster_id::save(ui, survey.topology, id);
+    }
+}
+
+/// `has_controller` is only called if hosts that did not respond may be running a quorum.
+pub(super) fn refusal(survey: &Survey<'_>, starting: &[i32], has_controller: impl FnOnce() -> bool) -> Option<Failure> {
+    let name = &survey.topology.name;
+    let conflicts = survey.conflicts(|host| starting.contains(&host.node.id) || host.is_running());
+    if !conflicts.is_empty() {
+        let message = format!("the hosts of cluster {name} do not belong to one cluster; nothing was changed");
+        return Some(with_evidence(survey, Failure::new("MIXED_CLUSTERS", message).because(conflicts.join("; "))));
+    }
+    let voters =
+        |states: &[DataState]| survey.nodes(|host| host.node.is(Role::Controller) && states.contains(&host.state));
+    let empty = voters(&[DataState::Empty]);
+    if !survey.was_formed() || !empty.iter().any(|node| starting.contains(&node.id)) || survey.has_running_quorum() {
+        return None;
+    }
+    // kqd forms a cluster from a majority of the configured voters, whichever voters the old one had.
+    let all = survey.topology.nodes.iter().filter(|node| node.is(Role::Controller)).count();
+    let could_form = voters(&[DataState::Empty, DataState::Unknown, DataState::Damaged]).len() > all / 2;
+    if !(could_form || survey.is_quorum_lost()) || (!survey.is_complete() && has_controller()) {
+        return None;
+    }
+    let outcome = if could_form { "could form a new, empty cluster" } else { "cannot restore the quorum" };
+    let message = format!(
+        "cluster {name} was deployed before, but its metadata is gone from {}: a start {outcome}; nothing was changed",
+        host_list(&empty)
+    );
+    let failure = with_evidence(survey, Failure::new("QUORUM_LOST", message));
+    if !survey.has_quorum() {
+        return Some(failure);
+    }
+    let current = host_list(&voters(&[DataState::Current])).replace(' ', "");
+    Some(failure.hint(format!("start the voters that have the metadata first: `kq cluster start -N {current}`")))
+}
+
+fn with_evidence(survey: &Survey<'_>, mut failure: Failure) -> Failure {
+    let current = survey.nodes(|host| host.state == DataState::Current);
+    if !current.is_empty() {
+        failure = failure.because(format!("the metadata is on {}", host_list(&current)));
+    } else if let Some(id) = &survey.recorded {
+        failure = failure.because(format!("{} records cluster ID {id}", cluster_id::path(survey.topology).display()));
+    }
+    for host in &survey.hosts {
+        if let Err(unreachable) = &host.data {
+            failure = failure.because(unreachable.message_with_host());
+        }
+    }
+    failure.hint(RECOVER_HINT)
+}
