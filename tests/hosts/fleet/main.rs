@@ -22,6 +22,7 @@ mod dist;
 mod faults;
 mod load;
 mod logs;
+mod lost_hosts;
 mod machine;
 mod reach;
 mod release;
@@ -55,6 +56,7 @@ const STORIES: &[&[Story]] = &[
     zookeeper_cluster::STORIES,
     upgrade::STORIES,
     scale::STORIES,
+    lost_hosts::STORIES,
     secure::STORIES,
     rolling::STORIES,
     by_hand::STORIES,

@@ -24,7 +24,7 @@ pub const STORIES: &[Story] = &[
 const KQ: &str = env!("CARGO_BIN_EXE_kq");
 
 #[track_caller]
-fn eventually(what: &str, mut is_true: impl FnMut() -> bool) {
+pub fn eventually(what: &str, mut is_true: impl FnMut() -> bool) {
     let deadline = Instant::now() + HANG;
     while !is_true() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");

@@ -14,11 +14,11 @@ pub const STORIES: &[Story] =
 
 const COMMENT: &str = "# Ask before changing this file.\n";
 
-fn file(stage: &Stage) -> String {
+pub fn file(stage: &Stage) -> String {
     std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology")
 }
 
-fn rows(stage: &Stage, args: &[&str]) -> serde_json::Value {
+pub fn rows(stage: &Stage, args: &[&str]) -> serde_json::Value {
     let output = stage.kq(&[args, &["-C", "prod", "-o", "json"]].concat()).exits_with(0);
     serde_json::from_str::<serde_json::Value>(&output.stdout).expect("JSON")["data"].take()
 }
@@ -35,13 +35,13 @@ fn assert_even(stage: &Stage, count: usize) {
     }
 }
 
-fn voters(stage: &Stage) -> usize {
+pub fn voters(stage: &Stage) -> usize {
     let status = stage.kq(&["quorum", "status", "-C", "prod", "-o", "tsv"]).exits_with(0).stdout;
     status.lines().filter(|line| line.contains("\tleader\t") || line.contains("\tfollower\t")).count()
 }
 
 /// Writes a Raft topology of the first three machines.
-fn three_of_four(stage: &Stage) {
+pub fn three_of_four(stage: &Stage) {
     topology(stage);
     let text = file(stage);
     stage.write("cluster.toml", &text[..text.rfind("\n[[nodes]]").expect("a node")]);
@@ -56,7 +56,7 @@ fn deploy(stage: &Stage) -> String {
 }
 
 /// Kills kq when it prints `line`, then resumes the run.
-fn kill_and_resume(stage: &Stage, args: &[&str], line: &str) {
+pub fn kill_and_resume(stage: &Stage, args: &[&str], line: &str) {
     let mut kq = stage.command(env!("CARGO_BIN_EXE_kq")).args(args).stderr(Stdio::piped()).spawn().expect("kq");
     let mut lines = BufReader::new(kq.stderr.take().expect("a pipe")).lines().map_while(Result::ok);
     let mut printed = Vec::new();

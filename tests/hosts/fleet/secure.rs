@@ -30,7 +30,7 @@ fn edit(stage: &Stage, old: &str, new: &str) {
 }
 
 /// Writes a topology of the first three machines, with their addresses.
-fn init(stage: &Stage, flags: &[&str]) {
+pub fn init(stage: &Stage, flags: &[&str]) {
     stage.kq(&[&["cluster", "init", "--hosts", "kq1,kq2,kq3"][..], flags].concat()).exits_with(0);
     for id in 1..=3 {
         let host = format!("host = \"kq{id}\"\n");
