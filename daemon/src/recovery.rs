@@ -53,9 +53,9 @@ fn no_metadata(log_dirs: &[String]) -> String {
 /// The output of `--describe-metadata`.
 pub(crate) fn description(settings: &BrokerSettings) -> Result<String, String> {
     let summary = describe(&settings.log_dirs)?.ok_or_else(|| no_metadata(&settings.log_dirs))?;
-    let MetadataSummary { cluster_id, formation, term, index, voters, image, .. } = &summary;
+    let MetadataSummary { cluster_id, first_formation, formation, term, index, voters, image, .. } = &summary;
     Ok(format!(
-        "node: {}\ncluster id: {cluster_id}\nformation: {formation}\nterm: {term}\nindex: {index}\nwritten: {}\n\
+        "node: {}\ncluster id: {cluster_id}\nfirst formation: {first_formation}\nformation: {formation}\nterm: {term}\nindex: {index}\nwritten: {}\n\
          voters: {}\ntopics: {}",
         settings.node_id,
         time(summary.written_ms),

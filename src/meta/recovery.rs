@@ -27,6 +27,8 @@ pub struct MetadataSummary {
     pub cluster_id: Uuid,
     /// Tells apart the quorums that one cluster id has had. A recovery raises it.
     pub formation: u64,
+    /// The formation before any recovery. Copies that differ in it are unrelated, although they share the cluster id.
+    pub first_formation: u64,
     /// The term of the last entry, within the formation.
     pub term: u64,
     /// The index of the last entry.
@@ -87,9 +89,13 @@ impl StoredMetadata {
         decode_log(&journal.data).map_err(|error| error.to_string())?.iter().for_each(|record| image.replay(record));
         let Some(cluster_id) = image.cluster_id().or(cluster_id) else { return Ok(None) };
         image.replay(&Record::cluster_id(cluster_id));
+        let formation = formation_of(journal.term);
+        let first_formation = image.first_formation().unwrap_or(formation);
+        image.replay(&Record::first_formation(first_formation));
         let summary = MetadataSummary {
             cluster_id,
-            formation: formation_of(journal.term),
+            formation,
+            first_formation,
             term: epoch_of(journal.term),
             index: journal.index,
             written_ms: batches(bytes).map_while(Result::ok).last().map_or(0, |(header, _)| header.max_timestamp),

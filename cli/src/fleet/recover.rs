@@ -15,6 +15,7 @@ use crate::output::Ui;
 use crate::output::failure::{Failure, Kind};
 use crate::time::format_time;
 use kq::meta::METADATA_TOPIC;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The first release whose kqd has `--recover-quorum`.
@@ -120,7 +121,25 @@ fn survey<'a>(ui: &Ui, topology: &'a Topology, options: &RecoverOptions<'_>) -> 
     if let Some(id) = options.cluster_id {
         survey.choose_cluster(Some(id.to_owned()));
     }
+    require_one_origin(&survey)?;
     Ok(survey)
+}
+
+/// Wiped voters that knew the cluster ID can have formed a second cluster under it. Only the operator can tell which of
+/// the two has the records.
+fn require_one_origin(survey: &Survey<'_>) -> Result<(), Failure> {
+    let own = survey.hosts.iter().filter(|host| matches!(host.state, Current | Stale));
+    let mut by_origin: BTreeMap<u64, Vec<&Node>> = BTreeMap::new();
+    for (node, copy) in own.filter_map(|host| Some((host.node, host.stored()?.copy()?))) {
+        by_origin.entry(copy.first_formation).or_default().push(node);
+    }
+    if by_origin.len() < 2 {
+        return Ok(());
+    }
+    let groups: Vec<String> = by_origin.values().map(|nodes| host_list(nodes)).collect();
+    Err(refusal("MIXED_CLUSTERS", "the hosts hold separate clusters with the same ID; nothing was changed".to_owned())
+        .because(format!("one is on {}", groups.join(", and another on ")))
+        .hint("stop the hosts that formed a cluster after they lost their disks, and move their data directories away"))
 }
 
 fn refusal(code: &str, message: String) -> Failure {

@@ -21,7 +21,7 @@ fn responses(hosts: &[&str]) -> Responses {
         let formation: Option<u64> = word.trim_end_matches('+')[1..].parse().ok();
         let copy = formation.map(|formation| {
             let voters = if formation == 0 { (1..).take(hosts.len()).collect() } else { vec![1] };
-            MetadataCopy { formation, term: 1, index: 1, written_ms: 0, voters }
+            MetadataCopy { first_formation: 0, formation, term: 1, index: 1, written_ms: 0, voters }
         });
         let cluster_id = formation.map(|_| word[..1].to_owned());
         let stored = StoredData { cluster_id, directory_ids: Vec::new(), metadata: Ok(copy) };

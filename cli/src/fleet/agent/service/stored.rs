@@ -43,6 +43,8 @@ pub struct StoredData {
 pub struct MetadataCopy {
     /// Each recovery of the quorum raises it.
     pub formation: u64,
+    /// The formation before any recovery.
+    pub first_formation: u64,
     pub term: u64,
     pub index: u64,
     /// The time of the last entry, in milliseconds since the Unix epoch.
@@ -83,6 +85,7 @@ impl AgentRequest for InspectData {
         let metadata = summary.map(|summary| {
             summary.map(|summary| MetadataCopy {
                 formation: summary.formation,
+                first_formation: summary.first_formation,
                 term: summary.term,
                 index: summary.index,
                 written_ms: summary.written_ms,
