@@ -1,7 +1,7 @@
 //! Flags shared between commands. They come in small sets to flatten, so that `-o` can mean output in one command and
 //! offset in another.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Color, Format, Settings, Ui, Verbosity};
 use crate::time;
 use clap::Args;

@@ -4,6 +4,7 @@
 mod args;
 mod client;
 mod cmd;
+mod failure;
 mod fleet;
 mod output;
 mod password;

@@ -1,7 +1,7 @@
 //! Obtains a new password from a hidden prompt, standard input, a file or the random source. It never comes from the
 //! command line, which other users of the machine can see.
 
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::output::{Ui, printable};
 use kq::config::security::Secret;
 use ring::rand::{SecureRandom, SystemRandom};

@@ -1,6 +1,6 @@
 //! Stop flags that are set by Ctrl-C and other signals.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use std::ffi::c_int;
 use std::sync::atomic::{AtomicBool, Ordering};

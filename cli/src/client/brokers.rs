@@ -1,7 +1,7 @@
 //! Lists the brokers, including fenced ones, with their partition counts and log directories.
 
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::describe_log_dirs::{
     DescribeLogDirs, DescribeLogDirsRequest, DescribeLogDirsResult, DescribeLogDirsTopic,

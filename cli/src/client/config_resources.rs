@@ -3,7 +3,7 @@
 
 use super::configs::{Change, Source};
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::describe_configs::{
     DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,

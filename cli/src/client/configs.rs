@@ -1,8 +1,8 @@
 //! Describes and alters the configs of topics, brokers and groups.
 
 use super::{Kafka, To};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::time::now_ms;
 use kq::api::describe_configs::{
     DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,

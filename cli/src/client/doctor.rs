@@ -5,7 +5,7 @@ use crate::client::offsets::{LATEST, TopicPartition};
 use crate::client::{
     BOOTSTRAP_DEFAULT, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, Settings, To, probe, profile,
 };
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::now_ms;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};

@@ -2,7 +2,7 @@
 
 use super::offsets::TopicPartition;
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::describe_topic_partitions::{
     Cursor, DescribeTopicPartitions, DescribeTopicPartitionsRequest, TopicRequest,
 };

@@ -1,7 +1,7 @@
 //! Reads and updates cluster-wide feature levels.
 
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use kq::error::ErrorCode;

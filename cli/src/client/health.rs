@@ -4,7 +4,7 @@ use super::brokers::{Row, rows};
 use super::configs::{Documented, Entity, Setting};
 use super::moves::{Reassignments, is_under_min_isr, under_replicated};
 use super::{Kafka, quorum};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

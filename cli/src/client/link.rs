@@ -5,7 +5,7 @@
 
 use super::security::{SECURITY_PROTOCOL_MISMATCH, handshake_failure, unauthenticated};
 use super::{DISCONNECTED, Settings, Stream, UNREACHABLE, probe};
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::signal::is_stopping;
 use kq::api::Api;
 use kq::api::transfer_quorum_leader::TransferQuorumLeader;

@@ -44,7 +44,7 @@ pub use settings::{BOOTSTRAP_DEFAULT, Settings, check_name, known_settings, pars
 pub use stream::Stream;
 
 use crate::args::ConnectArgs;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::time::now_ms;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::{Api, ServedBy};

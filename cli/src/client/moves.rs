@@ -2,7 +2,7 @@
 
 use super::offsets::TopicPartition;
 use super::{DISCONNECTED, Kafka, To, quorum};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::alter_partition_reassignments::{
     AlterPartitionReassignments, AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,

@@ -1,7 +1,7 @@
 //! ListOffsets for many partitions, batched by leader and retried on leader changes.
 
 use super::{DISCONNECTED, Kafka, To, UNREACHABLE};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::client::{Partition, Verdict, verdict};
 use kq::error::ErrorCode;

@@ -3,7 +3,7 @@
 
 use super::security::{SECURITY_PROTOCOL_MISMATCH, Security, unauthenticated};
 use super::{Link, Settings};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest};
 use kq::config::excerpt;
 use kq::error::ErrorCode;

@@ -1,6 +1,6 @@
 //! Profiles: named clusters with their client settings, in `profiles.toml` under `~/.config/kq` (or `KQ_CONFIG_HOME`).
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::text::{LineIndex, with_pasted_cause};
 use kq::config::{client, excerpt};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Waits until brokers have applied a committed metadata change, so that the next command sees it on any of them.
 
 use super::{Kafka, To, request_topics};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::types::NodeId;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::configs::{Documented, Entity};
 use super::{Kafka, To, is_no_response};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::describe_quorum::{
     DescribeQuorum, DescribeQuorumRequest, DescribeQuorumResponse, PartitionData, PartitionResult, TopicData,
 };

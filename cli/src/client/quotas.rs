@@ -3,7 +3,7 @@
 use super::config_resources::{Bootstrap, check};
 use super::security_changes::missing_result;
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::alter_client_quotas::{AlterClientQuotas, AlterClientQuotasRequest, EntityData, EntryData, OpData};
 use kq::api::describe_client_quotas::{
     ComponentData, DescribeClientQuotas, DescribeClientQuotasRequest, MATCH_ANY, MATCH_DEFAULT, MATCH_EXACT,

@@ -3,7 +3,7 @@
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::{Assignments, CandidateBroker};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::now_ms;
 use serde_json::json;

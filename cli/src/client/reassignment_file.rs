@@ -2,7 +2,7 @@
 //! `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2],"log_dirs":["any","any"]}]}`.
 
 use crate::client::placement::Assignments;
-use crate::output::failure::{Failure, json_error};
+use crate::failure::{Failure, json_error};
 use kq::config::excerpt;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

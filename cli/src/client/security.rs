@@ -1,7 +1,7 @@
 //! The TLS configuration and SASL credentials of a command's connections, and the failures that they cause.
 
 use super::DISCONNECTED;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use kq::client::{Login, LoginError};
 use kq::config::excerpt;
 use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};

@@ -2,7 +2,7 @@
 
 use super::config_resources::Bootstrap;
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 

@@ -3,7 +3,7 @@
 use crate::args::{ConnectArgs, key_value};
 use crate::client::profile::{Profile, Profiles};
 use crate::client::security::Security;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use kq::config::security::ClientSecurity;
 use kq::config::{ConfigError, Entry, client, excerpt, provider};
 use std::collections::BTreeMap;

@@ -13,8 +13,8 @@ use crate::client::configs::{Change, Documented, Entity, Setting, Source, Valida
 use crate::client::moves::Reassignments;
 use crate::client::placement::Assignments;
 use crate::client::{Kafka, To};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::time::now_ms;
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,

@@ -1,7 +1,7 @@
 //! Creates and deletes topics, and adds partitions to them.
 
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};

@@ -3,7 +3,7 @@
 use super::config_resources::{Bootstrap, check};
 use super::security_changes::missing_result;
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::password::random_bytes;
 use kq::api::alter_user_scram_credentials::{
     AlterUserScramCredentials, AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,

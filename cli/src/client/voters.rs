@@ -2,7 +2,7 @@
 
 use super::quorum::{Member, OBSERVER, describe};
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
 use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
 use kq::api::transfer_quorum_leader::{TransferQuorumLeader, TransferQuorumLeaderRequest};

@@ -1,7 +1,7 @@
 //! Identifies the cluster that a ZooKeeper path holds, and deletes the znodes of a kq cluster.
 
 use super::zookeeper::{parse_connect, with_session};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::security::ZooKeeperSecurity;
 use kq::meta::zookeeper::{CLUSTER_ID, cluster_id_of};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Looks up the brokers that are registered in ZooKeeper. kqd and Apache Kafka register in the same format.
 
 use super::UNREACHABLE;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use kq::config::security::ZooKeeperSecurity;
 use kq::config::{BrokerSettings, Entry, ZooKeeperSettings, excerpt};
 use serde_json::Value;

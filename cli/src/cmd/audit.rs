@@ -1,8 +1,8 @@
 //! `kq audit`: the history of runs that changed hosts from this machine.
 
 use crate::args::OutputArgs;
+use crate::failure::Failure;
 use crate::fleet::plan::journal::{Outcome, Run};
-use crate::output::failure::Failure;
 use crate::output::{Column, Ui, section};
 use crate::time::{format_time, now_ms};
 use clap::Subcommand;

@@ -1,7 +1,7 @@
 //! `kq completion` and the other output generated from the command tree: man pages and JSON help.
 
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use clap::Command;
 use clap_complete::Shell;
 use serde_json::{Value, json};

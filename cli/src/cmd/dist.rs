@@ -3,11 +3,11 @@
 
 use crate::args::OutputArgs;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::distribute::{self, Copied, Payload, Row, STEP};
 use crate::fleet::plan::{Intent, Record};
 use crate::fleet::sync::Options;
 use crate::fleet::topology::{HostArgs, Target};
-use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::path::PathBuf;

@@ -3,10 +3,10 @@
 use crate::args::CommonArgs;
 use crate::client::doctor::{Outcome, Row, diagnose};
 use crate::cmd::Ctx;
+use crate::failure::{Failure, Kind};
 use crate::fleet::bundle::{self, Item, Sources};
 use crate::fleet::host::SshArgs;
 use crate::fleet::topology::{HostArgs, Topology};
-use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::path::{Path, PathBuf};

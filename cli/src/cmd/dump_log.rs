@@ -6,11 +6,11 @@
 use crate::args::VerbosityArgs;
 use crate::client::console::decoder::Decoder;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
 use crate::output::dump::index::{self, IndexOptions};
 use crate::output::dump::segment::{self, DumpOptions};
 use crate::output::dump::snapshot;
-use crate::output::failure::Failure;
 use std::path::PathBuf;
 
 /// Print the contents of log segments, indexes and snapshots

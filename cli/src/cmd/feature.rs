@@ -4,7 +4,7 @@ use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs, key_value};
 use crate::client::Kafka;
 use crate::client::features::{Row, SAFE_DOWNGRADE, UPGRADE, fetch_features, update_features};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::Subcommand;
 use serde_json::json;

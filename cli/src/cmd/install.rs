@@ -2,8 +2,8 @@
 
 use super::releases::list_remote;
 use crate::args::OutputArgs;
+use crate::failure::Failure;
 use crate::fleet::release::{Home, Keys, Mirror, Outcome, ReleaseRequirements, Version, target, unpack};
-use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::fs::File;

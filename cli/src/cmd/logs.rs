@@ -1,11 +1,11 @@
 //! `kq logs`: the server logs of all hosts as one stream.
 
 use crate::args::VerbosityArgs;
+use crate::failure::Failure;
 use crate::fleet::agent::tail::{Level, Tail};
 use crate::fleet::logs::merge;
 use crate::fleet::logs::source;
 use crate::fleet::topology::{HostArgs, LOG_DIR};
-use crate::output::failure::Failure;
 use crate::output::{Paint, Ui};
 use crate::time::{format_time, now_ms, parse_duration, parse_time};
 use std::io::stdout;

@@ -41,7 +41,7 @@ mod xcall;
 use crate::args::ConnectArgs;
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, Settings, known_settings};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Format, Settings as UiSettings, Ui};
 use clap::{CommandFactory, Parser, Subcommand};
 use std::ffi::OsString;

@@ -4,7 +4,7 @@ use super::{Ctx, perform};
 use crate::args::{ConnectArgs, OutputArgs, key_value};
 use crate::client::profile::{Profile, Profiles, path, shown_value};
 use crate::client::{Settings, check_name, known_settings, parse_seeds, read_client_config};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::Subcommand;
 use kq::config::client;

@@ -1,10 +1,10 @@
 //! `kq ps`: lists the kqd processes on all hosts, like `xcall.sh jps`.
 
 use crate::args::OutputArgs;
+use crate::failure::Failure;
 use crate::fleet::agent::daemons::{Daemon, Daemons};
 use crate::fleet::host::{Agent, connect, each};
 use crate::fleet::topology::{HostArgs, Target};
-use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 

@@ -3,8 +3,8 @@
 use crate::args::{ConnectArgs, VerbosityArgs};
 use crate::client::share::{Attempts, ShareConsumer, ShareGroup, prepare_group};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::push::{self, Endpoint, Limits};
 use crate::signal::stop_flag;
 use crate::time::parse_duration;

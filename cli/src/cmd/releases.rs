@@ -1,8 +1,8 @@
 //! `kq releases`: lists installed releases, or those on a mirror.
 
 use crate::args::OutputArgs;
+use crate::failure::Failure;
 use crate::fleet::release::{Home, Mirror, Offer, Version};
-use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::path::PathBuf;

@@ -2,9 +2,9 @@
 //! is already done.
 
 use super::{Cli, Ctx, perform};
+use crate::failure::Failure;
 use crate::fleet::host::SshArgs;
 use crate::fleet::plan::journal::Run;
-use crate::output::failure::Failure;
 use crate::output::{Settings, Ui};
 use clap::Parser;
 

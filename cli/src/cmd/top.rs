@@ -3,9 +3,9 @@
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::host::{ConnectOptions, SshArgs};
 use crate::fleet::topology::Topology;
-use crate::output::failure::Failure;
 use crate::output::top::gauges::Gauges;
 use crate::output::top::sample::{BROKERS, GROUPS, Sample, Sort, TOPICS};
 use crate::output::top::sampler::Sampler;

@@ -2,8 +2,8 @@
 
 use crate::args::{ConnectArgs, VerbosityArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::signal::stop_flag;
 use crate::time::parse_duration;
 use crate::web::Server;

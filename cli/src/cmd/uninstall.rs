@@ -1,9 +1,9 @@
 //! `kq uninstall`: removes a release from this machine.
 
 use crate::args::{ChangeArgs, VerbosityArgs};
+use crate::failure::Failure;
 use crate::fleet::release::{Home, Version};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use std::path::PathBuf;
 
 /// Remove a release from this machine; the active one requires confirmation

@@ -1,7 +1,7 @@
 //! `kq version`.
 
 use crate::args::OutputArgs;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Format, Settings, Ui};
 use serde_json::json;
 

@@ -1,6 +1,7 @@
 //! `kq xcall`: runs one command on all hosts in parallel.
 
 use crate::args::OutputArgs;
+use crate::failure::Failure;
 use crate::fleet::host::quoted;
 use crate::fleet::topology::HostArgs;
 use crate::fleet::xcall::call::{Event, Plan, shell_text, start_all};
@@ -8,7 +9,6 @@ use crate::fleet::xcall::screen::{Screen, ScreenOptions};
 use crate::fleet::xcall::tally;
 use crate::fleet::xcall::tally::{Call, End, tally};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::signal::stop_flag_on;
 use crate::time::parse_duration;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};

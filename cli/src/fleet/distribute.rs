@@ -1,5 +1,6 @@
 //! Copies local paths, or a release and each host's configuration, to many hosts in parallel.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::{CONFIG_MODE, Chown, Deployment, State};
 use crate::fleet::config_change::hide_secrets;
 use crate::fleet::host::{Agent, connect, each};
@@ -8,7 +9,6 @@ use crate::fleet::release::{Home, Version};
 use crate::fleet::sync::{Excludes, Item, Options, Outcome, Source, Switch, put_with};
 use crate::fleet::topology::{HostArgs, Node, Target, Topology};
 use crate::output::Ui;
-use crate::output::failure::{Failure, Kind};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

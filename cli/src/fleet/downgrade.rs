@@ -1,12 +1,12 @@
 //! Refuses to switch a cluster to a release that cannot read what the cluster has stored.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::features::{FeaturesInUse, MissingFeatures};
 use crate::fleet::agent::service::{State, VerifyRelease};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::release::{Release, StoredFeature, Version, missing_features};
 use crate::fleet::topology::{HostArgs, Topology};
-use crate::output::failure::{Failure, Kind};
 
 /// Checks a release on this machine, before it is copied to the hosts.
 ///

@@ -1,6 +1,7 @@
 //! The plan of `kq cluster recover`. It depends only on the data that the hosts hold now. Once the first node has a new
 //! formation, that node is a quorum by itself, so a resumed or repeated run only makes the others join it.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::{self, AssessLoss, MetadataCopy, PartitionSample};
 use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::{Release, Version};
@@ -12,7 +13,6 @@ use crate::fleet::survey::DataState::{Current, Damaged, Empty, Foreign, Stale, U
 use crate::fleet::survey::{Survey, SurveyedHost, cluster_id};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology, host_list, node_ids};
 use crate::output::Ui;
-use crate::output::failure::{Failure, Kind};
 use crate::time::format_time;
 use kq::meta::METADATA_TOPIC;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //! the CA's key nor the admin's password is ever sent to a host.
 
 use crate::client::profile::write_private;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::password;
 use crate::time::now_ms;
 use kq::config::security::{ClientSecurity, Credentials, Mechanism, Secret};

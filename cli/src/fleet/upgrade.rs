@@ -1,5 +1,6 @@
 //! Plans a switch to another release: the state of the hosts, their order and the restarts.
 
+use crate::failure::Failure;
 use crate::fleet::agent::service::{Probe, Releases, ServiceStatus, State};
 use crate::fleet::host::each;
 use crate::fleet::plan::{Plan, start_agent_read_only};
@@ -7,7 +8,6 @@ use crate::fleet::release::Version;
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -6,7 +6,6 @@
 
 mod column;
 pub mod dump;
-pub mod failure;
 pub mod logging;
 mod paint;
 mod progress;
@@ -21,7 +20,7 @@ pub use text::{printable, printable_field, printable_lines};
 #[cfg(test)]
 pub use text::table as text_table;
 
-use crate::output::failure::{ALREADY_REPORTED, Failure};
+use crate::failure::{ALREADY_REPORTED, Failure};
 use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, IsTerminal, Write};

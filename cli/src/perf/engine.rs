@@ -5,7 +5,7 @@
 
 use super::outbox::Outbox;
 use crate::client::Stream;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::client::{Login, LoginStep, frame_length};
 use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
 use rustix::fd::OwnedFd;

@@ -2,7 +2,7 @@
 //! ID, partition and, for idempotent producers, sequence number and checksum.
 
 use super::outbox::Outbox;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::ClientError;

@@ -1,6 +1,6 @@
 //! Builds record batches from generated text of a given size or from the values in a payload file.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::now_ms;
 use kq::record::{Builder, Codec};
 use std::path::Path;

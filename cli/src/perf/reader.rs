@@ -4,7 +4,7 @@
 use super::engine::Load;
 use super::outbox::Outbox;
 use super::stats::{Errors, Reporter, Stats};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 use kq::client::ClientError;

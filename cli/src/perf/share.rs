@@ -8,7 +8,7 @@ use super::engine::{Engine, Load};
 use super::frame::{decode, encode};
 use super::histogram::Histogram;
 use super::outbox::Outbox;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, PartitionData, ShareFetch, ShareFetchRequest,
 };

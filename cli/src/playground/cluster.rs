@@ -3,8 +3,8 @@
 use super::daemon::Daemon;
 use super::dir::PlaygroundDir;
 use super::state::{BrokerEntry, StateDir};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,7 +1,7 @@
 //! One playground broker, which is this executable in daemon mode. It runs in its own process group, so that it is
 //! signalled only once on Ctrl-C, by the playground, and stops cleanly.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};

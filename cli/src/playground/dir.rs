@@ -1,6 +1,6 @@
 //! The directory that holds the data and server logs of a playground's brokers.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::path::{Path, PathBuf};
 
 /// The playground's directory. A temporary one is removed on drop.

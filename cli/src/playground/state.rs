@@ -2,7 +2,7 @@
 //! file, one file per restart request, and a lock that is held while the playground runs.
 
 use crate::client::profile::config_home;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::fs::File;

@@ -3,8 +3,8 @@
 //! URLs, header values and response bodies may contain credentials, so messages show none of them.
 
 use super::message::Message;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::password;
 use crate::time::now_ms;
 use jiff::Timestamp;

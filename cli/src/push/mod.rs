@@ -14,8 +14,8 @@ pub use endpoint::{Endpoint, extra_headers, signing_key};
 pub use scheduler::Limits;
 
 use crate::client::share::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use endpoint::{Outcome, Response};
 use message::Message;
 use scheduler::{Request, Scheduler};

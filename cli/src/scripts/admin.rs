@@ -3,7 +3,7 @@
 use super::options::FAILED;
 use crate::client::config_resources::{Bootstrap, ConfigValue};
 use crate::client::{DISCONNECTED, Kafka, UNREACHABLE};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Settings, Ui, printable_field};
 
 /// Runs a script's work, prints its failure to stderr and returns the exit code. Like Kafka's tools, the scripts ignore

@@ -1,6 +1,6 @@
 //! The unpacked release that this executable belongs to.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::path::{Path, PathBuf};
 
 /// A directory with `bin`, `config` and `logs`, like one of Apache Kafka.

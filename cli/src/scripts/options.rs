@@ -4,7 +4,7 @@ use crate::args::ConnectArgs;
 use crate::client::config_resources::Bootstrap;
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, Settings};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{printable, printable_lines};
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Args, Parser};

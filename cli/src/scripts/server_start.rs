@@ -2,8 +2,8 @@
 
 use super::installation::Installation;
 use super::options::FAILED;
+use crate::failure::Failure;
 use crate::fleet::agent::tail::record_log_dir;
-use crate::output::failure::Failure;
 use crate::output::{Settings, Ui, printable};
 use std::ffi::OsString;
 use std::fs::{self, File};

@@ -3,8 +3,8 @@
 
 use super::installation::Installation;
 use super::options::{self, FAILED};
+use crate::failure::Failure;
 use crate::fleet::agent::daemons::kqd_processes;
-use crate::output::failure::Failure;
 use crate::output::{Settings, Ui};
 use kq::config::{BrokerSettings, Roles};
 use rustix::io::Errno;

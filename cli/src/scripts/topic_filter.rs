@@ -1,6 +1,6 @@
 //! The topic patterns of Kafka's tools: a regular expression in which a comma also separates alternatives.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::java_regex::{Regex, compile_whole};
 
 /// Matches whole topic names.

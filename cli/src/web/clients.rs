@@ -1,7 +1,7 @@
 //! A pool of Kafka clients, so that a page does not pay for new connections and logins.
 
 use crate::client::{Kafka, Settings, UNREACHABLE, is_no_response};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::client::Broker;
 use kq::types::NodeId;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //!
 //! The token is part of the path. A cookie would also be sent to every other port of the loopback address.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use axum::http::{HeaderMap, Method, header};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

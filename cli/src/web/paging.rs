@@ -1,7 +1,7 @@
 //! Splits long lists into pages.
 
 use super::request::{NOTICE, Request, encode};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use serde::Serialize;
 
 /// Rows on one page of a table.

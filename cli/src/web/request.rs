@@ -1,7 +1,7 @@
 //! The parameters of a request, and the confirmation of destructive actions.
 
 use super::overview::Monitor;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::excerpt;
 use std::fmt::Write;
 use std::str::FromStr;

@@ -2,7 +2,7 @@
 
 use super::request::{NOTICE, Request, encode};
 use crate::client::Kafka;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use axum::http::Method;
 use minijinja::Value;
 

@@ -8,7 +8,7 @@ use super::request::{NOTICE, Request};
 use super::route::Reply;
 use super::templates::{asset, environment, internal_failure, template_failure};
 use crate::client::Settings;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use axum::Router;
 use axum::extract::{self, DefaultBodyLimit, Form, FromRequest, Query, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};

@@ -2,7 +2,7 @@
 
 use super::{format, pages};
 use crate::client::Settings;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use minijinja::{AutoEscape, Environment, Value, context, escape_formatter};
 
 const TEMPLATES: &[(&str, &str)] = &[

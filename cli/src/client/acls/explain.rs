@@ -2,7 +2,7 @@
 
 use crate::client::configs::{Documented, Entity, Setting};
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::security::AuthorizerSettings;
 use kq::error::ErrorCode;
 use kq::security::acl::{AclFilter, CLUSTER_NAME, Operation, ResourceKind, WILDCARD};

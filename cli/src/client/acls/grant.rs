@@ -1,6 +1,6 @@
 //! Turns principals, resources and operations, as users state them, into ACLs.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::excerpt;
 use kq::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind, WILDCARD};
 use std::collections::BTreeSet;

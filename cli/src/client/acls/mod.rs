@@ -6,7 +6,7 @@ pub mod grant;
 use super::config_resources::{Bootstrap, check};
 use super::security_changes::missing_result;
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::create_acls::{AclCreation, CreateAcls, CreateAclsRequest};
 use kq::api::delete_acls::{DeleteAcls, DeleteAclsFilter, DeleteAclsRequest};
 use kq::api::describe_acls::{DescribeAcls, DescribeAclsRequest};

@@ -2,7 +2,7 @@
 
 use super::escape::unescape;
 use crate::args::key_value;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::collections::BTreeMap;
 use std::path::Path;
 

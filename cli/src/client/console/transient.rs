@@ -2,7 +2,7 @@
 //! or an open transaction holds the offsets of the group.
 
 use crate::client::{UNREACHABLE, is_no_response};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::error::ErrorCode;
 
 const CODES: [ErrorCode; 8] = [

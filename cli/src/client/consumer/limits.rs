@@ -2,7 +2,7 @@
 
 use super::range::Point;
 use crate::client::Settings;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::time::Duration;
 
 /// Fetch settings.

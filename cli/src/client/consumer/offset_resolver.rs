@@ -2,7 +2,7 @@
 
 use super::range::Point;
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;

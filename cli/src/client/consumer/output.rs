@@ -5,7 +5,7 @@ use super::offset_commits::{self, CommitFormat};
 use crate::client::console::decoder::Decoder;
 use crate::client::console::template::{Field, Piece};
 use crate::client::console::{Properties, Template, base64};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::record::{Record, TimestampType};
 use std::io::Write;
 

@@ -9,7 +9,7 @@ use super::limits::Limits;
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::Point;
 use crate::client::Kafka;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Settings, Ui, Verbosity};
 use kq::record::Record;
 use std::collections::BTreeMap;

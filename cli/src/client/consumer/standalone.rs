@@ -5,8 +5,8 @@ use super::limits::Limits;
 use super::offset_resolver::TopicPartition;
 use super::range::{Point, Range};
 use crate::client::Kafka;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,6 @@
 //! Writes formatted records to standard output.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::no_reader;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::Write;

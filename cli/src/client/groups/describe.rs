@@ -3,7 +3,7 @@
 use super::share::describe_share_groups;
 use super::{GroupError, GroupResults, Kafka, OffsetKind};
 use crate::client::To;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::consumer_group_describe::{
     self as consumer, ConsumerGroupDescribe, ConsumerGroupDescribeRequest, DescribedGroup,
 };

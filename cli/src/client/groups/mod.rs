@@ -19,7 +19,7 @@ pub use describe::{GroupDescription, Member};
 pub use offsets::{Committed, OffsetKind, Offsets, commit_topics};
 
 use super::{Kafka, To};
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use kq::api::delete_groups::{DeleteGroups, DeleteGroupsRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::list_groups::{ListGroups, ListGroupsRequest};

@@ -3,7 +3,7 @@
 use super::{GroupError, GroupResults, Kafka};
 use crate::client::offsets::TopicPartition;
 use crate::client::{OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::offset_commit::{
     OffsetCommit, OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };

@@ -4,7 +4,7 @@ use super::select::{TopicSelection, is_selected};
 use super::{OffsetKind, Offsets, explain};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 

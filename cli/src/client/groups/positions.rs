@@ -3,7 +3,7 @@
 use crate::client::Kafka;
 use crate::client::groups::{Committed, GroupDescription, Member, Offsets};
 use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

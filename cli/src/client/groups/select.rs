@@ -2,7 +2,7 @@
 
 use crate::client::Kafka;
 use crate::client::offsets::{TopicPartition, select_partitions};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::str::FromStr;
 
 /// A topic, or some of its partitions.

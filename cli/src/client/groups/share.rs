@@ -4,7 +4,7 @@ use super::describe::{SHARE, sorted, sorted_by_id};
 use super::{Committed, GroupDescription, GroupError, GroupResults, Kafka, Member, Offsets, explain};
 use crate::client::To;
 use crate::client::offsets::TopicPartition;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::alter_share_group_offsets::{
     AlterShareGroupOffsets, AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic,

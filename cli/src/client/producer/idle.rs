@@ -3,8 +3,8 @@
 use super::sender::Sender;
 use super::source::Source;
 use crate::client::Kafka;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::message::{Message, Text, partition, timestamp};
 use crate::client::console::base64;
-use crate::output::failure::json_error;
+use crate::failure::json_error;
 use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;

@@ -3,7 +3,7 @@
 use super::message::Message;
 use super::partitioner;
 use crate::client::{Kafka, PRODUCE_VERSION_MAX};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::{now_ms, now_us};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::error::ErrorCode;

@@ -1,7 +1,7 @@
 //! Reads standard input or a file, splits it into records, and reports whether more input is available.
 
 use super::message::find;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use csv_core::ReadFieldResult;
 use kq::config::text::{Utf16, strip_bom};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

@@ -1,7 +1,7 @@
 //! What a producer needs before its first batch: the topic's metadata and a producer ID.
 
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::client::{ClientError, Verdict, verdict};
 use kq::error::ErrorCode;

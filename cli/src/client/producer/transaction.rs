@@ -6,8 +6,8 @@
 
 use crate::client::transactions::{NOT_COMMITTABLE, check, is_retriable};
 use crate::client::{Kafka, To};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::api::add_partitions_to_txn::{AddPartitionsToTxn, AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use kq::api::end_txn::{EndTxn, EndTxnRequest};
 use kq::error::ErrorCode;

@@ -7,7 +7,7 @@ use crate::client::offsets::TopicPartition;
 use crate::client::placement::Assignments;
 use crate::client::reassignment::format_partitions;
 use crate::client::{Kafka, UNREACHABLE, is_no_response, throttle};
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};

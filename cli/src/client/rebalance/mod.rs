@@ -11,7 +11,7 @@ pub use snapshot::broker_down;
 use super::offsets::TopicPartition;
 use super::placement::Assignments;
 use super::{Kafka, throttle};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::types::TopicId;
 use serde::{Deserialize, Serialize};
 use snapshot::Snapshot;

@@ -6,7 +6,7 @@ use crate::client::offsets::TopicPartition;
 use crate::client::placement::{Assignments, CandidateBroker};
 use crate::client::reassignment::{assignments, format_partitions, live_brokers};
 use crate::client::{Kafka, To, brokers};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,7 @@
 use super::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
 use crate::client::consumer::output::Output;
 use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Ui, no_reader};
 use std::io::{self, Write};
 use std::process::{Command, ExitStatus, Stdio};

@@ -4,7 +4,7 @@ use super::RecordId;
 use crate::client::config_resources::{Bootstrap, Resource, ResourceKind};
 use crate::client::offsets::LATEST;
 use crate::client::{Kafka, Settings};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -4,7 +4,7 @@ use super::locks::TopicIdPartition;
 use super::session::Session;
 use super::state::{Leader, Shared, is_fatal};
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::share_fetch::ShareFetch;
 use kq::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatRequest};
 use kq::error::ErrorCode;

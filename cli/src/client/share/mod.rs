@@ -19,8 +19,8 @@ pub use records::{RecordId, ShareRecord};
 pub use start::prepare_group;
 
 use super::Settings;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use locks::OffsetRange;
 use membership::Membership;
 use state::Shared;

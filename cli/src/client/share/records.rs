@@ -3,7 +3,7 @@
 use super::AcknowledgeType;
 use super::locks::{AcquisitionId, OffsetRange};
 use crate::client::consumer::output::OutputRecord;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::share_fetch::AcquiredRecords;
 use kq::record::{batches, decode};
 use std::collections::VecDeque;

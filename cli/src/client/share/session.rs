@@ -7,7 +7,7 @@ use super::locks::{Acknowledgements, AcquisitionId, TopicIdPartition};
 use super::records::Acquisition;
 use super::state::{Allowance, Shared, State};
 use crate::client::{DISCONNECTED, Link};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::share_acknowledge::{
     self, AcknowledgePartition, AcknowledgeTopic, ShareAcknowledge, ShareAcknowledgeRequest,
 };

@@ -2,8 +2,8 @@
 
 use crate::client::config_resources::{Bootstrap, ConfigChanges, Resource, ResourceKind};
 use crate::client::{Kafka, To};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 const RESET: &str = "share.auto.offset.reset";
 const EARLIEST: &str = "earliest";

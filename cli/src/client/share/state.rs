@@ -5,7 +5,7 @@ use super::locks::{Locks, TopicIdPartition};
 use super::records::Acquisition;
 use crate::client::Settings;
 use crate::client::consumer::limits::Limits;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::password::random_bytes;
 use kq::client::Broker;
 use kq::error::ErrorCode;

@@ -2,7 +2,7 @@
 
 use crate::client::configs::{Change, Entity, ValidateOnly};
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use kq::error::ErrorCode;
 

@@ -3,7 +3,7 @@
 use super::select::sort_as_named;
 use crate::client::configs::{Documented, Entity};
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;

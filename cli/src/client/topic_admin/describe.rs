@@ -7,7 +7,7 @@ use crate::client::eligible::Eligible;
 use crate::client::moves::{Reassignment, Reassignments, is_under_min_isr, is_under_replicated};
 use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
 use kq::client::{Partition, Topic};
 use std::collections::BTreeMap;

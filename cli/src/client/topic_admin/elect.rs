@@ -3,7 +3,7 @@
 use crate::client::Kafka;
 use crate::client::moves::Results;
 use crate::client::offsets::{TopicPartition, select_partitions};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use clap::ValueEnum;
 use kq::client::Partition;
 use kq::error::ErrorCode;

@@ -1,7 +1,7 @@
 //! Separates the results of an offset lookup into offsets and failures.
 
 use crate::client::offsets::{OffsetAndTimestamp, TopicPartition};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Selects topics by regex, and orders results like the selection.
 
 use crate::client::Kafka;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use regex_lite::Regex;
 use std::collections::BTreeMap;
 

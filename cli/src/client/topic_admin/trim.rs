@@ -4,7 +4,7 @@ use super::lookup::split;
 use crate::client::configs::{Documented, Entity};
 use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::error::ErrorCode;
 use kq::types::NodeId;

@@ -2,7 +2,7 @@
 
 use super::producers::Scope;
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkers, WriteTxnMarkersRequest};
 use kq::error::ErrorCode;
 use kq::txn::State;

@@ -6,7 +6,7 @@ pub mod producers;
 use super::console::transient::is_transient;
 use super::offsets::TopicPartition;
 use super::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::describe_transactions::{DescribeTransactions, DescribeTransactionsRequest};
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::list_transactions::{ListTransactions, ListTransactionsRequest};

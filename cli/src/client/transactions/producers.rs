@@ -5,7 +5,7 @@
 use super::{Filter, check};
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, To, unknown_broker};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::now_ms;
 use kq::api::describe_producers::{DescribeProducers, DescribeProducersRequest, TopicRequest};
 use kq::error::ErrorCode;

@@ -5,8 +5,8 @@ use crate::args::CommonArgs;
 use crate::client::To;
 use crate::client::config_resources::Bootstrap;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::security::acl::{Acl, AclFilter, ResourceKind};
 
 /// Allow or deny operations on resources

@@ -5,7 +5,7 @@ use crate::args::CommonArgs;
 use crate::client::acls::explain::{Explanation, Policy, Request};
 use crate::client::acls::grant::{Operations, parse_host, parse_principal, require_resource};
 use crate::cmd::Ctx;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
 use kq::security::acl::{Operation, ResourceKind};
 use serde_json::json;

@@ -5,8 +5,8 @@ use crate::args::CommonArgs;
 use crate::client::To;
 use crate::client::acls::grant::{parse_principal, why_unmatched};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::security::acl::{AclFilter, WILDCARD_PRINCIPAL};
 
 /// List ACLs

@@ -6,8 +6,8 @@ use crate::client::To;
 use crate::client::acls::exactly;
 use crate::client::config_resources::Bootstrap;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::security::acl::AclFilter;
 
 /// Remove ACLs

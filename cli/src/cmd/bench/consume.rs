@@ -6,7 +6,7 @@ use crate::args::CommonArgs;
 use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::client::{FETCH_VERSION_MAX, Kafka, Stream};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Format, Ui, Verbosity};
 use crate::perf::engine::Engine;
 use crate::perf::reader::{AtEnd, ConsumeLoad, ConsumerConnection, PartitionCursor, Plan, Verify};

@@ -2,7 +2,7 @@
 //! IDs or log size. A curve is flat if no point costs more than 15 percent above the first.
 
 use crate::args::OutputArgs;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::perf::compare::bench::{Bench, RunArgs};
 use crate::perf::compare::target::median;

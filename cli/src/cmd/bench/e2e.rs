@@ -6,7 +6,7 @@ use crate::args::CommonArgs;
 use crate::client::offsets::{LATEST, TopicPartition};
 use crate::client::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Format, Ui};
 use crate::perf::histogram::Histogram;
 use crate::perf::payload;

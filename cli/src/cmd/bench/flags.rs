@@ -3,8 +3,8 @@
 use crate::args::{ConnectArgs, key_value};
 use crate::client::Kafka;
 use crate::client::offsets::{LATEST, TopicPartition};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use rustix::net::sockopt::set_tcp_congestion;

@@ -8,7 +8,7 @@ mod flags;
 mod produce;
 
 use super::{Ctx, perform};
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::output::{Settings, Verbosity};
 use clap::Subcommand;
 use std::sync::atomic::{AtomicBool, Ordering};

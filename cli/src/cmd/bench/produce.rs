@@ -8,7 +8,7 @@ use super::interrupted;
 use crate::args::CommonArgs;
 use crate::client::{Kafka, Link, PRODUCE_VERSION_MAX, Stream};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Format, Ui, Verbosity};
 use crate::perf::engine::Engine;
 use crate::perf::frame::FixedFields;

@@ -3,7 +3,7 @@
 use crate::args::CommonArgs;
 use crate::client::To;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::client::Version;
 use serde_json::json;

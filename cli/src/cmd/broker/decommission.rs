@@ -10,8 +10,8 @@ use crate::client::placement::Assignments;
 use crate::client::reassignment::{COLUMNS, Row, format_partitions};
 use crate::client::{Kafka, quorum, throttle};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]

@@ -5,7 +5,7 @@ use crate::args::CommonArgs;
 use crate::client::configs::{Documented, Entity, Setting, Source};
 use crate::client::{brokers, unknown_broker};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui, section};
 use serde_json::json;
 

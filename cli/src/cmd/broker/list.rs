@@ -3,7 +3,7 @@
 use crate::args::CommonArgs;
 use crate::client::brokers::{Row, rows};
 use crate::cmd::{Ctx, quorum};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 

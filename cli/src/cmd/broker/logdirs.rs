@@ -3,7 +3,7 @@
 use crate::args::CommonArgs;
 use crate::client::brokers::{LogDir, log_dirs};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::ValueEnum;
 use serde_json::json;

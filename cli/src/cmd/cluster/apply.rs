@@ -3,6 +3,7 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use super::restart::sort_for_rolling_restart;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::config_change::preview;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{
@@ -10,7 +11,6 @@ use crate::fleet::step::{
     RestartPolicy, Service, UpdateConfig,
 };
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it
 #[derive(clap::Args, Debug)]

@@ -2,10 +2,10 @@
 
 use super::fleet::FleetArgs;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::Boot;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Start kqd automatically when the host boots
 #[derive(clap::Args, Debug)]

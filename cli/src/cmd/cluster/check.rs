@@ -3,13 +3,13 @@
 
 use crate::args::OutputArgs;
 use crate::cmd::Ctx;
+use crate::failure::{Failure, Kind};
 use crate::fleet::check::collect::{HostFacts, collect, repair};
 use crate::fleet::check::evaluate::{Verdict, evaluate};
 use crate::fleet::check::{Category, Fix, Row};
 use crate::fleet::host::each;
 use crate::fleet::plan::{Intent, Record};
 use crate::fleet::topology::{HostArgs, Topology};
-use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::time::Instant;

@@ -3,11 +3,11 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use super::start;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::release::Release;
 use crate::fleet::step::{Check, CheckSecurity, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Switch};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Install the release, configuration and service on the hosts
 #[derive(clap::Args, Debug)]

@@ -3,12 +3,12 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::client::profile::Profiles;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Remove, RemoveZnodes, Stop};
 use crate::fleet::survey::cluster_id;
 use crate::fleet::topology::Topology;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Stop the cluster and remove it from its hosts, including all data
 #[derive(clap::Args, Debug)]

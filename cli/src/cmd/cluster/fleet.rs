@@ -2,11 +2,11 @@
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::State;
 use crate::fleet::plan::{Plan, RunOptions, run, start_agent_read_only, start_client_agent};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
-use crate::output::failure::Failure;
 use crate::output::{Settings, Ui};
 use crate::time::parse_duration;
 use std::path::Path;

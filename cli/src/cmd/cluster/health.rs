@@ -5,7 +5,7 @@ use crate::args::CommonArgs;
 use crate::client::health::{Health, fetch_health};
 use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::cmd::Ctx;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
 use crate::signal::stop_flag_on;
 use crate::time::parse_duration;

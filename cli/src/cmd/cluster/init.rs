@@ -2,8 +2,8 @@
 
 use crate::args::VerbosityArgs;
 use crate::client::zookeeper::parse_connect;
+use crate::failure::Failure;
 use crate::fleet::topology::{FILE, NEW_CLUSTER_SECTION, Starter, Topology, begin_migration, import};
-use crate::output::failure::Failure;
 use crate::output::{Format, Settings, Ui};
 use kq::config::table::is_sensitive;
 use std::fs::File;

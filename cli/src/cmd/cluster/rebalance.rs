@@ -6,7 +6,7 @@ use crate::client::offsets::TopicPartition;
 use crate::client::rebalance::{self, BrokerChange, Goal, Progress, RebalancePlan, THROTTLE_DEFAULT};
 use crate::client::{Kafka, reassignment_file, throttle};
 use crate::cmd::Ctx;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
 use crate::signal::stop_flag;
 use indicatif::HumanBytes;

@@ -2,10 +2,10 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::recover::{self, RecoverOptions};
 use crate::fleet::survey::cluster_id;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Rebuild the metadata quorum from the surviving nodes, after a majority of the voters has lost its data
 #[derive(clap::Args, Debug)]

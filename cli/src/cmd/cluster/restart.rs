@@ -2,12 +2,12 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
 use crate::fleet::topology::{Node, Role};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)
 #[derive(clap::Args, Debug)]

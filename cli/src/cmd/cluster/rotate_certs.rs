@@ -2,10 +2,10 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{CheckSecurity, IssueCertificate, ServeCertificate};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Give the hosts new keys and certificates, without a restart
 #[derive(clap::Args, Debug)]

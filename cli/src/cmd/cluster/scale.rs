@@ -3,10 +3,10 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::client::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::scale::{self, Leaving, NewHosts, Replacement, ScaleOptions};
 use crate::fleet::topology::{HostArgs, Role};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Add hosts to the running cluster and move replicas onto them. No other broker restarts
 #[derive(clap::Args, Debug)]

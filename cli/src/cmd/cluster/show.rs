@@ -1,8 +1,8 @@
 //! `kq cluster show` and `validate`: read the topology without contacting any host.
 
 use crate::args::OutputArgs;
+use crate::failure::Failure;
 use crate::fleet::topology::{HostArgs, Node, Topology};
-use crate::output::failure::Failure;
 use crate::output::{Column, Ui, printable};
 use serde_json::json;
 use std::path::PathBuf;

@@ -2,11 +2,11 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{AcceptLostLogs, Check, CreateAdmin, Healthy, Start};
 use crate::fleet::topology::{Node, Role, Topology};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use std::time::Duration;
 
 /// Start kqd on the hosts and wait until the cluster is healthy

@@ -3,13 +3,13 @@
 use super::health::node_id;
 use crate::args::OutputArgs;
 use crate::client::quorum::ZOOKEEPER_HINT;
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::{InspectCertificate, InspectData, ServiceStatus, State, StoredData};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::survey::{HostData, RECOVER_HINT, Responses, Survey, cluster_id};
 use crate::fleet::topology::{HostArgs, Node, Topology};
-use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Ui, section};
 use serde_json::json;
 use std::time::Duration;

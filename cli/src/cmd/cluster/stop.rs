@@ -2,10 +2,10 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::Stop;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Shut down kqd cleanly on the hosts and wait until it exits
 #[derive(clap::Args, Debug)]

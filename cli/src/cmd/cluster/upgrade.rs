@@ -2,6 +2,7 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::fleet::downgrade::{check_installed_release, check_local_release};
 use crate::fleet::plan::Plan;
 use crate::fleet::release::{Release, Version};
@@ -11,7 +12,6 @@ use crate::fleet::upgrade::{
     HostState, RestartOptions, add_restarts, describe_host, fetch_hosts, order, other_releases, previous_release,
 };
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Upgrade the cluster to another release, one host at a time and without downtime
 #[derive(clap::Args, Debug)]

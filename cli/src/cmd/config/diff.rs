@@ -4,7 +4,7 @@ use super::{EntityArgs, Kind, parse_entity};
 use crate::args::CommonArgs;
 use crate::client::configs::Documented;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@ use super::EntityArgs;
 use crate::args::CommonArgs;
 use crate::client::configs::{Documented, Setting, Source};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Format, Ui};
 use serde_json::json;
 

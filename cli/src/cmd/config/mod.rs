@@ -6,7 +6,7 @@ mod get;
 
 use super::{Ctx, perform};
 use crate::client::configs::Entity;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use clap::{Subcommand, ValueEnum};
 
 /// Subcommands of `kq config`.

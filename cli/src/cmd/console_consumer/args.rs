@@ -5,7 +5,7 @@ use crate::client::console::{Properties, Template};
 use crate::client::consumer::filter::{Condition, whole_name};
 use crate::client::consumer::output::{Output, Text};
 use crate::client::consumer::range::{Point, Range};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::{now_ms, parse_duration};
 use clap::{Args, ValueEnum};
 use regex_lite::Regex;

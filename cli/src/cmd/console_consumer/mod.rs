@@ -18,7 +18,7 @@ use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::client::share::console::{QueueOptions, consume};
 use crate::client::share::{Attempts, ShareConsumer, ShareGroup, prepare_group};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Ui, no_reader};
 use crate::signal::stop_flag;
 use args::Isolation;

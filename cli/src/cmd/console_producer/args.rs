@@ -5,7 +5,7 @@ use crate::client::Settings;
 use crate::client::console::{Properties, Template};
 use crate::client::producer::config::{Compression, ProducerConfig};
 use crate::client::producer::transaction::TransactionConfig;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time;
 use clap::{Args, ValueEnum};
 use kq::record::Codec;

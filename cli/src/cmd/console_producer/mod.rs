@@ -18,7 +18,7 @@ use crate::client::producer::message::{LineReader, Message};
 use crate::client::producer::sender::Sender;
 use crate::client::producer::source::{Delimiter, Source};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Ui, no_reader};
 use crate::signal::stop_flag;
 use crate::time::now_ms;

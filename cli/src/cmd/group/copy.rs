@@ -5,7 +5,7 @@ use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group, of
 use crate::client::groups::select::TopicSelection;
 use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;

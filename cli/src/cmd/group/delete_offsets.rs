@@ -6,7 +6,7 @@ use crate::client::groups::offset_deletion::{partitions_to_delete, predict_error
 use crate::client::groups::select::TopicSelection;
 use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;

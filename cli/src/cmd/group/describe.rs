@@ -5,7 +5,7 @@ use crate::client::groups::lag::uncommitted_notice;
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::client::groups::{GroupDescription, Member};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Section, Ui, section};
 use serde_json::json;
 

@@ -5,7 +5,7 @@ use crate::client::Kafka;
 use crate::client::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum, uncommitted_notice};
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::cmd::Ctx;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui};
 use crate::signal::stop_flag_on;
 use crate::time::parse_duration;

@@ -3,7 +3,7 @@
 use crate::args::{CommonArgs, canonicalize};
 use crate::client::groups::GroupListing;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 

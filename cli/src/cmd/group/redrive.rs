@@ -3,7 +3,7 @@
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::share::redrive::{Redrive, TopicSummary};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 

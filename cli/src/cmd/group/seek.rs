@@ -8,7 +8,7 @@ use crate::client::groups::select::TopicSelection;
 use crate::client::groups::{Committed, OffsetKind, Offsets};
 use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::now_ms;
 use serde_json::json;

@@ -1,8 +1,8 @@
 //! `kq playground kill` and `restart`: simulate a broker failure and its recovery.
 
 use crate::args::VerbosityArgs;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::playground::daemon::BROKER_TIMEOUT;
 use crate::playground::state;
 use rustix::io::Errno;

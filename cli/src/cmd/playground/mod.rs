@@ -6,7 +6,7 @@ use crate::args::VerbosityArgs;
 use crate::client::profile::{Profile, Profiles};
 use crate::client::{Kafka, Settings};
 use crate::cmd::perform;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Format, Ui};
 use crate::playground::cluster::{ClusterOptions, LocalCluster};
 use crate::playground::dir::PlaygroundDir;

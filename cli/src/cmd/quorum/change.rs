@@ -4,7 +4,7 @@ use crate::args::CommonArgs;
 use crate::client::quorum::{OBSERVER, describe, leader};
 use crate::client::voters;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;

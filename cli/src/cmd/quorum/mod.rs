@@ -7,7 +7,7 @@ use crate::args::CommonArgs;
 use crate::client::Kafka;
 use crate::client::quorum;
 use crate::client::quorum::{Member, Summary};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui, section};
 use clap::Subcommand;
 use serde_json::json;

@@ -6,8 +6,8 @@ use crate::client::To;
 use crate::client::config_resources::Bootstrap;
 use crate::client::quotas::limit_of;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Delete quotas of a user, a client.id or an IP address
 #[derive(clap::Args, Debug)]

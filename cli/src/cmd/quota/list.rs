@@ -5,8 +5,8 @@ use crate::args::CommonArgs;
 use crate::client::To;
 use crate::client::quotas::Matching;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::security::quota_config::{CLIENT_ID, IP, USER};
 
 /// List quotas

@@ -6,8 +6,8 @@ mod set;
 
 use super::{Ctx, perform};
 use crate::client::quotas::Entity;
+use crate::failure::Failure;
 use crate::output::Column;
-use crate::output::failure::Failure;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use kq::security::quota_config::{CLIENT_ID, IP, USER};

@@ -4,8 +4,8 @@ use super::{COLUMNS, EntityArgs, Row};
 use crate::args::{CommonArgs, key_value};
 use crate::client::config_resources::Bootstrap;
 use crate::cmd::Ctx;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Set quotas of a user, a client.id or an IP address
 #[derive(clap::Args, Debug)]

@@ -1,9 +1,9 @@
 //! `kq release key`.
 
 use crate::args::VerbosityArgs;
+use crate::failure::Failure;
 use crate::fleet::release::Keys;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// Print this machine's public signing key, generating a key pair if there is none
 #[derive(clap::Args, Debug)]

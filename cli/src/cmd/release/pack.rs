@@ -2,8 +2,8 @@
 
 use crate::args::OutputArgs;
 use crate::cmd::completion;
+use crate::failure::Failure;
 use crate::fleet::release::{Keys, Packed, pack};
-use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::Command;
 use serde_json::json;

@@ -1,8 +1,8 @@
 //! `kq release trust`.
 
 use crate::args::OutputArgs;
+use crate::failure::Failure;
 use crate::fleet::release::{Key, Keys};
-use crate::output::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 

@@ -4,7 +4,7 @@ use crate::args::{CommonArgs, key_value};
 use crate::client::configs::{Change, Entity};
 use crate::client::topic_admin::alter::alter;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 

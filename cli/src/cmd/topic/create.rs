@@ -4,7 +4,7 @@ use crate::args::{CommonArgs, key_value};
 use crate::client::configs::Entity;
 use crate::client::topic_admin::create::{NewTopics, Row, create};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::api::create_topics::CreatableReplicaAssignment;
 use serde_json::json;

@@ -4,7 +4,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::topic_admin::delete::{Row, delete, delete_failure, is_deletion_disabled};
 use crate::client::topic_admin::select::matching;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;

@@ -9,7 +9,7 @@ use crate::client::topic_admin::describe::{
     Offsets, PartitionRow, Size, TopicDescription, describe, offsets, partition_rows, sizes,
 };
 use crate::cmd::{Ctx, quorum};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Format, Ui, printable_field, section};
 use clap::ValueEnum;
 use serde_json::json;

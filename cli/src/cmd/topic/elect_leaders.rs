@@ -5,7 +5,7 @@ use crate::client::moves::Results;
 use crate::client::offsets::TopicPartition;
 use crate::client::topic_admin::elect::{Kind, elect, leader_of, predict_failures, scope};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;

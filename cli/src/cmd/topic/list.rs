@@ -4,7 +4,7 @@ use crate::args::CommonArgs;
 use crate::client::moves::{Reassignments, under_replicated};
 use crate::client::topic_admin::select::full_match_regex;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Format, Ui};
 use kq::client::Topic;
 use serde_json::json;

@@ -5,7 +5,7 @@ use crate::client::Kafka;
 use crate::client::reassignment::COLUMNS;
 use crate::client::topic_admin::reassign::{MoveOutcome, MoveRequest, Ongoing, PartitionAssignment, execute, ongoing};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::path::PathBuf;

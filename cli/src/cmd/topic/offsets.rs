@@ -4,7 +4,7 @@ use crate::args::CommonArgs;
 use crate::client::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, TopicPartition, select_partitions};
 use crate::client::topic_admin::lookup::split;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::{format_time, now_ms, parse_time};
 use serde_json::json;

@@ -4,7 +4,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::offsets::{LATEST, select_partitions};
 use crate::client::topic_admin::trim::{Row, delete_records, dry_run_rows, target_offsets};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::{now_ms, parse_time};
 use serde_json::json;

@@ -4,7 +4,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::Kafka;
 use crate::client::transactions::abort::{Method, Target};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 

@@ -4,7 +4,7 @@ use crate::args::CommonArgs;
 use crate::client::transactions::Description;
 use crate::client::transactions::producers::{Producer, Scope};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::format_time;
 use kq::error::ErrorCode;

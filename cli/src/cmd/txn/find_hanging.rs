@@ -4,8 +4,8 @@ use super::describe::PRODUCERS;
 use crate::args::CommonArgs;
 use crate::client::transactions::producers::Scope;
 use crate::cmd::Ctx;
+use crate::failure::{Failure, Kind};
 use crate::output::Ui;
-use crate::output::failure::{Failure, Kind};
 use crate::time::parse_duration;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use crate::args::{CommonArgs, canonicalize};
 use crate::client::transactions::{Filter, Listing};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::parse_duration;
 use kq::txn::State;

@@ -6,7 +6,7 @@ use crate::client::To;
 use crate::client::config_resources::Bootstrap;
 use crate::client::users::unknown_user;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::config::security::Mechanism;
 use serde_json::json;

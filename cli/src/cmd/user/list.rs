@@ -4,7 +4,7 @@ use crate::args::CommonArgs;
 use crate::client::To;
 use crate::client::users::Credential;
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use serde_json::json;
 

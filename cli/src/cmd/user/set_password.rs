@@ -6,7 +6,7 @@ use crate::client::config_resources::Bootstrap;
 use crate::client::users::{Credential, unknown_user};
 use crate::client::{Kafka, To};
 use crate::cmd::Ctx;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::password;
 use kq::config::security::{Mechanism, Secret};

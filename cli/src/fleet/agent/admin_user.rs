@@ -3,9 +3,9 @@
 
 use super::{AgentRequest, Link};
 use crate::client::{Kafka, To, UNREACHABLE};
+use crate::failure::{Failure, Kind};
 use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM};
 use crate::fleet::topology::BrokerAccess;
-use crate::output::failure::{Failure, Kind};
 use kq::api::alter_user_scram_credentials::{
     AlterUserScramCredentials, AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
 };

@@ -1,7 +1,7 @@
 //! Lists the kqd processes on a host, as `jps` does for Kafka.
 
 use super::{AgentRequest, Link};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::since_boot_s;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

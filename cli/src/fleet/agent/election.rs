@@ -4,8 +4,8 @@
 use super::{AgentRequest, Link};
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, UNREACHABLE, quorum};
+use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
-use crate::output::failure::{Failure, Kind};
 use kq::error::ErrorCode;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,8 +2,8 @@
 
 use super::service::{Deployment, VerifyRelease, http};
 use super::{AgentRequest, Link};
+use crate::failure::Failure;
 use crate::fleet::release::{Home, StoredFeature, missing_features};
-use crate::output::failure::Failure;
 use kq::meta::feature::{SHARE, TRANSACTION};
 use kq::share::SHARE_STATE_TOPIC;
 use kq::txn::STATE_TOPIC;

@@ -2,7 +2,7 @@
 //! big-endian length and the payload.
 
 use super::facts::Facts;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use serde_json::{Value, json};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 

@@ -3,7 +3,7 @@
 //! network partition.
 
 use super::{AgentRequest, Link};
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::time::format_time;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};

@@ -4,8 +4,8 @@
 use super::{AgentRequest, Link};
 use crate::client::quorum::{self, OBSERVER};
 use crate::client::{Kafka, brokers, voters};
+use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
-use crate::output::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::service::{Deployment, http};
 use super::{AgentRequest, Link};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 
 /// Request: read kqd's counters.

@@ -24,7 +24,7 @@ pub mod zookeeper;
 
 pub use link::Link;
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

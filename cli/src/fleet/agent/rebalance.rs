@@ -5,9 +5,9 @@
 
 use super::{AgentRequest, Link};
 use crate::client::rebalance::{self, Goal, Progress};
+use crate::failure::Failure;
 use crate::fleet::host::Agent;
 use crate::fleet::topology::BrokerAccess;
-use crate::output::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

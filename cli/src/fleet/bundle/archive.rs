@@ -1,6 +1,6 @@
 //! Writes the bundle's `.tar.gz` and its manifest. The threads of all hosts add files to it.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::now_ms;
 use flate2::Compression;
 use flate2::write::GzEncoder;

@@ -5,8 +5,8 @@ use crate::client::configs::{Documented, Entity, Setting, Source};
 use crate::client::features::fetch_features;
 use crate::client::health::fetch_health;
 use crate::client::{Kafka, quorum};
+use crate::failure::Failure;
 use crate::fleet::plan::HIDDEN;
-use crate::output::failure::Failure;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 

@@ -8,6 +8,7 @@ pub mod settings;
 pub use archive::Item;
 
 use crate::client::Kafka;
+use crate::failure::Failure;
 use crate::fleet::agent::daemons::{Daemon, Daemons};
 use crate::fleet::agent::diagnostics::ReadDiagnostic;
 use crate::fleet::agent::service::{Deployment, State};
@@ -15,7 +16,6 @@ use crate::fleet::agent::tail::LocateLog;
 use crate::fleet::host::{Agent, ConnectOptions, connect, each};
 use crate::fleet::plan::{start_agent_read_only, start_client_agent};
 use crate::fleet::topology::{HostArgs, LOG_DIR, Node, Target, Topology};
-use crate::output::failure::Failure;
 use crate::time::{format_time, now_ms};
 use archive::Archive;
 use serde_json::{Value, json};

@@ -1,6 +1,7 @@
 //! Collects facts from the hosts and applies fixes.
 
 use super::Fix;
+use crate::failure::Failure;
 use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, ReleasePorts, TryConnect, Tune};
 use crate::fleet::agent::service::{Deployment, Prepare};
 use crate::fleet::agent::zookeeper::{EnsembleInspection, InspectEnsemble};
@@ -8,7 +9,6 @@ use crate::fleet::host::{Agent, ConnectOptions, connect, each};
 use crate::fleet::plan;
 use crate::fleet::plan::Record;
 use crate::fleet::topology::{Node, Topology};
-use crate::output::failure::Failure;
 use crate::time::now_us;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};

@@ -1,12 +1,12 @@
 //! Prints each host's pending changes of settings, and warns about dynamic overrides that hide values of its file.
 
 use super::diff;
+use crate::failure::Failure;
 use crate::fleet::agent::service::{ConfigStatus, InspectConfig, ListOverrides, Overrides};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::config::{Entry, table};
 use std::collections::BTreeSet;
 

@@ -4,10 +4,10 @@
 use super::strip_elf::strip_debug_data;
 use super::timeout_io::{IdleTimeout, TimeoutPipe};
 use super::{Host, Process, ProcessExit, quoted};
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::facts::Facts;
 use crate::fleet::agent::link::HELLO;
 use crate::fleet::agent::{AgentRequest, FLAG, Link};
-use crate::output::failure::{Failure, Kind};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::fs::File;

@@ -1,7 +1,7 @@
 //! The local machine as a host, without ssh, for single-node clusters.
 
 use super::{Host, Process, ProcessExit};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::io::pipe;
 use std::os::unix::process::CommandExt;
 use std::process::Command;

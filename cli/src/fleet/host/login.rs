@@ -1,7 +1,7 @@
 //! The ssh configuration file, user and key, from flags or the environment.
 
 use super::quoted;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use rustix::fs::{Access, access};
 use std::convert::Infallible;
 use std::ffi::OsString;

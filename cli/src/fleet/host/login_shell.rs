@@ -3,7 +3,7 @@
 //! The login shell may not be a POSIX shell, so the command line uses only syntax that all common shells read alike.
 //! Its start-up files may print, so the script begins with a marker on each stream, and kq discards what precedes it.
 
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::io::{PipeReader, Read};

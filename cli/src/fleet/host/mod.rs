@@ -17,7 +17,7 @@ pub use parallel::each;
 pub use quote::quoted;
 pub use strip_elf::strip_debug_data;
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::io::{PipeReader, PipeWriter};
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,7 +5,7 @@
 use super::login::Login;
 use super::login_shell::{await_start, command_line};
 use super::{ConnectOptions, Host, Process, ProcessExit};
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use openssh::{Error, Session, Stdio};
 use ring::digest::{Context, SHA256};
 use rustix::process::{Pid, Signal, kill_process_group};

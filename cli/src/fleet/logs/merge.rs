@@ -2,9 +2,9 @@
 //! are buffered briefly, so that earlier lines from other hosts can be printed first.
 
 use super::source::Event;
+use crate::failure::Failure;
 use crate::fleet::agent::tail::timestamp;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};

@@ -1,10 +1,10 @@
 //! Reads one host's log lines into a bounded queue. When following, it reconnects to an unreachable host and resumes at
 //! the last position.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::tail::{Batch, LocateLog, LogPosition, Tail};
 use crate::fleet::host::{Agent, ConnectOptions, connect};
 use crate::fleet::topology::Target;
-use crate::output::failure::{Failure, Kind};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::Builder;
 use std::time::Duration;

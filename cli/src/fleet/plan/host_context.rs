@@ -4,12 +4,12 @@ use super::interrupt::{Interrupt, interrupted};
 use super::journal::{Outcome, StepResult};
 use super::lock::HostLock;
 use super::progress::RunReporter;
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::AgentRequest;
 use crate::fleet::agent::lock::Holder;
 use crate::fleet::agent::service::{CONFIG_CHANGED, Config, Deployment, ServiceStatus, State};
 use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
 use crate::fleet::topology::{Node, Service, Topology, cluster_of};
-use crate::output::failure::{Failure, Kind};
 use crate::time::now_ms;
 use std::sync::Arc;
 

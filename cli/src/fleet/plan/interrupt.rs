@@ -1,8 +1,8 @@
 //! Ctrl-C and SIGTERM during a run. The first signal lets the steps in progress finish, so that no broker is left half
 //! restarted. A second Ctrl-C exits immediately.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::topology::{Node, Role};
-use crate::output::failure::{Failure, Kind};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag::register_conditional_default;
 use signal_hook::iterator::{Handle, Signals};

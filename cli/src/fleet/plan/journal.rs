@@ -4,7 +4,7 @@
 
 use super::redact::redact;
 use crate::client::profile::config_home;
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::time::{format_time, now_ms};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};

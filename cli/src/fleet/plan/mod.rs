@@ -16,8 +16,8 @@ pub use record::{Intent, Record};
 pub use redact::HIDDEN;
 pub use run::{RunOptions, print_schema, run};
 
+use crate::failure::Failure;
 use crate::fleet::topology::{Node, Security, Topology};
-use crate::output::failure::Failure;
 
 /// One operation on a host.
 pub trait Step: Send + Sync {

@@ -3,11 +3,11 @@
 
 use super::journal::{Entry, Journal, Outcome, RunHeader, StepResult};
 use super::lock::HostLock;
+use crate::failure::Failure;
 use crate::fleet::agent::facts::Facts;
 use crate::fleet::agent::lock::Holder;
 use crate::fleet::host::Host;
 use crate::fleet::topology::Topology;
-use crate::output::failure::Failure;
 use crate::time::now_ms;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Selects the release to deploy: a locally installed one, or else the running kq and the kqd next to it.
 
 use super::{Home, damaged, links};
+use crate::failure::Failure;
 use crate::fleet::host::strip_debug_data;
-use crate::output::failure::Failure;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::PermissionsExt;

@@ -1,8 +1,8 @@
 //! HTTP downloads that resume after a broken connection.
 
 use super::home::cannot;
+use crate::failure::{Failure, Kind};
 use crate::output::Ui;
-use crate::output::failure::{Failure, Kind};
 use reqwest::StatusCode;
 use reqwest::blocking::{Client, Response};
 use reqwest::header::{CONTENT_RANGE, RANGE, RETRY_AFTER};

@@ -2,7 +2,7 @@
 //! report 0.1.0.
 
 use super::home::cannot;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::meta::feature::{SHARE, TRANSACTION};
 use serde::{Deserialize, Serialize};
 use std::fs;

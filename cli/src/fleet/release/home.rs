@@ -2,7 +2,7 @@
 //! Installing a release and switching `current` are both atomic.
 
 use super::{Manifest, Version, links, manifest};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use ring::digest::{Context, SHA256};
 use std::fs::{self, File};
 use std::io::{self, Read};

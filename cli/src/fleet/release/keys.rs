@@ -3,7 +3,7 @@
 //!
 //! In kq's configuration directory, `release.key` holds the private key and `trusted-keys` has one public key per line.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use kq::config::text::with_pasted_cause;
 use std::fmt;

@@ -3,7 +3,7 @@
 
 use super::Manifest;
 use super::home::{cannot, sync};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use std::fs;
 use std::io::{self, ErrorKind};

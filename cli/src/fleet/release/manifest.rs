@@ -10,7 +10,7 @@
 //! ```
 
 use super::Version;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Component, Path};

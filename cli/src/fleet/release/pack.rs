@@ -3,8 +3,8 @@
 
 use super::keys::hex;
 use super::{Keys, Manifest, Version, links, manifest, mirror};
+use crate::failure::Failure;
 use crate::fleet::host::strip_debug_data;
-use crate::output::failure::Failure;
 use flate2::{Compression, GzBuilder};
 use ring::digest::{SHA256, digest};
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 use super::home::{cannot, damaged, sync};
 use super::keys::hex;
 use super::{Home, Keys, Manifest, Version, links, manifest};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use flate2::read::GzDecoder;
 use ring::digest::{Context, SHA256};
 use std::collections::BTreeSet;

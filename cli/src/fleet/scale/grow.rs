@@ -3,13 +3,13 @@
 use super::join::{Installation, check_hosts};
 use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, voters};
 use crate::client::rebalance::Goal;
+use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{CheckSecurity, Healthy, Membership, MoveReplicas, SaveTopology, UpdateConfig};
 use crate::fleet::topology::{Edit, NewNode, Node, Role, Topology, check_writable, host_list, node_ids};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// New nodes become controllers by default until there are this many. More voters only slow down metadata changes.
 const DEFAULT_VOTERS_MAX: usize = 5;

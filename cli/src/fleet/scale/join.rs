@@ -1,6 +1,7 @@
 //! Checks new hosts and installs kqd on them, for `scale-out` and `replace`.
 
 use super::{ScaleOptions, refusal};
+use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::service::{self, State};
 use crate::fleet::check::collect::{HostFacts, collect};
@@ -9,7 +10,6 @@ use crate::fleet::release::Release;
 use crate::fleet::step::{Boot, Check, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Start, Switch};
 use crate::fleet::topology::{Node, Topology};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use std::time::Duration;
 
 /// How kqd is installed on new hosts.

@@ -14,7 +14,7 @@ use super::agent::health::{Health, HealthReport};
 use super::host::Agent;
 use super::plan::start_client_agent;
 use super::topology::{HostArgs, Node, Role, Topology};
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use std::time::Duration;
 
 /// The options that these plans share.

@@ -2,6 +2,7 @@
 
 use super::join::{Installation, check_hosts};
 use super::{ScaleOptions, affects_others, inspect, invalid_result, refusal};
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::inspect::TryConnect;
 use crate::fleet::host::Agent;
@@ -10,7 +11,6 @@ use crate::fleet::step::{CheckSecurity, ElectLeaders, Rejoined, SaveTopology, Up
 use crate::fleet::survey::Survey;
 use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, node_ids};
 use crate::output::Ui;
-use crate::output::failure::{Failure, Kind};
 
 /// A node and its new host.
 pub struct Replacement<'a> {

@@ -2,6 +2,7 @@
 
 use super::{ScaleOptions, affects_others, inspect, invalid_result, refusal, require_running, voters};
 use crate::client::rebalance::Goal;
+use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;
 use crate::fleet::agent::rebalance::Rebalance;
@@ -9,7 +10,6 @@ use crate::fleet::plan::Plan;
 use crate::fleet::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
 use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, host_list, node_ids};
 use crate::output::Ui;
-use crate::output::failure::Failure;
 
 /// The smallest quorum that survives the loss of a voter.
 const TOLERANT_VOTERS_MIN: usize = 3;

@@ -1,11 +1,11 @@
 //! Steps for a cluster with a `[security]` section: check that a change is safe, and issue the hosts' certificates.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::{
     AwaitCertificate, CertificateStatus, InspectCertificate, InspectConfig, InstallCertificate,
 };
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::topology::{Security, SecurityStage};
-use crate::output::failure::{Failure, Kind};
 use kq::config::{BrokerSettings, parse_properties};
 use std::collections::BTreeSet;
 use std::time::Duration;

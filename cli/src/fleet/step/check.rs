@@ -1,10 +1,10 @@
 //! Preflight steps that run before anything is deployed or started on a host.
 
 use crate::client::znodes::Owner;
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::Ports;
 use crate::fleet::agent::zookeeper::{OWN_CHROOT_HINT, ReadOwner};
 use crate::fleet::plan::{HostContext, Step};
-use crate::output::failure::{Failure, Kind};
 use kq::config::BrokerSettings;
 
 /// Checks that the ports are free, that no other release is running, and that ZooKeeper is usable if it is needed.

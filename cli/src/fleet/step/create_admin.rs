@@ -1,10 +1,10 @@
 //! Step: create the admin user of a secured cluster.
 
+use crate::failure::Failure;
 use crate::fleet::agent::admin_user::{AdminUser, CreateAdminUser};
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM};
 use crate::fleet::topology::Security;
-use crate::output::failure::Failure;
 use crate::password::random_bytes;
 use kq::security::sasl::scram;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Step: move leadership back to the preferred replicas. A restarted broker leads no partitions until then.
 
+use crate::failure::Failure;
 use crate::fleet::agent::election::{Elect, Election, Tally};
 use crate::fleet::plan::{HostContext, Step};
-use crate::output::failure::Failure;
 use std::time::Duration;
 
 /// Runs a preferred leader election for all partitions. Needs to run on only one host. A preferred replica that is

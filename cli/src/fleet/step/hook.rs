@@ -1,8 +1,8 @@
 //! Hooks that run on the operator's machine around a broker restart, for example to update a load balancer or silence
 //! an alert.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::plan::HostContext;
-use crate::output::failure::{Failure, Kind};
 use rustix::fs::{Access, access};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -1,8 +1,8 @@
 //! Step: add a voter, remove a voter, or unregister a broker.
 
+use crate::failure::Failure;
 use crate::fleet::agent::membership::{ChangeMembership, MembershipChange};
 use crate::fleet::plan::{HostContext, Step};
-use crate::output::failure::Failure;
 use std::time::Duration;
 
 /// Changes one node's membership. Runs on any host of the cluster.

@@ -1,9 +1,9 @@
 //! Step: move replicas onto new brokers or off leaving ones.
 
 use crate::client::rebalance::Goal;
+use crate::failure::Failure;
 use crate::fleet::agent::rebalance::{Moved, Rebalance};
 use crate::fleet::plan::{HostContext, Step};
-use crate::output::failure::Failure;
 use indicatif::HumanBytes;
 use std::time::{Duration, Instant};
 

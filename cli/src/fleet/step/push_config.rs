@@ -1,11 +1,11 @@
 //! Step: write each node's `server.properties`, generated from the topology.
 
 use super::certificate::check_stage;
+use crate::failure::Failure;
 use crate::fleet::agent::service::{CONFIG_MODE, Chown, Config, RecordConfig};
 use crate::fleet::config_change::diff;
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::sync::put;
-use crate::output::failure::Failure;
 
 /// Writes the configuration file if it has changed.
 pub struct PushConfig;

@@ -1,6 +1,7 @@
 //! The steps of a recovery that change data directories. They never count as done: a resumed recovery inspects the
 //! hosts again, and plans only what is left.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::{
     self, CONFIG_MODE, Chown, ExportMetadata, FixOwnership, InspectData, RecoverQuorum, StoredData,
 };
@@ -8,7 +9,6 @@ use crate::fleet::host::ConnectOptions;
 use crate::fleet::plan::{HostContext, Step, start_agent_read_only};
 use crate::fleet::sync::put;
 use crate::fleet::topology::Node;
-use crate::output::failure::{Failure, Kind};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

@@ -1,9 +1,9 @@
 //! Step: wait until nodes have their replicas and votes back.
 
+use crate::failure::Failure;
 use crate::fleet::agent::rejoin::AwaitRejoin;
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::topology::Role;
-use crate::output::failure::Failure;
 use std::time::Duration;
 
 /// Waits for some nodes only, so other brokers may be down. Needs to run on only one host.

@@ -1,10 +1,10 @@
 //! Steps: remove the cluster from a host, and from ZooKeeper.
 
 use crate::client::znodes::Owner;
+use crate::failure::Failure;
 use crate::fleet::agent::service;
 use crate::fleet::agent::zookeeper::{DeleteZnodes, ZnodesDeleted};
 use crate::fleet::plan::{HostContext, Step};
-use crate::output::failure::Failure;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 

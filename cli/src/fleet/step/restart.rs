@@ -4,11 +4,11 @@
 use super::hook::Hooks;
 use super::start::start;
 use super::switch::switch;
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::inspect::TryConnect;
 use crate::fleet::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Ready, Running, Stop};
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::topology::{Node, Role};
-use crate::output::failure::{Failure, Kind};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 

@@ -1,8 +1,8 @@
 //! Step: change the nodes in the topology file, on the operator's machine.
 
+use crate::failure::Failure;
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::topology::Edit;
-use crate::output::failure::Failure;
 
 /// Edits the topology file and updates the cluster's profile. It is a step so that it happens under the hosts' locks.
 pub struct SaveTopology(pub Edit);

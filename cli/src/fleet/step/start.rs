@@ -1,9 +1,9 @@
 //! Step: start kqd.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::{FixOwnership, Ready, Stop};
 use crate::fleet::agent::{AgentRequest, service};
 use crate::fleet::plan::{HostContext, Step};
-use crate::output::failure::{Failure, Kind};
 use std::time::Duration;
 
 /// Starts kqd if it is not running, and waits until it is ready.

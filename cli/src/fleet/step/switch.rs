@@ -1,8 +1,8 @@
 //! Step: select the release for the next start.
 
+use crate::failure::Failure;
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::sync;
-use crate::output::failure::Failure;
 
 /// Activates a release that is already on the hosts.
 pub struct Switch {

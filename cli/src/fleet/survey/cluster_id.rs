@@ -2,9 +2,9 @@
 //! can be reached.
 
 use crate::client::profile::{config_home, write_private};
+use crate::failure::Failure;
 use crate::fleet::topology::Topology;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io;

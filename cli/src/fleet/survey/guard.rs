@@ -2,9 +2,9 @@
 //! clusters as if they were one.
 
 use super::{DataState, Survey, cluster_id};
+use crate::failure::{Failure, Kind};
 use crate::fleet::topology::{HostArgs, Role, Topology, host_list};
 use crate::output::Ui;
-use crate::output::failure::{Failure, Kind};
 
 /// The hint for hosts that have lost the metadata or disagree about it.
 pub const RECOVER_HINT: &str = "`kq cluster recover` restores the cluster from the hosts that have its data; to give \

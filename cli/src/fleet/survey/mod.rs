@@ -8,12 +8,12 @@ mod tests;
 
 pub use guard::{RECOVER_HINT, check_start, record_new_cluster};
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::Health;
 use crate::fleet::agent::service::{InspectData, MetadataCopy, ServiceStatus, State, StoredData};
 use crate::fleet::host::{ConnectOptions, each};
 use crate::fleet::plan::{start_agent_read_only, start_client_agent};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
-use crate::output::failure::{Failure, Kind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

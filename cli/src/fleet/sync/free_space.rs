@@ -2,7 +2,7 @@
 
 use super::compare::State;
 use super::entry::{Entry, Kind};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use rustix::fs::statvfs;
 use std::collections::BTreeMap;
 use std::fs;

@@ -32,8 +32,8 @@ pub use receive::ReceiveFiles;
 pub use source::Source;
 pub use switch::Switch;
 
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 

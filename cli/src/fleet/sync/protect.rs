@@ -1,6 +1,6 @@
 //! Paths that a copy never touches, locally or on the hosts: broker data directories and paths that the user excludes.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
 use kq::log::checkpoint::{META_PROPERTIES, RECOVERY_POINTS};
 use std::fs;

@@ -3,8 +3,8 @@
 //! leftover temporary files.
 
 use super::entry::Meta;
+use crate::failure::Failure;
 use crate::fleet::host::each;
-use crate::output::failure::Failure;
 use rustix::fs::syncfs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, FileTimes, OpenOptions, Permissions};

@@ -8,8 +8,8 @@ use super::protect::{Excludes, enclosing_data_dir, is_data_dir};
 use super::rate_limit::RateLimiter;
 use super::replace::PARTIAL;
 use super::{Item, Options};
+use crate::failure::Failure;
 use crate::fleet::host::each;
-use crate::output::failure::Failure;
 use kq::wire::Writer;
 use rustix::fs::{SeekFrom, seek};
 use std::collections::BTreeMap;
@@ -82,7 +82,7 @@ impl Source {
             check(item)?;
             let meta = fs::symlink_metadata(&item.from).map_err(|error| {
                 let message = format!("cannot copy {}", item.from.display());
-                Failure { kind: crate::output::failure::Kind::Usage, ..Failure::new("FILE", message) }.because(error)
+                Failure { kind: crate::failure::Kind::Usage, ..Failure::new("FILE", message) }.because(error)
             })?;
             match enclosing_data_dir(&item.from) {
                 Some(dir) => source.data_dirs.push(dir),

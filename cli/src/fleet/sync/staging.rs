@@ -2,7 +2,7 @@
 //! repaired in place instead. Uses the same lock as local installations on the host.
 
 use super::replace::io_failure;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};

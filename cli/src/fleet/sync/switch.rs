@@ -1,8 +1,8 @@
 //! Switches the active release on a host.
 
+use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::release::{Home, Version};
-use crate::output::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 

@@ -2,7 +2,7 @@
 
 use super::{Node, Role, Topology};
 use crate::client::Kafka;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::{BrokerSettings, Entry, Listener, SecurityProtocol};
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -3,7 +3,7 @@
 use super::read::plain_name;
 use super::security::MIGRATION_SECTION;
 use super::{Node, Role, Topology};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::fs;
 use std::io::{self, Write};
 use std::path::Path;

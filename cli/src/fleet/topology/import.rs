@@ -2,7 +2,7 @@
 
 use super::read::{check_replication, plain_name};
 use super::{CLIENT_PORT, CONTROLLER_PORT, Starter};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::{BrokerSettings, ConfigError, Entry, Listener, excerpt, table};
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -20,7 +20,7 @@ pub use security::{NEW_CLUSTER_SECTION, Security, SecurityStage};
 pub use select::{HostArgs, Target};
 pub use starter::Starter;
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::Entry;
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,7 @@
 
 use super::security::SecurityTable;
 use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::config::text::{LineIndex, with_pasted_cause};
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
 use serde::Deserialize;

@@ -5,8 +5,8 @@
 
 use super::{Node, Role, Topology};
 use crate::client::profile::Profile;
+use crate::failure::Failure;
 use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM, AUTHORITY_FILE, KEY_STORE_FILE, NODE_COMMON_NAME, Secrets};
-use crate::output::failure::Failure;
 use kq::config::listener::split_host_port;
 use kq::config::{ConfigError, Entry};
 use serde::Deserialize;

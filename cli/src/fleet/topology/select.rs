@@ -1,8 +1,8 @@
 //! Host selection: all hosts of the topology, filtered by `-N`, `-R` and `-x`.
 
 use super::{Node, Role, Topology};
+use crate::failure::Failure;
 use crate::fleet::host::{ConnectOptions, SshArgs};
-use crate::output::failure::Failure;
 use crate::time::parse_duration;
 use std::path::PathBuf;
 use std::time::Duration;

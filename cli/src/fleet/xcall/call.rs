@@ -1,8 +1,8 @@
 //! Runs a command on one host, without an agent. A wrapper shell watches a control pipe from kq. If the pipe closes for
 //! any reason, the wrapper kills the command's whole process group.
 
+use crate::failure::{Failure, Kind};
 use crate::fleet::host::{ConnectOptions, Process, ProcessExit, connect, quoted};
-use crate::output::failure::{Failure, Kind};
 use std::io::{PipeReader, PipeWriter, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

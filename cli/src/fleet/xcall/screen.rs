@@ -3,7 +3,7 @@
 use super::call::Stream;
 use super::fold::{differences, folded};
 use super::tally::{COLUMNS, Call, End};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Paint, Ui};
 use std::fs::File;
 use std::io::{Write, stderr, stdout};

@@ -1,6 +1,6 @@
 //! Per-host results and the final summary.
 
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::io::PipeWriter;

@@ -2,8 +2,8 @@
 
 use super::segment::Batches;
 use super::{SIDE_FILE_BYTES_MAX, base_offset, unreadable};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::record::BatchHeader;
 use kq::record::batch::HEADER_BYTES;
 use kq::record::records::max_timestamp;

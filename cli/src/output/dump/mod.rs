@@ -7,7 +7,7 @@ mod share_state;
 pub mod snapshot;
 mod transaction_state;
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::path::Path;
 
 /// Maximum size of an index or producer snapshot file.

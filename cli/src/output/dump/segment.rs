@@ -2,7 +2,7 @@
 
 use super::{base_offset, metadata, share_state, transaction_state, unreadable};
 use crate::client::console::decoder::Decoder;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::text::escape_json;
 use crate::output::{Ui, printable};
 use kq::meta::METADATA_TOPIC;

@@ -2,8 +2,8 @@
 
 use super::segment::optional_long;
 use super::{SIDE_FILE_BYTES_MAX, unreadable};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use kq::record::batch::sub_sequence;
 use kq::record::producer::Producers;
 use kq::wire::{Reader, WireError};

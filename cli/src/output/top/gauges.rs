@@ -1,10 +1,10 @@
 //! Polls the brokers' own metrics. Each host has its own thread, so that an unreachable host does not block the others.
 
+use crate::failure::Failure;
 use crate::fleet::agent::metrics::{Counts, ReadMetrics};
 use crate::fleet::host::ConnectOptions;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::topology::{Node, Role, Topology};
-use crate::output::failure::Failure;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

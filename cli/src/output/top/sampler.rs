@@ -8,7 +8,7 @@ use crate::client::brokers::Row;
 use crate::client::groups::lag::sum;
 use crate::client::groups::positions::{fetch_group_offsets, log_end_offsets, named_or_all};
 use crate::client::offsets::TopicPartition;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 

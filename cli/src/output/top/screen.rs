@@ -2,7 +2,7 @@
 
 use super::sample::{BROKERS, GROUPS, Sample, Sort, TOPICS};
 use super::sampler::Sampler;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Section, printable_field, section};
 use ratatui::Frame;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};

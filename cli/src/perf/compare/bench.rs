@@ -3,7 +3,7 @@
 use super::broker::Kind;
 use super::disk;
 use super::jars::Jars;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::signal::stop_flag;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -8,7 +8,7 @@ use super::plan::Durability;
 use super::process::{compiler_ticks, field, ticks};
 use super::readiness;
 use super::readiness::ReadinessCheck;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use kq::config::SecurityProtocol;
 use rustix::process::{Pid, Signal, kill_process};

@@ -3,7 +3,7 @@
 
 use super::broker::Kind;
 use super::plan::Durability;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 

@@ -1,6 +1,6 @@
 //! Runs child processes with a timeout, and kills them when it expires or the user interrupts.
 
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use std::io::Read;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};

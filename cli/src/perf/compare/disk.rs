@@ -1,7 +1,7 @@
 //! Directory helpers and page cache warm-up for the benchmarked brokers.
 
 use super::child::check_interrupt;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use rustix::fs::{Advice, fadvise};
 use std::fs::File;
 use std::io::Write;

@@ -12,7 +12,7 @@ use super::target::{Sample, median};
 use super::warm_up::{measure_warm, warm_up};
 use super::work::ReusedSetups;
 use crate::client::{Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::histogram::Histogram;
 use crate::time::now_ms;

@@ -1,6 +1,6 @@
 //! Locates Apache Kafka's Maven jars and runs them with the JVM flags of Kafka's start scripts.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

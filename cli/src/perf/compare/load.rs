@@ -6,7 +6,7 @@ use super::events;
 use super::measure::Measure::*;
 use super::plan::Produce;
 use super::target::Sample;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use kq::record::Codec;
 use serde_json::Value;

@@ -6,7 +6,7 @@ use crate::args::ConnectArgs;
 use crate::client::offsets::{LATEST, select_partitions};
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, PRODUCE_VERSION_MAX, Settings, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::time::now_ms;
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};

@@ -12,7 +12,7 @@ use super::rows::TINY;
 use super::target::Sample;
 use crate::client::offsets::LATEST;
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::error::ErrorCode;
 use std::time::{Duration, Instant};

@@ -13,7 +13,7 @@ use super::target::{Sample, median};
 use super::throughput::{prepare_page_cache, prepare_produce};
 use crate::client::profile::write_private;
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::create_acls::{AclCreation, CreateAcls, CreateAclsRequest};
 use kq::config::SecurityProtocol;
 use kq::error::ErrorCode;

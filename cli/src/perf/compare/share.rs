@@ -18,7 +18,7 @@ use super::warm_up::{measure_warm, warm_up};
 use crate::client::configs::{Documented, Entity};
 use crate::client::groups::{Committed, Offsets};
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::engine::Engine;
 use crate::perf::share::{FilledPartition, ShareLoad, Totals};
 use crate::time::now_ms;

@@ -11,7 +11,7 @@ use super::plan::{Durability, Preset, Produce};
 use super::readiness::{TEMPORARY_PREFIX, client, end_offsets, make_topic};
 use super::secure;
 use super::target::Sample;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -11,7 +11,7 @@ use super::shared::SharedBroker;
 use super::target::Sample;
 use super::tools::{consumer_tool, producer_tool};
 use super::warm_up::{measure_warm, warm_up, warm_up_producing};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::record::Codec;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;

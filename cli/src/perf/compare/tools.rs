@@ -5,7 +5,7 @@ use super::child::{ChildOutput, last_lines, run};
 use super::load::{GB, measure_cpu};
 use super::measure::Measure::*;
 use super::target::Sample;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use std::process::Command;
 use std::time::Duration;

@@ -7,7 +7,7 @@ use super::measure::Measure::Compiling;
 use super::plan::Produce;
 use super::readiness::with_new_topic;
 use super::target::Sample;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use std::time::{Duration, Instant};
 

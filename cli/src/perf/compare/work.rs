@@ -22,8 +22,8 @@ use super::throughput::{
 use super::tools::whole_process;
 use super::transactions;
 use super::trio::{self, WarmCluster};
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -3,7 +3,7 @@
 use super::super::frame::{FixedFields, Producer, Template, error_at};
 use super::super::outbox::Outbox;
 use crate::client::PRODUCE_VERSION_MAX;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::api_versions::ApiVersions;
 use kq::client::frame_length;

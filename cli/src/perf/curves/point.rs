@@ -7,7 +7,7 @@ use super::super::compare::load::{Length, produce};
 use super::super::compare::measure::Measure;
 use super::super::compare::plan::{Durability, Produce};
 use super::{Curve, idle_clients, sparse};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::readiness::{client, make_topic};
 use kq::record::Codec;

@@ -1,7 +1,7 @@
 //! Generates a large log that uses almost no disk space: valid segments of zero-filled records, stored as sparse files.
 //! Every batch has a correct length and checksum, so it passes any validation by the broker.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::now_ms;
 use kq::record::{BatchHeader, Builder, Codec};
 use std::fs::File;

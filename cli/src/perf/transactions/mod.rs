@@ -8,7 +8,7 @@ use super::frame::{decode, encode};
 use super::histogram::Histogram;
 use super::outbox::Outbox;
 use super::payload::text;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::now_ms;
 use kq::api::end_txn::{EndTxn, EndTxnRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};

@@ -8,7 +8,7 @@ use super::frame::{FixedFields, Producer, Template, error_at};
 use super::outbox::Outbox;
 use super::payload::Values;
 use super::stats::{Errors, Reporter, Stats};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::api_versions::ApiVersions;
 use kq::api::produce::{Produce, ProduceResponse};

@@ -1,7 +1,7 @@
 //! The command line of `kafka-acls.sh`: the resources, and the entries for each.
 
 use crate::client::acls::grant::{Operations, parse_operation};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::scripts::options::{ClusterOptions, ControllerOptions};
 use clap::{ArgGroup, Parser};
 use kq::security::acl::{CLUSTER_NAME, Operation, PatternFilter, PatternType, Permission, ResourceKind, WILDCARD};

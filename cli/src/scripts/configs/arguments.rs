@@ -2,7 +2,7 @@
 
 use super::clients::Component;
 use crate::client::config_resources::{ConfigChanges, ResourceKind};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::scripts::options::{ClusterOptions, ControllerOptions};
 use clap::{ArgGroup, Parser};
 use kq::config::excerpt;

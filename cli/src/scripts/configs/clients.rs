@@ -5,7 +5,7 @@ use crate::client::To;
 use crate::client::config_resources::ConfigChanges;
 use crate::client::quotas::{Entity, Matching, limit_of};
 use crate::client::users::Credential;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::scripts::admin::print;
 use crate::scripts::java_library::{double_to_string, sort_as_hash_map, sort_by_bucket, string_hash};
 use kq::config::security::{Mechanism, Secret};

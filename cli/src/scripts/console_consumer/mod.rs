@@ -13,7 +13,7 @@ use crate::client::consumer::fetcher::{Fetched, Next};
 use crate::client::consumer::limits::Limits;
 use crate::client::consumer::output::{Output, OutputRecord};
 use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Settings as UiSettings, Ui, no_reader};
 use options::{Options, offset_reset};
 use reader::Reader;

@@ -13,7 +13,7 @@ use crate::client::producer::message::{LineReader, Message};
 use crate::client::producer::sender::Sender;
 use crate::client::producer::source::{Delimiter, Source};
 use crate::cmd::console_producer::args::ProducerArgs;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Settings as UiSettings, Ui};
 use crate::time::now_ms;
 use options::Options;

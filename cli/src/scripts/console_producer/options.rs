@@ -3,8 +3,8 @@
 use crate::client::Settings;
 use crate::client::console::Properties;
 use crate::client::producer::message::LineReader;
+use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::failure::Failure;
 use crate::scripts::console_shared::{ClientOptions, refuse_setting};
 use clap::Parser;
 use std::path::PathBuf;

@@ -9,7 +9,7 @@ use super::stdout::{cell, print, print_error, print_paragraph, table};
 use super::topics::{self, Selection};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 

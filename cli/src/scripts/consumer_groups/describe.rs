@@ -9,7 +9,7 @@ use super::stdout::{MISSING, cell, print_error, print_paragraph, table};
 use crate::client::Kafka;
 use crate::client::groups::positions::{PartitionLag, assigned_or_committed};
 use crate::client::groups::{GroupDescription, Member};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::printable;
 use kq::error::ErrorCode;
 use std::cmp::Reverse;

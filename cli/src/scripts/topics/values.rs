@@ -1,6 +1,6 @@
 //! Parses the option values of `kafka-topics.sh`. The errors go to stdout, so their text is Kafka's.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::scripts::java_library::split;
 use kq::config::topic;
 use kq::types::{NodeId, TopicId};

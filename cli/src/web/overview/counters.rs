@@ -2,7 +2,7 @@
 
 use crate::client::offsets::LATEST;
 use crate::client::{Kafka, To, brokers};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::types::NodeId;
 use serde::Serialize;

@@ -1,7 +1,7 @@
 //! The partition map: one page of partitions, as small grids with a row per broker and a column per partition.
 
 use super::monitor::Snapshot;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::web::paging::{Pager, paginate_by};
 use crate::web::request::Request;
 use kq::client::{Partition, Topic};

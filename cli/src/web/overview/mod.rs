@@ -11,7 +11,7 @@ use super::request::Request;
 use super::route::{Reply, Route};
 use crate::client::Kafka;
 use crate::client::health::Health;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use chart::Chart;
 use counters::Rate;
 use minijinja::{Value, context};

@@ -4,7 +4,7 @@ use super::counters::{Counters, Rate, Rates};
 use crate::client::Kafka;
 use crate::client::brokers::{self, Row};
 use crate::client::health::{Health, fetch_health_and_brokers};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::web::clients::{Clients, is_broker_lost};
 use kq::client::Cluster;
 use kq::types::NodeId;

@@ -5,7 +5,7 @@ use crate::client::acls::exactly;
 use crate::client::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
 use crate::client::config_resources::Bootstrap;
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::web::paging::paginate;
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;

@@ -7,7 +7,7 @@ use crate::client::groups::reset_plan::{plan, read_csv_rows, to_csv};
 use crate::client::groups::reset_target::Target;
 use crate::client::groups::select::TopicSelection;
 use crate::client::groups::{Committed, Offsets, explain};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Settings, Ui, Verbosity};
 use crate::time::{now_ms, parse_time};
 use crate::web::paging::paginate;

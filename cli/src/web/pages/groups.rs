@@ -5,7 +5,7 @@ use crate::client::Kafka;
 use crate::client::groups::lag::{LagSummary, first_unknown_lag, sum, uncommitted_notice};
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
 use crate::client::groups::{GroupDescription, GroupListing, Member, explain};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::web::paging::paginate;
 use crate::web::request::Request;
 use crate::web::route::Reply;

@@ -3,7 +3,7 @@
 use crate::client::Kafka;
 use crate::client::producer::message::{Message, Text};
 use crate::client::producer::single::produce_one;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::config::excerpt;

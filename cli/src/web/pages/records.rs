@@ -6,7 +6,7 @@ use crate::client::consumer::filter::Condition;
 use crate::client::consumer::range::Point;
 use crate::client::consumer::scan::{Cursor, Field, Found, Scan};
 use crate::client::offsets::{TopicPartition, select_partitions};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::{now_ms, parse_time};
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;

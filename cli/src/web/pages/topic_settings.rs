@@ -3,7 +3,7 @@
 use super::matches_search;
 use crate::client::Kafka;
 use crate::client::configs::{Change, Documented, Entity, Setting, Source, ValidateOnly};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use minijinja::{Value, context};

@@ -6,7 +6,7 @@ use crate::client::moves::under_replicated;
 use crate::client::offsets::TopicPartition;
 use crate::client::topic_admin::create::NewTopics;
 use crate::client::topic_admin::{self, describe};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::web::paging::paginate;
 use crate::web::request::Request;
 use crate::web::route::Reply;

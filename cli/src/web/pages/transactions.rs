@@ -5,7 +5,7 @@ use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
 use crate::client::transactions::abort::{Method, Target};
 use crate::client::transactions::{Filter, Listing};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::web::paging::paginate;
 use crate::web::request::Request;
 use crate::web::route::Reply;

@@ -4,7 +4,7 @@ use super::matches_search;
 use crate::client::config_resources::Bootstrap;
 use crate::client::users::{Credential, unknown_user};
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::password;
 use crate::web::paging::paginate;
 use crate::web::request::Request;

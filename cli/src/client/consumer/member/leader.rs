@@ -4,7 +4,7 @@ use super::EMBEDDED_VERSION;
 use crate::client::Kafka;
 use crate::client::consumer::assignor::{Subscriber, range};
 use crate::client::offsets::TopicPartition;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::join_group::JoinGroupResponse;
 use kq::api::sync_group::SyncGroupRequestAssignment;
 use kq::wire::consumer_protocol::{AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription};

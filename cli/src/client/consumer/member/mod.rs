@@ -9,7 +9,7 @@ mod offsets;
 use crate::client::groups::explain;
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, Link, Settings};
-use crate::output::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind};
 use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};

@@ -4,7 +4,7 @@ use super::{CoordinatorReply, Member, MemberStatus};
 use crate::client::groups::{Offsets, commit_topics, explain};
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use kq::api::offset_commit::{OffsetCommit, OffsetCommitRequest};
 use kq::api::offset_fetch::{
     OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,

@@ -21,7 +21,7 @@ use crate::client::groups::{Committed, OffsetKind, Offsets};
 use crate::client::offsets::{TopicPartition, select_partitions};
 use crate::client::producer::message::Message;
 use crate::client::producer::single::produce_batch;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::time::now_ms;
 use kq::error::ErrorCode;
 use kq::record::{Builder, Codec, Record};

@@ -6,7 +6,7 @@ use crate::client::consumer::limits::Limits;
 use crate::client::consumer::offset_resolver::OffsetResolver;
 use crate::client::consumer::range::Point;
 use crate::client::offsets::TopicPartition;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::output::{Settings, Ui, Verbosity};
 use kq::record::Record;
 use std::collections::BTreeMap;

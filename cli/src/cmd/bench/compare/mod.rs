@@ -10,7 +10,7 @@ use crate::perf::compare::trio;
 use crate::perf::compare::work;
 pub use args::Args;
 
-use crate::output::failure::{Failure, Kind as FailureKind};
+use crate::failure::{Failure, Kind as FailureKind};
 use crate::output::{Format, Ui};
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Kind;

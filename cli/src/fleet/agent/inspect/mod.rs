@@ -8,7 +8,7 @@ pub use disk::Disk;
 pub use ports::{ReleasePorts, TryConnect};
 
 use super::{AgentRequest, Link, daemons};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

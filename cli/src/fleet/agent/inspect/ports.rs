@@ -1,8 +1,8 @@
 //! Port reachability checks: one host listens and the others connect.
 
+use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link, daemons};
 use crate::fleet::host::each;
-use crate::output::failure::Failure;
 use rustix::net::{Shutdown, shutdown};
 use serde::{Deserialize, Serialize};
 use std::io::{ErrorKind, Read};

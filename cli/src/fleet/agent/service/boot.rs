@@ -2,8 +2,8 @@
 
 use super::Deployment;
 use super::prepare::ids;
+use crate::failure::{Failure, Kind};
 use crate::fleet::host::quoted;
-use crate::output::failure::{Failure, Kind};
 use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
 

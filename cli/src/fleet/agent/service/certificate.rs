@@ -3,9 +3,9 @@
 use super::prepare::other_user;
 use super::state::kqd;
 use super::{Deployment, http};
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE};
-use crate::output::failure::{Failure, Kind};
 use kq::config::Listener;
 use kq::config::security::{KeyStore, TlsSettings, TrustStore};
 use rustls::pki_types::pem::PemObject;

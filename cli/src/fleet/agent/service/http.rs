@@ -1,8 +1,8 @@
 //! Client for kqd's HTTP endpoints. It runs on kqd's host because `http.listener` is on loopback by default.
 
 use super::{Deployment, state};
+use crate::failure::Failure;
 use crate::fleet::agent::daemons;
-use crate::output::failure::Failure;
 use kq::config::BrokerSettings;
 use reqwest::Method;
 use reqwest::blocking::Client;

@@ -6,8 +6,8 @@
 use super::Deployment;
 use super::prepare::other_user;
 use super::state::{start_ticks, uptime};
+use crate::failure::Failure;
 use crate::fleet::config_change::is_equivalent;
-use crate::output::failure::Failure;
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 use std::fs;

@@ -3,9 +3,9 @@
 
 use crate::client::Kafka;
 use crate::client::configs::{Documented, Entity, Source};
+use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::topology::BrokerAccess;
-use crate::output::failure::Failure;
 use kq::config::Source::{DynamicBroker, DynamicDefaultBroker};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};

@@ -3,8 +3,8 @@
 use super::http::{self, local};
 use super::state::{kqd, supervisor_pid};
 use super::{Deployment, ServiceStatus, unit};
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
-use crate::output::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fs;

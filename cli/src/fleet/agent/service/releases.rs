@@ -1,9 +1,9 @@
 //! Requests about a host's installed releases and the end of its server log.
 
 use super::Deployment;
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::release::{Home, Version, damaged};
-use crate::output::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};

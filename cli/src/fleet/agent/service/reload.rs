@@ -3,9 +3,9 @@
 use super::http::{self, BAD_CONFIG, local};
 use super::state::{CONFIG_CHANGED, kqd, proc, service_status};
 use super::{Deployment, InEffect};
+use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link, daemons};
 use crate::fleet::config_change::diff;
-use crate::output::failure::Failure;
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 use std::fs;

@@ -3,8 +3,8 @@
 use super::state::{kqd, service_status, supervisor_pid};
 use super::unit::start_unit;
 use super::{Deployment, prepare};
+use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
-use crate::output::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io;

@@ -2,8 +2,8 @@
 
 use super::prepare::ids;
 use super::{Deployment, InEffect};
+use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
-use crate::output::failure::Failure;
 use crate::time::since_boot_s;
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};

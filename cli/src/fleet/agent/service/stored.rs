@@ -3,9 +3,9 @@
 
 use super::Deployment;
 use super::ownership::is_data;
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::host::Agent;
-use crate::output::failure::{Failure, Kind};
 use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use kq::log::parse_dir_name;
 use kq::meta::{Image, METADATA_TOPIC, directory};

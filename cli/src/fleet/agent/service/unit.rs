@@ -1,8 +1,8 @@
 //! Runs kqd under systemd: generates its unit file and calls `systemctl`.
 
 use super::Deployment;
+use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
-use crate::output::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,8 +1,8 @@
 //! Finds the `server.log` of a broker that `kq cluster` did not start.
 
+use crate::failure::Failure;
 use crate::fleet::agent::daemons::kqd_processes;
 use crate::fleet::agent::{AgentRequest, Link};
-use crate::output::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io;

@@ -11,7 +11,7 @@ pub use locate::{LocateLog, record_log_dir};
 pub use series::copy_end;
 
 use super::{AgentRequest, Link};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use series::{OpenLogFile, newer, series};

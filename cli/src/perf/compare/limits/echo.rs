@@ -2,7 +2,7 @@
 
 use super::{failed, pair};
 use crate::client::Stream;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::engine::{Engine, Load};
 use crate::perf::outbox::Outbox;
 use rustix::event::{Timespec, epoll};

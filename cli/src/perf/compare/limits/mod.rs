@@ -7,7 +7,7 @@ use super::disk::recreate_dir;
 use super::measure::Measure;
 use super::plan::Baseline;
 use super::report::Limit;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::histogram::Histogram;
 use rustix::net::sockopt::set_tcp_nodelay;

@@ -1,7 +1,7 @@
 //! A local cluster of three kqd or three Kafka brokers.
 
 use crate::client::Kafka;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::{Broker, BrokerSetup, Kind, PROBE};
 use crate::perf::compare::broker_config::allocate_ports;

@@ -4,7 +4,7 @@
 use super::cluster::LocalCluster;
 use super::kcat::{KcatProducer, longest_gap};
 use crate::client::To;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::child::{KillOnDrop, pause};
 use crate::perf::compare::load::LoadTarget;

@@ -1,7 +1,7 @@
 //! Runs `kcat` as an unmodified librdkafka producer with default settings, and records when each record is
 //! acknowledged.
 
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::child::KillOnDrop;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{ChildStdin, Command, Stdio};

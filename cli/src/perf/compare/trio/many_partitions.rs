@@ -3,7 +3,7 @@
 
 use super::cluster::LocalCluster;
 use crate::client::{Kafka, To};
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Broker;
 use crate::perf::compare::child::pause;

@@ -18,7 +18,7 @@ use super::readiness::{make_topic, with_new_topic};
 use super::target::Sample;
 use super::throughput::{prepare_page_cache, prepare_produce};
 use super::warm_up::measure_warm;
-use crate::output::failure::Failure;
+use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use kcat::{KcatProducer, longest_gap};
 use std::time::{Duration, Instant};
