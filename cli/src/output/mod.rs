@@ -268,7 +268,7 @@ impl Ui {
     }
 
     /// Keeps per-host failures for the JSON envelope, whose error may only be their summary.
-    fn record_host_failures(&self, failures: &[Failure]) {
+    pub fn record_host_failures(&self, failures: &[Failure]) {
         self.host_failures.lock().unwrap_or_else(PoisonError::into_inner).extend(failures.iter().map(Failure::to_json));
     }
 
