@@ -190,6 +190,12 @@ _kq() {
             kq__subcmd__cluster,rebalance)
                 cmd="kq__subcmd__cluster__subcmd__rebalance"
                 ;;
+            kq__subcmd__cluster,recover)
+                cmd="kq__subcmd__cluster__subcmd__recover"
+                ;;
+            kq__subcmd__cluster,replace)
+                cmd="kq__subcmd__cluster__subcmd__replace"
+                ;;
             kq__subcmd__cluster,restart)
                 cmd="kq__subcmd__cluster__subcmd__restart"
                 ;;
@@ -261,6 +267,9 @@ _kq() {
                 ;;
             kq__subcmd__group,list)
                 cmd="kq__subcmd__group__subcmd__list"
+                ;;
+            kq__subcmd__group,redrive)
+                cmd="kq__subcmd__group__subcmd__redrive"
                 ;;
             kq__subcmd__group,seek)
                 cmd="kq__subcmd__group__subcmd__seek"
@@ -1557,7 +1566,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster)
-            opts="-h --help init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy"
+            opts="-h --help init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2262,6 +2271,194 @@ _kq() {
                     return 0
                     ;;
                 --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__cluster__subcmd__recover)
+            opts="-y -N -R -x -c -C -o -v -q -h --cluster-id --assume-lost --force --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --cluster-id)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --wait)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --node)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -N)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --role)
+                    COMPREPLY=($(compgen -W "broker controller" -- "${cur}"))
+                    return 0
+                    ;;
+                -R)
+                    COMPREPLY=($(compgen -W "broker controller" -- "${cur}"))
+                    return 0
+                    ;;
+                --exclude)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -x)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --concurrency)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -c)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --connect-timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --topology)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-key)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__cluster__subcmd__replace)
+            opts="-y -N -R -x -c -C -o -v -q -h --address --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --address)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --wait)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --node)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -N)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --role)
+                    COMPREPLY=($(compgen -W "broker controller" -- "${cur}"))
+                    return 0
+                    ;;
+                -R)
+                    COMPREPLY=($(compgen -W "broker controller" -- "${cur}"))
+                    return 0
+                    ;;
+                --exclude)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -x)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --concurrency)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -c)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --connect-timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --topology)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-key)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3471,7 +3668,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__consumer)
-            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --queue --exec --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --queue --exec --max-backoff --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3534,6 +3731,10 @@ _kq() {
                     return 0
                     ;;
                 --exec)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max-backoff)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4259,7 +4460,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__group)
-            opts="-h --help list describe lag seek delete delete-offsets copy"
+            opts="-h --help list describe lag seek delete delete-offsets copy redrive"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4589,6 +4790,60 @@ _kq() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --bootstrap-server)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__group__subcmd__redrive)
+            opts="-y -b -C -X -o -v -q -h --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
                 --bootstrap-server)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -5205,7 +5460,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__push)
-            opts="-t -g -H -b -C -X -v -q -h --topic --group --url --from-beginning --header --header-file --hmac-file --hmac-env --batch --max-in-flight --request-timeout --max-backoff --max-hold --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -g -H -b -C -X -v -q -h --topic --group --url --from-beginning --header --header-file --hmac-file --hmac-env --batch --max-in-flight --request-timeout --max-backoff --reject-status --reject-immediately --max-hold --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5264,6 +5519,10 @@ _kq() {
                     return 0
                     ;;
                 --max-backoff)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --reject-status)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

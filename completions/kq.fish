@@ -253,7 +253,7 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -l brokers -d 'Spread the partitions over these brokers, moving as few replicas as possible' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -l plan -d 'Read the reassignments from this plan file' -r -F
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -l export -d 'Save the current assignment to this file, in the format of --plan' -r -F
-complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -l throttle -d 'Limit replication to this many bytes per second into and out of each broker, until the reassignments complete. After an interruption, run the same command again' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -l throttle -d 'Limit replication to this many bytes per second into and out of each broker, until the reassignments complete. A broker keeps a rate that you have set, or a lower one of another move. After an interruption, run the same command again' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -332,7 +332,8 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s n -l max-mess
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l timeout-ms -d 'Exit if no record arrives for this many milliseconds' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s g -l group -d 'Join this consumer group, sharing partitions with its members and resuming from its committed offsets' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l queue -d 'Join this share group: each record goes to one member, and is accepted once it is printed' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; any other releases it for another delivery' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; any other releases it after a pause, or drops it at the group\'s delivery limit' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the record' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'Isolation level; with read_committed, a partition ends at its oldest open transaction' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value) or h:NAME=REGEX (header); if repeated, all must match' -r
@@ -379,7 +380,8 @@ complete -c kq -n "__fish_kq_using_subcommand push" -l batch -d 'Send up to N re
 complete -c kq -n "__fish_kq_using_subcommand push" -l max-in-flight -d 'Maximum number of concurrent requests. Fewer are sent while the receiver is slow or failing' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l request-timeout -d 'Retry a request that has no response after this long' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l max-backoff -d 'Longest pause between retries, unless Retry-After asks for more' -r
-complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a record that has been failing for this long, which uses one of its delivery attempts. Time during which the receiver is unreachable or answers 429, 502 or 503 does not count' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l reject-status -d 'Statuses that reject a record, unless the response has Retry-After' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a record that has been failing for this long and blocks its partition while later records are complete. This uses one of its delivery attempts' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -388,6 +390,7 @@ complete -c kq -n "__fish_kq_using_subcommand push" -l color -d 'When to use col
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand push" -l from-beginning -d 'Make a new group start at the earliest record instead of the next one'
+complete -c kq -n "__fish_kq_using_subcommand push" -l reject-immediately -d 'Reject a record at the first such status. A receiver that returns it for every request then empties the queue'
 complete -c kq -n "__fish_kq_using_subcommand push" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand push" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand push" -s h -l help -d 'Print help'
@@ -412,14 +415,15 @@ complete -c kq -n "__fish_kq_using_subcommand dump-log" -l share-group-state-dec
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "list" -d 'List groups'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "describe" -d 'Show the offsets, lag, members or state of groups'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "lag" -d 'Show the lag of groups; exit with 10 if it exceeds --max-lag'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "seek" -d 'Reset a group\'s offsets. Shows the changes; -y applies them'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "delete" -d 'Delete groups and their offsets'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "delete-offsets" -d 'Delete a group\'s offsets for some topics or partitions'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy" -f -a "copy" -d 'Copy offsets from one group to another'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "list" -d 'List groups'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "describe" -d 'Show the offsets, lag, members or state of groups'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "lag" -d 'Show the lag of groups; exit with 10 if it exceeds --max-lag'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "seek" -d 'Reset a group\'s offsets. Shows the changes; -y applies them'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "delete" -d 'Delete groups and their offsets'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "delete-offsets" -d 'Delete a group\'s offsets for some topics or partitions'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "copy" -d 'Copy offsets from one group to another'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "redrive" -d 'Send a share group\'s dead letters back to their topic'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -l state -d 'Only groups in these states: stable, empty, dead, preparing-rebalance, completing-rebalance, assigning, reconciling' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -l type -d 'Only groups of these types: classic, consumer, share, streams' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
@@ -570,6 +574,25 @@ complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand txn; and not __fish_seen_subcommand_from list describe abort find-hanging" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand txn; and not __fish_seen_subcommand_from list describe abort find-hanging" -f -a "list" -d 'List transactional ids'
 complete -c kq -n "__fish_kq_using_subcommand txn; and not __fish_seen_subcommand_from list describe abort find-hanging" -f -a "describe" -d 'Show the state of transactional ids, or the producers of a topic'
@@ -659,27 +682,29 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand txn; and __fish_seen_subcommand_from find-hanging" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand txn; and __fish_seen_subcommand_from find-hanging" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand txn; and __fish_seen_subcommand_from find-hanging" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "init" -d 'Write a starter cluster.toml without changing any host'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "validate" -d 'Validate cluster.toml and report errors with their line numbers'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "check" -d 'Check the hosts\' limits, disks, clocks, ports, hostname resolution and access to ZooKeeper'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "show" -d 'Show the nodes in cluster.toml, or the configuration generated for one node'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "deploy" -d 'Install the release, configuration and service on the hosts'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "start" -d 'Start kqd on the hosts and wait until the cluster is healthy'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "stop" -d 'Shut down kqd cleanly on the hosts and wait until it exits'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "restart" -d 'Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "apply" -d 'Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "upgrade" -d 'Upgrade the cluster to another release, one host at a time and without downtime'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "rollback" -d 'Roll the cluster back to a release that is still on its hosts, one host at a time'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "scale-out" -d 'Add hosts to the running cluster and move replicas onto them. No other broker restarts'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "scale-in" -d 'Move all replicas off hosts and remove them from the running cluster. No other broker restarts'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "rebalance" -d 'Even out replicas, leaders and bytes over all brokers'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "rotate-certs" -d 'Give the hosts new keys and certificates, without a restart'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "status" -d 'Show each node\'s state, uptime, release and load'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "health" -d 'Check that all brokers are up and all replicas are in sync; exit with 10 if not'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "enable" -d 'Start kqd automatically when the host boots'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "disable" -d 'Do not start kqd automatically when the host boots'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in rebalance rotate-certs status health enable disable destroy" -f -a "destroy" -d 'Stop the cluster and remove it from its hosts, including all data'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "init" -d 'Write a starter cluster.toml without changing any host'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "validate" -d 'Validate cluster.toml and report errors with their line numbers'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "check" -d 'Check the hosts\' limits, disks, clocks, ports, hostname resolution and access to ZooKeeper'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "show" -d 'Show the nodes in cluster.toml, or the configuration generated for one node'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "deploy" -d 'Install the release, configuration and service on the hosts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "start" -d 'Start kqd on the hosts and wait until the cluster is healthy'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "stop" -d 'Shut down kqd cleanly on the hosts and wait until it exits'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "restart" -d 'Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "apply" -d 'Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "upgrade" -d 'Upgrade the cluster to another release, one host at a time and without downtime'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "rollback" -d 'Roll the cluster back to a release that is still on its hosts, one host at a time'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "scale-out" -d 'Add hosts to the running cluster and move replicas onto them. No other broker restarts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "scale-in" -d 'Move all replicas off hosts and remove them from the running cluster. No other broker restarts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "replace" -d 'Give the node of a dead host to a new host. No replica is reassigned, and no other broker restarts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "recover" -d 'Rebuild the metadata quorum from the surviving nodes, after a majority of the voters has lost its data'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "rebalance" -d 'Even out replicas, leaders and bytes over all brokers'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "rotate-certs" -d 'Give the hosts new keys and certificates, without a restart'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "status" -d 'Show each node\'s state, uptime, release and load'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "health" -d 'Check that all brokers are up and all replicas are in sync; exit with 10 if not'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "enable" -d 'Start kqd automatically when the host boots'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "disable" -d 'Do not start kqd automatically when the host boots'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "destroy" -d 'Stop the cluster and remove it from its hosts, including all data'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l name -d 'Cluster name' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l hosts -d 'The ssh host names; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l template -d 'Cluster layout: 1node, 3node, multi-rack' -r -f -a "1node\t''
@@ -1015,6 +1040,62 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l address -d 'The name under which nodes and clients reach the new host [default: the host\'s name]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
+controller\t'Votes in the metadata quorum'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l cluster-id -d 'The cluster to keep if the hosts hold several [default: the one that was last started from this machine]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
+controller\t'Votes in the metadata quorum'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l assume-lost -d 'Recover although a majority of the voters is running with the metadata, provided that they elect no leader'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l force -d 'Kill processes that do not stop within --wait'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l throttle -d 'Limit copying to this many bytes per second into and out of each broker; 0 for no limit. It must exceed the rate at which the moving partitions are written' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l export -d 'Save the current assignment of all partitions to this file, for `kq topic move --plan`' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rebalance" -l topology -d 'Connect to the brokers in this topology file, and expect all of them to be up' -r -F
