@@ -290,7 +290,7 @@ fn a_cluster_that_grows_while_it_is_down_is_not_founded_twice() {
     let first = start(&dir, 1, &[&alone, &listeners(1)]);
     assert_eq!(first.client().create("old", 1, &[]), 0);
     assert_eq!(first.stop(), Some(0));
-    // The new nodes reach no other node and assume a new cluster. The old node returns a moment later.
+    // The new nodes reach no other node and prepare a new cluster. The old node returns a moment later.
     let voters = voters_at(at);
     let homes = [2, 3].map(|id| dir.join(format!("node{id}")));
     let mut new = [2, 3].map(|id| {
@@ -302,9 +302,8 @@ fn a_cluster_that_grows_while_it_is_down_is_not_founded_twice() {
     });
     eventually("the new nodes are starting", || homes.iter().all(|home| read_server_log(home).contains("is starting")));
     let first = start(&dir, 1, &[&voters, &listeners(1)]);
-    eventually("the new nodes log why they are waiting", || {
-        homes.iter().all(|home| read_server_log(home).contains("cannot form a cluster"))
-    });
+    let cluster_id = |id: i32| kqd::format::read(&dir.join(format!("node{id}/data"))).unwrap().unwrap().cluster_id;
+    eventually("the new nodes join the old cluster", || [2, 3].map(cluster_id) == [1, 1].map(cluster_id));
     assert_eq!(topics(&mut first.client()), ["old"]);
     assert!(new.iter_mut().all(|node| node.0.try_wait().unwrap().is_none()));
     assert_eq!(first.stop(), Some(0));

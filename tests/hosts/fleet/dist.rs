@@ -201,7 +201,13 @@ fn errors(stage: &mut Stage) {
             restless.write_all(b"more").expect("room");
         }
     });
-    let said = stage.kq(&["dist", "/mnt/some", "-N", "kq2"]);
+    let mut said = stage.kq(&["dist", "/mnt/some", "-N", "kq2"]);
+    // On a busy machine, the writer may not get to run during the copy.
+    for _ in 0..10 {
+        if std::fs::remove_file(stage.machines[1].path("/mnt/some/restless")).is_ok() {
+            said = stage.kq(&["dist", "/mnt/some", "-N", "kq2"]);
+        }
+    }
     stop.send(()).expect("the writer");
     writer.join().expect("the writer");
     said.exits_with(1).prints("cannot read /mnt/some/restless").prints("it changed while it was being read");

@@ -208,7 +208,7 @@ fn rule_12_a_crash_takes_a_broker_out_of_in_sync_and_eligible_where_the_page_cac
     check(
         "brokers 1 2 3; create t 1,2,3 min.insync.replicas=2 flush.messages=10; gone 3; wait 500; gone 2; wait 500; \
          show t-0; register 2; beat 2; show t-0; gone 1; wait 500; register 3 clean; beat 3; show t-0; \
-         register 1; beat 1; show t-0",
+         register 1; beat 2 end=0:3; beat 3 end=0:2; beat 1 end=0:5; show t-0",
         expect![[r#"
             > create t 1,2,3 min.insync.replicas=2 flush.messages=10
             topic t
@@ -248,7 +248,9 @@ fn rule_12_a_crash_takes_a_broker_out_of_in_sync_and_eligible_where_the_page_cac
             > register 1
             broker 1 under epoch 6
             t-0: isr [], last known [1]
-            > beat 1
+            > beat 2 end=0:3
+            > beat 3 end=0:2
+            > beat 1 end=0:5
             broker 1 is unfenced
             t-0: leader 1, isr [1], last known [], recovering
             Error: unclean election: broker 1 is the new leader of t-0; any acknowledged records that it does not have are lost
@@ -398,10 +400,10 @@ fn rule_13_another_min_insync_replicas_forgets_who_was_eligible() {
 }
 
 #[test]
-fn rule_14_a_broker_that_lost_its_disk_leads_only_as_a_last_resort() {
+fn rule_14_a_broker_that_lost_unflushed_records_leads_only_as_a_last_resort() {
     check(
         "brokers 1 2; create t 1,2 min.insync.replicas=1; gone 2; wait 500; gone 1; wait 500; \
-         register 1; show t-0; beat 1; show t-0",
+         register 1; show t-0; beat 1 end=0:5; show t-0",
         expect![[r#"
             > create t 1,2 min.insync.replicas=1
             topic t
@@ -422,7 +424,7 @@ fn rule_14_a_broker_that_lost_its_disk_leads_only_as_a_last_resort() {
             t-0: isr [], last known [1]
             > show t-0
               t-0 leader -1 in 1/3, replicas [1, 2], isr [], last known [1]
-            > beat 1
+            > beat 1 end=0:5
             broker 1 is unfenced
             t-0: leader 1, isr [1], last known [], recovering
             Error: unclean election: broker 1 is the new leader of t-0; any acknowledged records that it does not have are lost

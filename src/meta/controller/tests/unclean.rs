@@ -46,7 +46,7 @@ fn rule_15_an_empty_replica_is_not_elected_while_another_broker_is_starting() {
 fn rule_15_a_requested_election_is_refused_until_the_log_ends_are_known() {
     let script = "brokers 1 2 3; create t 1,2,3 min.insync.replicas=1; propose t-0 1; gone 1; wait 500; beat 2 end=-1:0; \
                   elect unclean t-0";
-    assert!(ScriptRunner::default().run_script(script).contains("EligibleLeadersNotAvailable"));
+    assert!(ScriptRunner::default().run_script(script).contains("ELIGIBLE_LEADERS_NOT_AVAILABLE"));
     assert_eq!(elections(&format!("{script}; beat 3 end=0:9; elect unclean")), ["elect unclean => 3"]);
 }
 

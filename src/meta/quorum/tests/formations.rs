@@ -37,7 +37,8 @@ fn a_survivor_and_a_second_formation_refuse_each_other() {
         group.start(1, &THREE);
         group.run(2_000, |_| false);
         commit(&mut group, "more", &[2, 3]);
-        assert!(group.nodes[&1].1 == before && group.quorum(1).leader().is_none() && has(&group, 1, "old"));
+        assert!(group.nodes[&1].1 == before, "the survivor's journal is unchanged");
+        assert!(group.quorum(1).leader().is_none() && !has(&group, 1, "new") && !has(&group, 1, "more"));
         assert!(!has(&group, 2, "old") && !has(&group, 3, "old"));
         let rejections = group.rejections.expect("rejections are expected");
         assert!(!rejections.is_empty() && rejections.iter().all(|why| why.contains("another formation")));
