@@ -5,7 +5,7 @@ use super::{Api, Context};
 use crate::broker::{Broker, Callback, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::share::{Initialization, TopicPartition};
+use crate::group::share::{Command, CommandResult, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::meta::feature;
@@ -124,15 +124,16 @@ fn alter(
     out: &mut Vec<Effect<'_>>,
 ) {
     let id = Arc::clone(&group);
-    let next = then(move |broker, result: Result<Initialization, Refusal>, out| match result {
-        Ok(initialization) => initialize(broker, id, initialization, operation, out),
+    let next = then(move |broker, result: CommandResult, out| match result {
+        Ok(Reply::Initialize(initialization)) => initialize(broker, id, initialization, operation, out),
+        Ok(other) => unreachable!("the reply to AlterOffsets is {other:?}"),
         Err(refusal) => operation.complete(broker, Err(refusal), out),
     });
     broker.groups.submit_share(
         cx!(broker, out),
         &mut broker.replicas,
         &group,
-        |shard, group_cx| shard.alter_share_offsets(group_cx, &group, start_offsets),
+        Command::AlterOffsets(start_offsets),
         next,
     );
 }

@@ -8,6 +8,7 @@ use crate::broker::{Broker, Callback, PartitionEnds, cx, fan_out, map, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::consumer::Partitions;
+use crate::group::share::{Command, CommandResult, Reply};
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::meta::feature;
@@ -137,9 +138,11 @@ fn without_offsets(
 /// Reads the offsets of all initialized partitions. As in Kafka, a missing group has none.
 fn read_all_offsets(broker: &mut Broker, group: GroupId, operation: Callback<GroupOffsets>, out: &mut Vec<Effect<'_>>) {
     let id = Arc::clone(&group);
-    let read = then(move |broker, result: Result<Partitions, Refusal>, out| {
+    let read = then(move |broker, result: CommandResult, out| {
         let initialized = match result {
-            Ok(initialized) => initialized,
+            Ok(Reply::Partitions(initialized)) => initialized,
+            Ok(other) => unreachable!("the reply to ListPartitions is {other:?}"),
+            Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound => Partitions::new(),
             Err(refusal) => return operation.complete(broker, Err(refusal), out),
         };
         let mut topics = Topics::new();
@@ -150,13 +153,7 @@ fn read_all_offsets(broker: &mut Broker, group: GroupId, operation: Callback<Gro
         }
         read_offsets(broker, &id, topics, operation, out);
     });
-    broker.groups.submit_share(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &group,
-        |shard, _| Ok(shard.with_share_group(&group, |group| Ok(group.initialized().clone())).unwrap_or_default()),
-        read,
-    );
+    broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &group, Command::ListPartitions, read);
 }
 
 /// Fills in `topics` from the share coordinator's summaries and the partitions' end offsets.

@@ -6,7 +6,7 @@ use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::Refusal;
 use crate::group::consumer::Partitions;
-use crate::group::share::{ASSIGNOR_NAME, Description};
+use crate::group::share::{ASSIGNOR_NAME, Command, CommandResult, Description, Reply};
 use crate::message;
 use crate::meta::feature;
 use crate::types::Uuid;
@@ -80,9 +80,12 @@ pub(super) fn handle(
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let ids = names.clone();
-    let answer = respond(move |broker, results: Vec<Result<Description, Refusal>>, out| {
+    let answer = respond(move |broker, results: Vec<CommandResult>, out| {
         let groups = ids.into_iter().zip(results).map(|(name, result)| match result {
-            Ok(group) => DescribedGroup { authorized_operations: operations, ..described(broker, name, group) },
+            Ok(Reply::Described(group)) => {
+                DescribedGroup { authorized_operations: operations, ..described(broker, name, group) }
+            }
+            Ok(other) => unreachable!("the reply to Describe is {other:?}"),
             Err(refusal) => refused(name, refusal),
         });
         to.send(&ShareGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
@@ -92,13 +95,7 @@ pub(super) fn handle(
             part.complete(broker, Err(ErrorCode::InvalidGroupId.into()), out);
             continue;
         }
-        broker.groups.submit_share(
-            cx!(broker, out),
-            &mut broker.replicas,
-            &name,
-            |shard, _| shard.with_share_group(&name, |group| Ok(group.describe())),
-            part,
-        );
+        broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &name, Command::Describe, part);
     }
 }
 

@@ -5,7 +5,7 @@ use super::{Api, Context};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::share::{Heartbeat, HeartbeatReply, Settings, check_heartbeat};
+use crate::group::share::{Command, CommandResult, Heartbeat, Reply, Settings, check_heartbeat};
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::meta::feature;
@@ -77,18 +77,19 @@ pub(super) fn handle(
         return refuse(to, refusal, out);
     }
     let next = then(move |broker, enabled: Result<(), Refusal>, out| match enabled {
-        Ok(()) => submit(broker, to, group, &heartbeat, out),
+        Ok(()) => submit(broker, to, group, heartbeat, out),
         Err(refusal) => refuse(to, refusal, out),
     });
     ensure_enabled(broker, next, out);
 }
 
-fn submit(broker: &mut Broker, to: ReplyTo, group: GroupId, heartbeat: &Heartbeat, out: &mut Vec<Effect<'_>>) {
+fn submit(broker: &mut Broker, to: ReplyTo, group: GroupId, heartbeat: Heartbeat, out: &mut Vec<Effect<'_>>) {
     let settings = Settings::new(&broker.state.settings.share, &broker.state.share_group_settings(&group));
     let (id, member_id) = (Arc::clone(&group), heartbeat.member_id.clone());
-    let answer = then(move |broker, result: Result<HeartbeatReply, Refusal>, out| {
+    let answer = then(move |broker, result: CommandResult, out| {
         let reply = match result {
-            Ok(reply) => reply,
+            Ok(Reply::Heartbeat(reply)) => reply,
+            Ok(other) => unreachable!("the reply to Heartbeat is {other:?}"),
             Err(refusal) => return refuse(to, refusal, out),
         };
         let assignment = reply.assignment.map(|assigned| Assignment {
@@ -113,13 +114,8 @@ fn submit(broker: &mut Broker, to: ReplyTo, group: GroupId, heartbeat: &Heartbea
             initialize(broker, id, initialization, respond(|_, _: Result<StateResults, Refusal>, _| {}), out);
         }
     });
-    broker.groups.submit_share(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &group,
-        |shard, group_cx| shard.share_heartbeat(group_cx, &settings, &group, heartbeat),
-        answer,
-    );
+    let command = Command::Heartbeat(Box::new(heartbeat), settings);
+    broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &group, command, answer);
 }
 
 fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {

@@ -6,7 +6,7 @@ use crate::change_log::Change;
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level};
 use crate::group::consumer::Partitions;
-use crate::group::share::{Initialization, TopicPartition};
+use crate::group::share::{Command, CommandResult, Initialization, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};
 use crate::share::{ShareError, SharePartitionKey, StateCommand, StateResult};
 use crate::types::TopicId;
@@ -82,16 +82,9 @@ pub(super) fn initialize(
             let change = Change::info("share-partitions not initialized", &id, code.name());
             broker.state.log_change(Change { level: Level::Warn, ..change }, |line| line.field("group", &id));
         }
-        broker.groups.submit_share(
-            cx!(broker, out),
-            &mut broker.replicas,
-            &id,
-            |shard, group_cx| {
-                shard.with_share_group(&id, |group| group.end_initialization(group_cx.now, state_epoch, &codes))?;
-                Ok(results)
-            },
-            operation,
-        );
+        let operation = map(operation, move |result: CommandResult| result.map(|_| results));
+        let command = Command::EndInitialization(state_epoch, codes);
+        broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &id, command, operation);
     });
     call_share_coordinator(broker, &group, commands, record, out);
 }
@@ -105,17 +98,12 @@ pub(super) fn delete_state(
     out: &mut Vec<Effect<'_>>,
 ) {
     let id = Arc::clone(&group);
-    let delete = then(move |broker, result: Result<Partitions, Refusal>, out| match result {
-        Ok(partitions) => delete_partitions(broker, id, partitions, operation, out),
+    let delete = then(move |broker, result: CommandResult, out| match result {
+        Ok(Reply::Partitions(partitions)) => delete_partitions(broker, id, partitions, operation, out),
+        Ok(other) => unreachable!("the reply to BeginDeletion is {other:?}"),
         Err(refusal) => operation.complete(broker, Err(refusal), out),
     });
-    broker.groups.submit_share(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &group,
-        |shard, group_cx| shard.with_share_group(&group, |group| group.begin_deletion(group_cx, topics.as_ref())),
-        delete,
-    );
+    broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &group, Command::BeginDeletion(topics), delete);
 }
 
 fn delete_partitions(
@@ -139,16 +127,12 @@ fn delete_partitions(
         }
         let deleted: BTreeSet<TopicId> =
             deletions.iter().filter(|(_, error)| error.is_none()).map(|(topic, _)| *topic).collect();
+        let operation = map(operation, move |result: CommandResult| result.map(|_| deletions));
         broker.groups.submit_share(
             cx!(broker, out),
             &mut broker.replicas,
             &id,
-            |shard, _| {
-                shard.with_share_group(&id, |group| {
-                    group.end_deletion(&deleted);
-                    Ok(deletions)
-                })
-            },
+            Command::EndDeletion(deleted),
             operation,
         );
     });

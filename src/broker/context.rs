@@ -1,16 +1,17 @@
 //! The context that every component is called with, and the events that it reports back.
 
+use super::Endpoint;
 use super::continuation::{ControllerCall, StorageCall};
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
 use super::security::{AllowedCache, AuditLog};
 use super::share::StateCall;
 use super::share::dead_letter::DeadLetters;
 use super::txn::{MarkerWrite, TxnResult};
-use super::{Endpoint, GroupResult};
 use crate::change_log::{Change, ChangeLog};
 use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, PeerChannel, StorageQuery};
+use crate::group::AnyReply;
 use crate::log_message::LogMessage;
 use crate::meta::{Command, Image, Reply, ResourceType};
 use crate::share::{ShareError, SharePartitionKey, StateCommand, StateResult};
@@ -267,7 +268,7 @@ impl<'s, 'a> Cx<'s, 'a> {
     }
 
     /// Completes a group command, unless it has timed out.
-    pub fn complete_group_command(&mut self, token: Token, result: GroupResult) {
+    pub fn complete_group_command(&mut self, token: Token, result: Result<AnyReply, ErrorCode>) {
         if let Some(Waiting::Group(operation)) = self.purgatory.take(token) {
             self.complete(operation, result);
         }

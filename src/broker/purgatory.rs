@@ -1,9 +1,10 @@
 //! The purgatory: operations that wait for partitions, storage, a coordinator or the controller, until a deadline.
 
+use super::Broker;
 use super::txn::TxnResult;
-use super::{Broker, GroupResult};
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult};
+use crate::group::AnyReply;
 use crate::meta;
 use crate::share::StateResult;
 use crate::types::{LogId, Millis};
@@ -142,7 +143,7 @@ pub enum Waiting {
         operation: Callback<WakeReason>,
     },
     Storage(Callback<QueryResult>),
-    Group(Callback<GroupResult>),
+    Group(Callback<Result<AnyReply, ErrorCode>>),
     Txn(Callback<TxnResult>),
     ShareState(Callback<StateResult>),
     /// The result is `None` after a timeout, or if the metadata log is offline.

@@ -1,7 +1,7 @@
 //! Rebuilds a shard's state from its log, chunk by chunk. Unreadable records are skipped and counted, so that one
 //! corrupt record does not make all groups of the partition unavailable.
 
-use super::{Record, Shard, share};
+use super::{AnyRecord, Shard};
 use crate::record::{self, Marker, RecordError};
 use crate::types::Offset;
 
@@ -63,16 +63,13 @@ pub fn replay_batches(shard: &mut Shard, content: &[u8]) -> Result<Loaded, Recor
                 }
             };
             let Some(key) = one.key else { continue };
-            match Record::decode(key, one.value) {
-                Ok(Some(read)) if header.is_transactional() => {
+            match AnyRecord::decode(key, one.value) {
+                Ok(Some(AnyRecord::Base(read))) if header.is_transactional() => {
                     shard.load_transactional(header.producer_id, &read, one.timestamp)
                 }
-                Ok(Some(read)) => shard.load(&read, one.timestamp),
-                Ok(None) => match share::Record::decode(key, one.value) {
-                    Ok(Some((group, read))) => shard.load_share_record(&group, read),
-                    Ok(None) => {}
-                    Err(error) => loaded.skip(one.offset, error),
-                },
+                Ok(Some(AnyRecord::Base(read))) => shard.load(&read, one.timestamp),
+                Ok(Some(AnyRecord::Share(group, read))) => shard.load_share_record(&group, read),
+                Ok(None) => {}
                 Err(error) => loaded.skip(one.offset, error),
             }
         }

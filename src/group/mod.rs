@@ -25,10 +25,12 @@
 //! - [`classic`]: the classic protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup).
 //! - [`consumer`]: the KIP-848 protocol (ConsumerGroupHeartbeat), its assignors, and migration between protocols.
 //! - `share`: share groups (KIP-932).
+//! - `any`: the commands, replies and records of all group types, which the broker and the shard exchange.
 //! - [`Shard`]: all groups of one partition. Groups of all types have one namespace.
 //!
 //! The caller supplies topic metadata through [`Topics`], because state machines do not import each other.
 
+mod any;
 pub mod classic;
 pub mod command;
 pub mod consumer;
@@ -45,6 +47,7 @@ pub use load::{Loaded, replay_batches};
 pub use record::Record;
 pub use shard::Shard;
 
+pub(crate) use any::{AnyCommand, AnyOutcome, AnyRecord, AnyReply};
 pub(crate) use rebalance::{Cause, Rebalance};
 
 use crate::config::GroupSettings;

@@ -6,12 +6,15 @@ use super::consumer::{self, ConsumerGroup};
 use super::offsets::{Expiry, Offsets};
 use super::record::GroupMetadataKey;
 use super::share::ShareGroup;
-use super::{Alarm, CoordinatorStats, Cx, GroupId, Outcome, Rebalance, Record, Refusal};
+use super::{
+    Alarm, AnyCommand, AnyOutcome, AnyReply, CoordinatorStats, Cx, GroupId, Outcome, Rebalance, Record, Refusal,
+};
 use crate::error::ErrorCode;
 use crate::types::{Millis, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+mod base;
 mod mixed;
 mod monitoring;
 mod offsets_and_admin;
@@ -33,8 +36,6 @@ pub struct Shard {
     offsets: Offsets,
     alarms: BTreeSet<(Millis, GroupId, Alarm)>,
     rebalances: Vec<Rebalance>,
-    /// The keys and values that operations on share groups have produced, until the caller takes them.
-    share_records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 impl Shard {
@@ -80,18 +81,18 @@ impl Shard {
     }
 
     /// Starts the session timers of all members once the log is fully loaded.
-    pub fn loaded(&mut self, cx: &Cx<'_>) -> Outcome {
+    pub(crate) fn activate(&mut self, cx: &Cx<'_>) -> AnyOutcome {
         self.begin_sessions(cx, ClassicGroup::loaded)
     }
 
     /// Extends all sessions after this node was paused, because heartbeats sent meanwhile have not been read yet.
-    pub fn extend_sessions_after_pause(&mut self, cx: &Cx<'_>) -> Outcome {
+    pub(crate) fn extend_sessions(&mut self, cx: &Cx<'_>) -> AnyOutcome {
         self.begin_sessions(cx, ClassicGroup::extend_sessions)
     }
 
     /// Gives every member a full session timeout from now. `classic` does this for a classic group.
-    fn begin_sessions(&mut self, cx: &Cx<'_>, classic: fn(&mut ClassicGroup, &Cx<'_>, &mut Outcome)) -> Outcome {
-        let mut all = Outcome::default();
+    fn begin_sessions(&mut self, cx: &Cx<'_>, classic: fn(&mut ClassicGroup, &Cx<'_>, &mut Outcome)) -> AnyOutcome {
+        let mut all = AnyOutcome::default();
         let ids: Vec<GroupId> = self.groups.keys().cloned().collect();
         for id in ids {
             let cx = &cx.for_group(&id);
@@ -108,19 +109,31 @@ impl Shard {
 
     /// Deletes the offsets of deleted topics, which a crash may have left behind. Call this only with up-to-date
     /// metadata: right after startup, the newest topics may still be missing.
-    pub fn forget_dead(&mut self, cx: &Cx<'_>) -> Outcome {
-        let (mut out, mut all) = (Outcome::default(), Outcome::default());
+    pub(crate) fn remove_deleted_topics(&mut self, cx: &Cx<'_>) -> AnyOutcome {
+        let (mut out, mut all) = (Outcome::default(), AnyOutcome::default());
         self.offsets.forget_dead(|id| cx.topics.name_of(id).is_some(), &mut out.records);
-        self.for_each_share_group(&|_, group| group.retain_topics(&|id| cx.topics.name_of(id).is_some()));
         self.apply_outcome(&Arc::from(""), out, &mut all);
+        self.for_each_share_group(&mut all, &|_, group| group.retain_topics(&|id| cx.topics.name_of(id).is_some()));
         all
     }
 
     /// Handles a command to one group.
-    pub fn submit(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: Command) -> Outcome {
-        let id = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
+    pub(crate) fn execute(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: AnyCommand) -> AnyOutcome {
+        let id: GroupId = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let cx = &cx.for_group(&id);
-        let (mut out, mut all) = (Outcome::default(), Outcome::default());
+        match command {
+            AnyCommand::Base(command) => self.execute_base(cx, token, id, command),
+            AnyCommand::Share(command) => {
+                let mut all = AnyOutcome::default();
+                let result = self.execute_share(cx, &id, command, &mut all);
+                all.replies.push((token, AnyReply::Share(result)));
+                all
+            }
+        }
+    }
+
+    fn execute_base(&mut self, cx: &Cx<'_>, token: Token, id: GroupId, command: Command) -> AnyOutcome {
+        let (mut out, mut all) = (Outcome::default(), AnyOutcome::default());
         let refused = |code: ErrorCode| Reply::Refused(code.into());
         let reply = match (command, self.groups.get_mut(&id)) {
             (Command::Join(request), Some(Group::Consumer(group))) if !group.is_empty() => {
@@ -152,9 +165,15 @@ impl Shard {
             }
             (Command::Describe, _) => self.describe(&id).unwrap_or_else(Reply::Refused),
             (Command::DescribeConsumer, _) => self.describe_consumer(cx, &id).unwrap_or_else(Reply::Refused),
-            (Command::Delete, Some(Group::Share(_))) => {
-                self.delete_share_group(&id).err().map_or(Reply::Done, Reply::Refused)
-            }
+            (Command::Delete, Some(Group::Share(group))) => match group.delete() {
+                Ok(()) => {
+                    let tombstones = group.take_outcome();
+                    self.apply_share_outcome(&id, tombstones, &mut all);
+                    self.groups.remove(&id);
+                    Reply::Done
+                }
+                Err(refusal) => Reply::Refused(refusal),
+            },
             (Command::Delete, _) => self.delete(&id, &mut out).err().map_or(Reply::Done, Reply::Refused),
         };
         out.replies.push((token, reply));
@@ -168,8 +187,8 @@ impl Shard {
     }
 
     /// Handles all alarms that are due.
-    pub fn wake(&mut self, cx: &Cx<'_>) -> Outcome {
-        let mut all = Outcome::default();
+    pub(crate) fn run_alarms(&mut self, cx: &Cx<'_>) -> AnyOutcome {
+        let mut all = AnyOutcome::default();
         while let Some((_, id, alarm)) = self.next_due(cx.now) {
             let cx = &cx.for_group(&id);
             match self.groups.get_mut(&id) {
@@ -184,7 +203,8 @@ impl Shard {
                 }
                 Some(Group::Share(group)) => {
                     group.alarm(cx, &alarm);
-                    self.collect_share_outcome(&id);
+                    let out = group.take_outcome();
+                    self.apply_share_outcome(&id, out, &mut all);
                 }
                 None => {}
             }
@@ -193,7 +213,7 @@ impl Shard {
     }
 
     /// Deletes expired offsets, and empty groups that have no offsets left.
-    pub fn expire(&mut self, cx: &Cx<'_>) -> Outcome {
+    pub(crate) fn remove_expired(&mut self, cx: &Cx<'_>) -> AnyOutcome {
         let mut out = Outcome::default();
         let (now, retention_ms) = (cx.now, cx.settings.offsets_retention_ms);
         for (id, group) in &self.groups {
@@ -223,17 +243,17 @@ impl Shard {
                 Group::Share(_) => {}
             }
         }
-        let mut all = Outcome::default();
+        let mut all = AnyOutcome::default();
         self.apply_outcome(&Arc::from(""), out, &mut all);
         all
     }
 
     /// Deletes the offsets of a deleted topic.
-    pub fn forget_topic(&mut self, topic: &str, id: TopicId) -> Outcome {
-        let (mut out, mut all) = (Outcome::default(), Outcome::default());
+    pub(crate) fn remove_topic(&mut self, topic: &str, id: TopicId) -> AnyOutcome {
+        let (mut out, mut all) = (Outcome::default(), AnyOutcome::default());
         self.offsets.forget_topic(topic, id, &mut out.records);
-        self.for_each_share_group(&|_, group| group.retain_topics(&|other| other != id));
         self.apply_outcome(&Arc::from(""), out, &mut all);
+        self.for_each_share_group(&mut all, &|_, group| group.retain_topics(&|other| other != id));
         all
     }
 
@@ -276,14 +296,17 @@ impl Shard {
     }
 
     /// Replays the records in `out`, sets its alarms, and adds its records and replies to `all`.
-    fn apply_outcome(&mut self, group: &GroupId, out: Outcome, all: &mut Outcome) {
+    fn apply_outcome(&mut self, group: &GroupId, mut out: Outcome, all: &mut AnyOutcome) {
         for record in &out.records {
             self.replay(record);
         }
         self.note_rebalance(group);
-        all.records.extend(out.records);
-        all.replies.extend(out.replies);
-        self.alarms.extend(out.alarms.into_iter().map(|(at, alarm)| (at, Arc::clone(group), alarm)));
+        self.set_alarms(group, std::mem::take(&mut out.alarms));
+        all.add_base(out);
+    }
+
+    fn set_alarms(&mut self, group: &GroupId, alarms: Vec<(Millis, Alarm)>) {
+        self.alarms.extend(alarms.into_iter().map(|(at, alarm)| (at, Arc::clone(group), alarm)));
     }
 
     fn next_due(&mut self, now: Millis) -> Option<(Millis, GroupId, Alarm)> {
@@ -306,11 +329,12 @@ impl Shard {
     }
 
     /// Handles JoinGroup for a classic group, creating it or converting an empty consumer group if needed.
-    fn join(&mut self, cx: &Cx<'_>, token: Token, id: &GroupId, request: super::command::Join) -> Outcome {
-        let mut all = Outcome::default();
+    fn join(&mut self, cx: &Cx<'_>, token: Token, id: &GroupId, request: super::command::Join) -> AnyOutcome {
+        let mut all = AnyOutcome::default();
         if !matches!(self.groups.get(id), Some(Group::Classic(_))) {
             if !request.member_id.is_empty() {
-                all.replies.push((token, Joined::refused(ErrorCode::UnknownMemberId, &request.member_id)));
+                let reply = Joined::refused(ErrorCode::UnknownMemberId, &request.member_id);
+                all.replies.push((token, AnyReply::Base(reply)));
                 return all;
             }
             let mut out = Outcome::default();

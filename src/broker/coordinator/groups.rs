@@ -12,7 +12,8 @@ use crate::error::ErrorCode;
 use crate::event::QueryResult;
 use crate::group::command::{Commit, UnstablePartitions};
 use crate::group::{
-    self, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Outcome, Record, Refusal, Topics, partition_of,
+    self, AnyCommand, AnyOutcome, AnyRecord, AnyReply, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Topics,
+    partition_of, share,
 };
 use crate::meta::{self, Image, NewTopic, ResourceType};
 use crate::record::{Codec, Marker, RecordError};
@@ -28,7 +29,7 @@ pub type GroupResult = Result<group::Reply, ErrorCode>;
 
 impl Shard for group::Shard {
     const TOPIC: &'static str = OFFSETS_TOPIC;
-    type Reply = group::Reply;
+    type Reply = AnyReply;
 
     fn codec(settings: &BrokerSettings) -> Codec {
         Codec::from_id(settings.groups.offsets_topic_codec).unwrap_or_default()
@@ -59,7 +60,7 @@ impl Shard for group::Shard {
         group::Shard::abandon(self)
     }
 
-    fn complete(cx: &mut Cx<'_, '_>, token: Token, result: GroupResult) {
+    fn complete(cx: &mut Cx<'_, '_>, token: Token, result: Result<AnyReply, ErrorCode>) {
         cx.complete_group_command(token, result);
     }
 }
@@ -215,9 +216,11 @@ impl GroupCoordinator {
             Err(code) => return cx.complete(operation, Err(code)),
         };
         let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
-        let token = cx.purgatory.put(Waiting::Group(operation), Some(deadline));
+        let token = cx.purgatory.put(Waiting::Group(map(operation, base_result)), Some(deadline));
         self.write_as(cx, replicas, partition, Some(producer), |shard, group_cx| {
-            shard.commit_transactional(group_cx, token, group, producer.id, commit)
+            let mut outcome = AnyOutcome::default();
+            outcome.add_base(shard.commit_transactional(group_cx, token, group, producer.id, commit));
+            outcome
         });
     }
 
@@ -268,43 +271,44 @@ impl GroupCoordinator {
         command: Command,
         operation: Callback<GroupResult>,
     ) {
+        self.execute(cx, replicas, caller, group, AnyCommand::Base(command), map(operation, base_result));
+    }
+
+    /// As [`GroupCoordinator::submit`], for a share group.
+    pub fn submit_share(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        group: &str,
+        command: share::Command,
+        operation: Callback<share::CommandResult>,
+    ) {
+        self.execute(cx, replicas, None, group, AnyCommand::Share(command), map(operation, share_result));
+    }
+
+    fn execute(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        caller: Option<&Caller>,
+        group: &str,
+        command: AnyCommand,
+        operation: Callback<Result<AnyReply, ErrorCode>>,
+    ) {
         let partition = match self.locate(cx, replicas, group) {
             Ok((partition, _)) => partition,
             Err(code) => return cx.complete(operation, Err(code)),
         };
         // Joins and syncs wait for other members. Other commands wait only for the log, so they get a timeout.
-        let has_timeout = !matches!(command, Command::Join(_) | Command::Sync(_));
+        let has_timeout = !matches!(command, AnyCommand::Base(Command::Join(_) | Command::Sync(_)));
         let deadline = has_timeout.then(|| cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms));
         let token = cx.purgatory.put(Waiting::Group(operation), deadline);
         let state = cx.state;
         self.write(cx, replicas, partition, |shard, group_cx| {
-            let Some(caller) = caller else { return shard.submit(group_cx, token, group, command) };
+            let Some(caller) = caller else { return shard.execute(group_cx, token, group, command) };
             let topics = VisibleTopics { all: group_cx.topics, access: Access::new(state, caller) };
-            shard.submit(&group::Cx { topics: &topics, ..*group_cx }, token, group, command)
+            shard.execute(&group::Cx { topics: &topics, ..*group_cx }, token, group, command)
         });
-    }
-
-    /// Runs `decide` on the shard of a share group. `operation` gets its result once all records it depends on are
-    /// committed.
-    pub fn submit_share<T: Send + 'static>(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        replicas: &mut ReplicaManager,
-        group: &str,
-        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> Result<T, Refusal>,
-        operation: Callback<Result<T, Refusal>>,
-    ) {
-        let partition = match self.locate(cx, replicas, group) {
-            Ok((partition, _)) => partition,
-            Err(code) => return cx.complete(operation, Err(code.into())),
-        };
-        let mut result: Result<T, Refusal> = Err(ErrorCode::NotCoordinator.into());
-        self.write(cx, replicas, partition, |shard, group_cx| {
-            result = decide(shard, group_cx);
-            Outcome::default()
-        });
-        let operation = map(operation, move |committed: GroupResult| committed.map_err(Refusal::from).and(result));
-        self.await_commit(cx, replicas, partition, operation);
     }
 
     /// Submits commands to several groups. `operation` gets all results, in order.
@@ -337,10 +341,10 @@ impl GroupCoordinator {
         }
         let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
         for (part, partition) in fan_out(partitions.len(), operation).zip(partitions) {
-            let token = cx.purgatory.put(Waiting::Group(part), Some(deadline));
-            self.write(cx, replicas, partition, |shard, _| Outcome {
-                replies: vec![(token, group::Reply::Listed(shard.list().collect()))],
-                ..Outcome::default()
+            let token = cx.purgatory.put(Waiting::Group(map(part, base_result)), Some(deadline));
+            self.write(cx, replicas, partition, |shard, _| AnyOutcome {
+                replies: vec![(token, AnyReply::Base(group::Reply::Listed(shard.list().collect())))],
+                ..AnyOutcome::default()
             });
         }
     }
@@ -391,7 +395,7 @@ impl GroupCoordinator {
         id: TopicId,
     ) {
         for partition in self.partitions() {
-            self.write(cx, replicas, partition, |shard, _| shard.forget_topic(topic, id));
+            self.write(cx, replicas, partition, |shard, _| shard.remove_topic(topic, id));
         }
     }
 
@@ -419,8 +423,8 @@ impl GroupCoordinator {
         }
         for partition in self.runtime.take_loaded() {
             self.begin_share_sessions(cx, replicas, partition);
-            self.write(cx, replicas, partition, |shard, group_cx| shard.loaded(group_cx));
-            self.write(cx, replicas, partition, |shard, group_cx| shard.forget_dead(group_cx));
+            self.write(cx, replicas, partition, |shard, group_cx| shard.activate(group_cx));
+            self.write(cx, replicas, partition, |shard, group_cx| shard.remove_deleted_topics(group_cx));
         }
     }
 
@@ -435,11 +439,11 @@ impl GroupCoordinator {
                     self.begin_share_sessions(cx, replicas, partition);
                 }
                 self.write(cx, replicas, partition, |shard, group_cx| {
-                    let mut outcome = Outcome::default();
+                    let mut outcome = AnyOutcome::default();
                     if overdue_ms >= PAUSE_THRESHOLD_MS {
-                        outcome = shard.extend_sessions_after_pause(group_cx);
+                        outcome = shard.extend_sessions(group_cx);
                     }
-                    let timer_outcome = shard.wake(group_cx);
+                    let timer_outcome = shard.run_alarms(group_cx);
                     outcome.records.extend(timer_outcome.records);
                     outcome.replies.extend(timer_outcome.replies);
                     outcome
@@ -451,7 +455,7 @@ impl GroupCoordinator {
             // A clock that was ahead at startup is corrected slowly, and must not expire offsets early.
             let earlier = cx.state.clocks().0;
             self.write(cx, replicas, partition, |shard, group_cx| {
-                shard.expire(&group::Cx { now: earlier, ..*group_cx })
+                shard.remove_expired(&group::Cx { now: earlier, ..*group_cx })
             });
             let next = self.runtime.shards().map(|(other, _)| other).find(|other| *other > partition);
             let interval = cx.settings.groups.offsets_retention_check_interval_ms.max(1);
@@ -471,23 +475,8 @@ impl GroupCoordinator {
     fn begin_share_sessions(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, partition: Partition) {
         let state = cx.state;
         self.write(cx, replicas, partition, |shard, _| {
-            shard.begin_share_sessions(state.now, &|group| state.share_group_settings(group).session_timeout_ms.into());
-            Outcome::default()
+            shard.begin_share_sessions(state.now, &|group| state.share_group_settings(group).session_timeout_ms.into())
         });
-    }
-
-    /// Continues `operation` once the records that a shard has produced so far are committed.
-    fn await_commit(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        replicas: &mut ReplicaManager,
-        partition: Partition,
-        operation: Callback<GroupResult>,
-    ) {
-        let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
-        let token = cx.purgatory.put(Waiting::Group(operation), Some(deadline));
-        let outcome = Outcome { replies: vec![(token, group::Reply::Done)], ..Outcome::default() };
-        self.write(cx, replicas, partition, |_, _| outcome);
     }
 
     fn write(
@@ -495,7 +484,7 @@ impl GroupCoordinator {
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         partition: Partition,
-        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> Outcome,
+        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> AnyOutcome,
     ) {
         self.write_as(cx, replicas, partition, None, decide);
     }
@@ -506,7 +495,7 @@ impl GroupCoordinator {
         replicas: &mut ReplicaManager,
         partition: Partition,
         producer: Option<TxnProducer>,
-        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> Outcome,
+        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> AnyOutcome,
     ) {
         let (state, fresh) = (cx.state, random_uuid(&mut self.seed));
         self.runtime.write_as(cx, replicas, partition, producer, |shard, record_bytes_max| {
@@ -524,10 +513,20 @@ impl GroupCoordinator {
                 self.rebalances += 1;
                 log_rebalance(state, &rebalance);
             }
-            let records = outcome.records.iter().map(Record::encode).chain(shard.take_share_records()).collect();
+            let records = outcome.records.iter().map(AnyRecord::encode).collect();
             Write { records, replies: outcome.replies }
         });
     }
+}
+
+fn base_result(result: Result<AnyReply, ErrorCode>) -> GroupResult {
+    let AnyReply::Base(reply) = result? else { unreachable!("a reply has the type of its command") };
+    Ok(reply)
+}
+
+fn share_result(result: Result<AnyReply, ErrorCode>) -> share::CommandResult {
+    let AnyReply::Share(result) = result? else { unreachable!("a reply has the type of its command") };
+    result
 }
 
 fn log_rebalance(state: &NodeState, rebalance: &group::Rebalance) {

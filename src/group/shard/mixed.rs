@@ -4,7 +4,7 @@ use super::{ConsumerGroup, Group, Shard, classic_group_tombstone, consumer, not_
 use crate::error::ErrorCode;
 use crate::group::classic::State;
 use crate::group::command::{Identity, Join, Joined, Leaver, Reply, Sync};
-use crate::group::{Cx, GroupId, Outcome, Record, Refusal};
+use crate::group::{AnyOutcome, AnyRecord, Cx, GroupId, Outcome, Record, Refusal};
 use std::sync::Arc;
 
 impl Shard {
@@ -16,7 +16,7 @@ impl Shard {
         id: &GroupId,
         mut request: consumer::Heartbeat,
         version: i16,
-        all: &mut Outcome,
+        all: &mut AnyOutcome,
     ) -> Result<Reply, Refusal> {
         consumer::check_heartbeat(cx, version, id, &request)?;
         if request.member_id.is_empty() {
@@ -52,15 +52,17 @@ impl Shard {
         let decision = group.heartbeat(cx, &request)?;
         decision.records.iter().for_each(|record| group.replay(record));
         alarms.extend(decision.alarms);
+        let mut out = Outcome::default();
         if let Some(old) = waiting.pop() {
-            all.records.push(classic_group_tombstone(id));
+            out.records.push(classic_group_tombstone(id));
             let again = ErrorCode::RebalanceInProgress;
             let refuse = |token| (token, Reply::Refused(again.into()));
-            all.replies.extend(old.abandon().into_iter().map(refuse));
+            out.replies.extend(old.abandon().into_iter().map(refuse));
         }
         let records = records.into_iter().chain(decision.records);
-        all.records.extend(records.map(|record| Record::Consumer(Arc::clone(id), record)));
-        self.alarms.extend(alarms.into_iter().map(|(at, alarm)| (at, Arc::clone(id), alarm)));
+        out.records.extend(records.map(|record| Record::Consumer(Arc::clone(id), record)));
+        all.add_base(out);
+        self.set_alarms(id, alarms);
         self.groups.insert(Arc::clone(id), Group::Consumer(Box::new(group)));
         self.note_rebalance(id);
         Ok(Reply::Consuming(Box::new(decision.reply.reply)))
@@ -72,13 +74,13 @@ impl Shard {
         cx: &Cx<'_>,
         id: &GroupId,
         decision: consumer::Decision<A>,
-        all: &mut Outcome,
+        all: &mut AnyOutcome,
     ) -> A {
         let records = decision.records.into_iter().map(|record| Record::Consumer(Arc::clone(id), record));
         let out = Outcome { records: records.collect(), replies: Vec::new(), alarms: decision.alarms };
         self.apply_outcome(id, out, all);
         if let Some(mut group) = decision.reply.becomes {
-            all.records.push(group.record());
+            all.records.push(AnyRecord::Base(group.record()));
             let mut out = Outcome::default();
             group.loaded(cx, &mut out);
             self.groups.insert(Arc::clone(id), Group::Classic(group));
@@ -88,7 +90,7 @@ impl Shard {
     }
 
     /// JoinGroup to a consumer group.
-    pub(super) fn join_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Join, all: &mut Outcome) -> Reply {
+    pub(super) fn join_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Join, all: &mut AnyOutcome) -> Reply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
@@ -99,7 +101,7 @@ impl Shard {
     }
 
     /// SyncGroup to a consumer group.
-    pub(super) fn sync_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Sync, all: &mut Outcome) -> Reply {
+    pub(super) fn sync_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Sync, all: &mut AnyOutcome) -> Reply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
@@ -110,7 +112,7 @@ impl Shard {
     }
 
     /// Classic protocol Heartbeat to a consumer group.
-    pub(super) fn heartbeat_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, who: Identity, all: &mut Outcome) -> Reply {
+    pub(super) fn heartbeat_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, who: Identity, all: &mut AnyOutcome) -> Reply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
@@ -121,7 +123,7 @@ impl Shard {
     }
 
     /// LeaveGroup to a consumer group.
-    pub(super) fn leave_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, leavers: &[Leaver], all: &mut Outcome) -> Reply {
+    pub(super) fn leave_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, leavers: &[Leaver], all: &mut AnyOutcome) -> Reply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };

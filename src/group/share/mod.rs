@@ -6,12 +6,14 @@
 //! An operation first validates its request, then applies its records at once and adds them to the group's
 //! [`Outcome`]. As for every group, the caller replies only after they are committed.
 //!
+//! - `command`: commands and replies.
 //! - `heartbeat`: joining, leaving, sessions and the target assignment.
 //! - `assign`: the assignor.
 //! - `partitions`: initializing and deleting the state of share-partitions.
 //! - `record`: keys and values of the log.
 
 mod assign;
+mod command;
 mod heartbeat;
 mod partitions;
 mod record;
@@ -20,6 +22,7 @@ mod record;
 mod tests;
 
 pub use assign::ASSIGNOR_NAME;
+pub use command::{Command, CommandResult, Reply};
 pub use heartbeat::{Heartbeat, HeartbeatReply, Settings, check_heartbeat};
 pub use partitions::Initialization;
 pub use record::Record;

@@ -43,10 +43,6 @@ pub(super) struct Attempt {
 }
 
 impl ShareGroup {
-    pub fn initialized(&self) -> &Partitions {
-        &self.state.initialized
-    }
-
     /// Begins to set start offsets. The new group epoch fences leaders that still cache the old state.
     ///
     /// # Errors

@@ -3,7 +3,9 @@
 use super::*;
 use crate::config::BrokerSettings;
 use crate::group::command::{Commit, Identity, Join, Joined};
-use crate::group::{Command, NO_OVERRIDES, Reply, Shard, Topics, consumer, replay_batches};
+use crate::group::{
+    self, AnyCommand, AnyOutcome, AnyRecord, AnyReply, NO_OVERRIDES, Shard, Topics, consumer, replay_batches,
+};
 use crate::record::{Builder, Codec};
 use crate::types::Uuid;
 use std::collections::BTreeSet;
@@ -63,7 +65,8 @@ impl Coordinator {
         c
     }
 
-    fn run<R>(&mut self, operation: impl FnOnce(&mut Shard, &Cx<'_>) -> R) -> R {
+    /// Appends the records of an operation to the log, and returns its reply.
+    fn run(&mut self, operation: impl FnOnce(&mut Shard, &Cx<'_>) -> AnyOutcome) -> Option<AnyReply> {
         let cx = Cx {
             now: self.now,
             written_at: self.now,
@@ -73,21 +76,32 @@ impl Coordinator {
             fresh: Uuid([7; 16]),
             record_bytes_max: 1_000,
         };
-        let result = operation(&mut self.shard, &cx);
-        self.log.extend(self.shard.take_share_records());
-        result
+        let mut outcome = operation(&mut self.shard, &cx);
+        self.log.extend(outcome.records.iter().map(AnyRecord::encode));
+        outcome.replies.pop().map(|(_, reply)| reply)
     }
 
-    fn group<R>(
-        &mut self,
-        operation: impl FnOnce(&mut ShareGroup, &Cx<'_>) -> Result<R, Refusal>,
-    ) -> Result<R, ErrorCode> {
-        self.run(|shard, cx| shard.with_share_group("g", |group| operation(group, cx))).map_err(|error| error.code)
+    fn execute(&mut self, command: Command) -> Result<Reply, ErrorCode> {
+        let reply = self.run(|shard, cx| shard.execute(cx, 1, "g", AnyCommand::Share(command)));
+        let Some(AnyReply::Share(result)) = reply else { panic!("no share reply") };
+        result.map_err(|error| error.code)
+    }
+
+    fn describe(&mut self) -> Description {
+        let Ok(Reply::Described(description)) = self.execute(Command::Describe) else { panic!("no description") };
+        description
+    }
+
+    fn partitions(&mut self, command: Command) -> Result<Partitions, ErrorCode> {
+        let Reply::Partitions(partitions) = self.execute(command)? else { panic!("no partitions") };
+        Ok(partitions)
     }
 
     fn send(&mut self, request: &Heartbeat) -> Result<HeartbeatReply, ErrorCode> {
         check_heartbeat("g", request).map_err(|error| error.code)?;
-        self.run(|shard, cx| shard.share_heartbeat(cx, &SETTINGS, "g", request)).map_err(|error| error.code)
+        let command = Command::Heartbeat(Box::new(request.clone()), SETTINGS);
+        let Reply::Heartbeat(reply) = self.execute(command)? else { panic!("no heartbeat reply") };
+        Ok(reply)
     }
 
     fn heartbeat(&mut self, member: &str, member_epoch: Epoch) -> Result<HeartbeatReply, ErrorCode> {
@@ -103,25 +117,28 @@ impl Coordinator {
 
     fn answer(&mut self, initialization: &Initialization, code: ErrorCode) -> Result<(), ErrorCode> {
         let results: Vec<_> = initialization.start_offsets.keys().map(|key| (*key, code)).collect();
-        self.group(|group, cx| group.end_initialization(cx.now, initialization.state_epoch, &results))
+        self.execute(Command::EndInitialization(initialization.state_epoch, results)).map(drop)
     }
 
     fn alter(&mut self) -> Result<Initialization, ErrorCode> {
-        let offsets = BTreeMap::from([((T, 0), 40)]);
-        self.run(|shard, cx| shard.alter_share_offsets(cx, "g", offsets)).map_err(|error| error.code)
+        let command = Command::AlterOffsets(BTreeMap::from([((T, 0), 40)]));
+        let Reply::Initialize(initialization) = self.execute(command)? else { panic!("no initialization") };
+        Ok(initialization)
     }
 
-    fn submit(&mut self, command: Command) -> Reply {
-        self.run(|shard, cx| shard.submit(cx, 1, "g", command)).replies.remove(0).1
+    fn submit(&mut self, command: group::Command) -> group::Reply {
+        let reply = self.run(|shard, cx| shard.execute(cx, 1, "g", AnyCommand::Base(command)));
+        let Some(AnyReply::Base(reply)) = reply else { panic!("no base reply") };
+        reply
     }
 
-    fn refusal(&mut self, command: Command) -> Option<ErrorCode> {
-        if let Reply::Refused(refusal) = self.submit(command) { Some(refusal.code) } else { None }
+    fn refusal(&mut self, command: group::Command) -> Option<ErrorCode> {
+        if let group::Reply::Refused(refusal) = self.submit(command) { Some(refusal.code) } else { None }
     }
 
     fn advance(&mut self, ms: Millis) {
         self.now += ms;
-        self.run(|shard, cx| shard.wake(cx));
+        self.run(|shard, cx| shard.run_alarms(cx));
     }
 
     fn states(&self) -> Vec<&'static str> {
@@ -171,9 +188,9 @@ fn added_partitions_are_initialized_and_deleted_topics_forgotten() {
     assert_eq!(c.assignment("a", 2), (3, Some(vec![0, 1, 2])));
 
     c.topic = OneTopic(0);
-    c.run(|shard, _| shard.forget_topic("t", T));
+    c.run(|shard, _| shard.remove_topic("t", T));
     assert_eq!(c.assignment("a", 3), (3, Some(vec![])));
-    assert_eq!(c.group(|group, _| Ok(group.initialized().len())), Ok(0));
+    assert_eq!(c.partitions(Command::ListPartitions), Ok(Partitions::new()));
 }
 
 #[test]
@@ -182,7 +199,7 @@ fn only_partitions_that_are_added_to_a_known_topic_start_at_0_also_after_a_crash
     let offsets = |initialization: Initialization| initialization.start_offsets.into_values().collect::<Vec<_>>();
     let mut c = Coordinator::new(2);
     let first = join(&mut c);
-    c.group(|group, cx| group.end_initialization(cx.now, first.state_epoch, &[((T, 0), ErrorCode::None)])).unwrap();
+    c.execute(Command::EndInitialization(first.state_epoch, vec![((T, 0), ErrorCode::None)])).unwrap();
     c.topic = OneTopic(3);
     for _ in 0..2 {
         c.restart();
@@ -191,7 +208,7 @@ fn only_partitions_that_are_added_to_a_known_topic_start_at_0_also_after_a_crash
 
     // A topic that is created again is new to the group.
     c.topic = OneTopic(0);
-    c.run(|shard, _| shard.forget_topic("t", T));
+    c.run(|shard, _| shard.remove_topic("t", T));
     c.topic = OneTopic(4);
     assert_eq!(offsets(join(&mut c)), [-1; 4]);
 }
@@ -257,10 +274,10 @@ fn heartbeats_are_validated_and_fenced() {
 #[test]
 fn members_survive_a_restart_and_time_out_but_the_group_does_not_expire() {
     let mut c = Coordinator::stable();
-    let before = c.group(|group, _| Ok(group.describe()));
+    let before = c.describe();
     c.advance(40_000);
     c.restart();
-    assert_eq!(c.group(|group, _| Ok(group.describe())), before);
+    assert_eq!(c.describe(), before);
     c.advance(44_999);
     assert_eq!(c.assignment("a", 2), (2, None));
     c.advance(44_999);
@@ -270,15 +287,16 @@ fn members_survive_a_restart_and_time_out_but_the_group_does_not_expire() {
     assert_eq!((rebalance.protocol, rebalance.generation, rebalance.cause.reason), ("share", 3, "a member timed out"));
 
     c.advance(365 * 86_400_000);
-    c.run(|shard, cx| shard.expire(cx));
+    c.run(|shard, cx| shard.remove_expired(cx));
     c.restart();
     assert_eq!(c.states(), ["Empty"]);
 }
 
 #[test]
 fn group_types_have_one_namespace() {
-    let commit =
-        || Command::Commit(Commit { who: Identity { generation: -1, ..Default::default() }, ..Default::default() });
+    let commit = || {
+        group::Command::Commit(Commit { who: Identity { generation: -1, ..Default::default() }, ..Default::default() })
+    };
     let join = consumer::Heartbeat {
         member_id: "m".to_owned(),
         rebalance_timeout_ms: 1,
@@ -286,16 +304,21 @@ fn group_types_have_one_namespace() {
         owned: Some(Partitions::new()),
         ..Default::default()
     };
-    let consume = Command::Consume(Box::new(join), 1);
+    let consume = group::Command::Consume(Box::new(join), 1);
     let mut c = Coordinator::stable();
-    let offset_delete = Command::DeleteOffsets(Vec::new());
-    for command in [commit(), consume.clone(), offset_delete, Command::Describe, Command::DescribeConsumer] {
+    let offset_delete = group::Command::DeleteOffsets(Vec::new());
+    for command in
+        [commit(), consume.clone(), offset_delete, group::Command::Describe, group::Command::DescribeConsumer]
+    {
         assert_eq!(c.refusal(command), Some(ErrorCode::GroupIdNotFound));
     }
-    for command in [Command::Heartbeat(Identity::default()), Command::Leave(Vec::new())] {
+    for command in [group::Command::Heartbeat(Identity::default()), group::Command::Leave(Vec::new())] {
         assert_eq!(c.refusal(command), Some(ErrorCode::UnknownMemberId));
     }
-    assert_eq!(c.submit(Command::Join(Join::default())), Joined::refused(ErrorCode::InconsistentGroupProtocol, ""));
+    assert_eq!(
+        c.submit(group::Command::Join(Join::default())),
+        Joined::refused(ErrorCode::InconsistentGroupProtocol, "")
+    );
     assert_eq!(c.shard.list().map(|group| group.kind).collect::<Vec<_>>(), ["share"]);
 
     let mut c = Coordinator::new(2);
@@ -324,15 +347,10 @@ fn altering_offsets_needs_an_empty_group_and_raises_the_state_epoch() {
 #[test]
 fn a_group_is_deleted_only_after_its_state() {
     let mut c = Coordinator::stable();
-    let begin = |c: &mut Coordinator| c.group(|group, cx| group.begin_deletion(cx, None));
-    let end = |c: &mut Coordinator, deleted: BTreeSet<TopicId>| {
-        c.group(|group, _| {
-            group.end_deletion(&deleted);
-            Ok(())
-        })
-    };
+    let begin = |c: &mut Coordinator| c.partitions(Command::BeginDeletion(None));
+    let end = |c: &mut Coordinator, deleted: BTreeSet<TopicId>| c.execute(Command::EndDeletion(deleted));
     assert_eq!(begin(&mut c), Err(ErrorCode::NonEmptyGroup));
-    assert_eq!(c.refusal(Command::Delete), Some(ErrorCode::NonEmptyGroup));
+    assert_eq!(c.refusal(group::Command::Delete), Some(ErrorCode::NonEmptyGroup));
     c.heartbeat("a", -1).unwrap();
     let all = Partitions::from([(T, BTreeSet::from([0, 1]))]);
     assert_eq!(begin(&mut c), Ok(all.clone()));
@@ -344,14 +362,23 @@ fn a_group_is_deleted_only_after_its_state() {
     assert_eq!(c.alter().err(), Some(ErrorCode::CoordinatorLoadInProgress));
 
     end(&mut c, BTreeSet::new()).unwrap();
-    assert_eq!(c.refusal(Command::Delete), Some(ErrorCode::CoordinatorLoadInProgress));
+    assert_eq!(c.refusal(group::Command::Delete), Some(ErrorCode::CoordinatorLoadInProgress));
     assert_eq!(begin(&mut c), Ok(all));
     end(&mut c, BTreeSet::from([T])).unwrap();
-    assert_eq!(c.submit(Command::Delete), Reply::Done);
+    assert_eq!(c.submit(group::Command::Delete), group::Reply::Done);
     let compacted: BTreeMap<_, _> = c.log.iter().cloned().collect();
     assert!(compacted.values().all(Option::is_none));
     c.restart();
     assert!(c.states().is_empty());
+}
+
+#[test]
+fn an_alarm_returns_its_share_records_in_its_own_outcome() {
+    let mut c = Coordinator::stable();
+    c.log.clear();
+    c.advance(SETTINGS.session_timeout_ms);
+    let types: Vec<_> = c.log.iter().map(|(key, value)| (key[1], value.is_some())).collect();
+    assert_eq!(types, [(14, false), (13, false), (10, false), (11, true)], "the member's tombstones and a new epoch");
 }
 
 #[test]
