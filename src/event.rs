@@ -3,8 +3,10 @@
 //! Events are addressed by connection or by log. Record bytes are borrowed from their request frame, so an effect lives
 //! only for the event loop pass that processed its input.
 
+mod close;
 mod zookeeper;
 
+pub use close::CloseKind;
 pub use zookeeper::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 
 use crate::error::ErrorCode;

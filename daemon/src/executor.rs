@@ -20,7 +20,7 @@ use crate::runtime::timers::{Timer, Timers};
 use crate::tls::Contexts;
 use crate::zookeeper::ZooKeeper;
 use kq::config::BrokerSettings;
-use kq::event::{Effect, Input, Level};
+use kq::event::{CloseKind, Effect, Input, Level};
 use kq::log::DiskFile;
 use kq::node::Node;
 use kq::storage::{JobResult, LogManager, Pass};
@@ -377,17 +377,13 @@ impl EffectExecutor {
     }
 }
 
-/// Logs why the core has closed a connection. The effect has no level, so the reason determines it.
+/// Logs why the core has closed a connection.
 fn log_close(link: Option<&ClientConnection>, reason: &str) {
-    // A planned change of a leader or the controller causes these, and the client then reconnects.
-    let is_routine =
-        ["produce with acks=0 failed", "forwarded request timed out"].iter().any(|start| reason.starts_with(start));
-    let (limit, level) = if is_routine {
-        (&ROUTINE_CLOSES, Level::Info)
-    } else if reason.starts_with("SASL authentication") {
-        (&FAILED_LOGINS, Level::Warn)
-    } else {
-        (&INVALID_REQUESTS, Level::Warn)
+    let (limit, level) = match CloseKind::of(reason) {
+        // A planned change of a leader or the controller causes these, and the client then reconnects.
+        Some(CloseKind::FailedProduce | CloseKind::ForwardingTimeout) => (&ROUTINE_CLOSES, Level::Info),
+        Some(CloseKind::FailedLogin) => (&FAILED_LOGINS, Level::Warn),
+        _ => (&INVALID_REQUESTS, Level::Warn),
     };
     // The client may have disconnected while its request was waiting.
     let message = link.map_or_else(|| format!("closed a connection: {reason}"), |link| link.close_message(reason));

@@ -17,7 +17,7 @@ use crate::broker::{
 };
 use crate::broker::{PartitionStatus, report_errors, wait_ms};
 use crate::error::ErrorCode;
-use crate::event::Effect;
+use crate::event::{CloseKind, Effect};
 use crate::message;
 use crate::record::batch::{self};
 use crate::types::{LogId, Offset, Uuid};
@@ -256,7 +256,7 @@ fn finish_without_ack(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec
     match parts.map(|part| part.error_code).find(|code| *code != 0) {
         Some(code) => {
             report_errors(Produce::NAME, code, 1, out);
-            let reason = format!("produce with acks=0 failed: {}", ErrorCode::from_code(code));
+            let reason = format!("{}: {}", CloseKind::FailedProduce, ErrorCode::from_code(code));
             out.push(Effect::Close { conn: to.conn, reason });
         }
         None => out.push(Effect::Reply { conn: to.conn, slot: to.slot, chunks: Vec::new(), throttle_ms: 0 }),

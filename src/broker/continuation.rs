@@ -8,7 +8,7 @@ use super::share::{Attempt, CallResult, SharePartitionCall};
 use super::txn::MarkerDelivery;
 use super::{Broker, cx};
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level, QueryResult};
+use crate::event::{CloseKind, Effect, Level, QueryResult};
 use crate::meta::Reply;
 use crate::replica::IsrChange;
 use crate::share::{ShareError, StateResult};
@@ -99,8 +99,9 @@ impl Delayed<Option<Reply>> for ControllerCall {
             ControllerCall::DeadLetterTopic(job) => broker.dead_letters.on_topic_created(cx, replicas, job, reply),
             ControllerCall::Local(request) => cluster.channel.on_local_reply(cx, *request, reply),
             ControllerCall::Forwarded(conn) => {
-                let reason = "forwarded request timed out: there is no active controller, or it is changing";
-                cx.out.push(Effect::Close { conn, reason: reason.to_owned() });
+                let reason =
+                    format!("{}: there is no active controller, or it is changing", CloseKind::ForwardingTimeout);
+                cx.out.push(Effect::Close { conn, reason });
             }
             ControllerCall::Notification => {}
         }

@@ -6,6 +6,7 @@ mod cluster_id;
 pub(crate) mod controller;
 pub mod directory;
 pub mod feature;
+mod first_use;
 mod image;
 pub(crate) mod local_log;
 pub mod quorum;
@@ -26,6 +27,7 @@ pub use image::{BrokerImage, Image, Overrides, PartitionImage, ResourceType, Top
 pub use security::{InitialCredential, SCRAM_MECHANISMS, SecurityChange, has_secret_value};
 
 pub(crate) use controller::security::SECURITY_CHANGES_MAX;
+pub(crate) use first_use::FirstUse;
 pub(crate) use security::SCRAM_USER_BYTES_MAX;
 
 /// The topic name used for the metadata log's directory, as in Kafka.

@@ -3,7 +3,7 @@
 use super::Quoted;
 use crate::broker::NodeState;
 use crate::config::security::{Mechanism, SaslSettings};
-use crate::event::{Effect, Peer};
+use crate::event::{CloseKind, Effect, Peer};
 use crate::security::principal::Principal;
 use crate::security::sasl::scram::ScramCredential;
 use crate::security::sasl::{Entropy, Failure, Server, Step, TokenValidator, Users, ValidToken};
@@ -277,7 +277,8 @@ impl Sessions {
         let Attempt { state, conn, .. } = attempt;
         let at = state.now.saturating_add(state.settings.security.failed_authentication_delay_ms.max(0));
         let reason = format!(
-            "SASL authentication failed on listener {} (see the failed_login entries of the audit log)",
+            "{} on listener {} (see the failed_login entries of the audit log)",
+            CloseKind::FailedLogin,
             attempt.listener_name()
         );
         response.push(Effect::Close { conn, reason });

@@ -10,7 +10,7 @@ use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::event::{Level, QueryResult};
 use crate::group::{Loaded, partition_of};
-use crate::meta::{self, FeatureUpdate, Image, LevelChange, NewTopic, feature};
+use crate::meta::{self, FirstUse, Image, NewTopic, feature};
 use crate::record::{self, Codec, RecordError};
 use crate::share::state::{self, coordinator_key, record::Record};
 use crate::share::{SHARE_STATE_TOPIC, ShareError, SharePartitionKey, StateCommand, StateResult};
@@ -163,11 +163,7 @@ impl ShareCoordinator {
             Some(..=0) => cx.complete(operation, Err(disabled())),
             Some(_) => finish_preparing(cx, needs_topic, operation),
             None => {
-                // An unrecorded feature counts as being at its highest level, so a downgrade to that level records it.
-                // Unlike an upgrade, it is refused if an operator has set level 0 in the meantime.
-                let (name, level) = (feature::SHARE.name.to_owned(), feature::SHARE.max);
-                let updates = vec![FeatureUpdate { name, level, change: LevelChange::Down }];
-                let command = meta::Command::UpdateFeatures { updates, dry_run: meta::DryRun::No };
+                let command = FirstUse::command(feature::SHARE);
                 cx.ask_controller(command, ControllerCall::EnableShareGroups { needs_topic, operation });
             }
         }
@@ -180,22 +176,15 @@ impl ShareCoordinator {
         needs_topic: bool,
         operation: Callback<Prepared>,
     ) {
-        let refusal = match reply {
-            Some(meta::Reply::Features(results)) => match results.into_iter().find_map(|(_, result)| result.err()) {
-                None => return finish_preparing(cx, needs_topic, operation),
-                refusal => refusal,
-            },
-            Some(meta::Reply::Refused(refusal)) => Some(refusal),
-            _ => None,
-        };
-        let error = match refusal.filter(|refusal| refusal.code == ErrorCode::InvalidUpdateVersion) {
-            None => ErrorCode::CoordinatorNotAvailable.into(),
-            Some(refusal) if refusal.message.contains("downgrade") => disabled(),
-            Some(refusal) => {
-                let reason = format!("are unavailable until every node is upgraded: {}", refusal.message);
-                if self.logged_refusal.as_ref() != Some(&refusal.message) {
+        let error = match FirstUse::from_reply(reply) {
+            FirstUse::Recorded => return finish_preparing(cx, needs_topic, operation),
+            FirstUse::Failed => ErrorCode::CoordinatorNotAvailable.into(),
+            FirstUse::LowerLevelSet => disabled(),
+            FirstUse::Unsupported(message) => {
+                let reason = format!("are unavailable until every node is upgraded: {message}");
+                if self.logged_refusal.as_ref() != Some(&message) {
                     cx.log(Level::Warn, format!("share groups {reason}"));
-                    self.logged_refusal = Some(refusal.message);
+                    self.logged_refusal = Some(message);
                 }
                 ShareError::new(ErrorCode::UnsupportedVersion, format!("Share groups {reason}"))
             }

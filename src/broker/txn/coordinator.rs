@@ -12,7 +12,7 @@ use crate::error::ErrorCode;
 use crate::event::{Level, QueryResult};
 use crate::flaw::Flaw;
 use crate::group::{Loaded, partition_of};
-use crate::meta::{self, FeatureUpdate, Image, LevelChange, NewTopic, PRODUCER_ID_BLOCK, feature};
+use crate::meta::{self, FirstUse, Image, NewTopic, PRODUCER_ID_BLOCK, feature};
 use crate::record::{self, Codec, RecordError};
 use crate::txn::{self, AddPartitions, Command, Description, Markers, Outcome, STATE_TOPIC};
 use crate::types::{Epoch, LogId, Millis, NodeId, Partition, ProducerId};
@@ -140,32 +140,18 @@ impl TxnCoordinator {
         if cx.image.feature_level(feature::TRANSACTION.name).is_some() {
             return TxnCoordinator::ensure_topic(cx, operation);
         }
-        let (name, level) = (feature::TRANSACTION.name.to_owned(), feature::TRANSACTION.max);
-        // An unrecorded feature counts as being at its highest level, so a downgrade to that level records it. Unlike
-        // an upgrade, it is refused if an operator has set a lower level that this broker's image does not show yet.
-        let updates = vec![FeatureUpdate { name, level, change: LevelChange::Down }];
-        let command = meta::Command::UpdateFeatures { updates, dry_run: meta::DryRun::No };
-        cx.ask_controller(command, ControllerCall::EnableTransactions(operation));
+        cx.ask_controller(FirstUse::command(feature::TRANSACTION), ControllerCall::EnableTransactions(operation));
     }
 
     pub fn on_enabled(&mut self, cx: &mut Cx<'_, '_>, reply: Option<meta::Reply>, operation: Callback<()>) {
-        let refusal = match reply {
-            Some(meta::Reply::Features(results)) => match results.into_iter().find_map(|(_, result)| result.err()) {
-                None => return TxnCoordinator::ensure_topic(cx, operation),
-                refusal => refusal,
-            },
-            Some(meta::Reply::Refused(refusal)) => Some(refusal),
-            _ => None,
-        };
-        // A refused downgrade means that a level is already recorded, and the client's next attempt finds it.
-        if let Some(refusal) = refusal
-            && refusal.code == ErrorCode::InvalidUpdateVersion
-            && !refusal.message.contains("downgrade")
-            && self.logged_refusal.as_ref() != Some(&refusal.message)
-        {
-            let message = format!("transactions are unavailable until every node is upgraded: {}", refusal.message);
-            cx.log(Level::Warn, message);
-            self.logged_refusal = Some(refusal.message);
+        match FirstUse::from_reply(reply) {
+            FirstUse::Recorded => return TxnCoordinator::ensure_topic(cx, operation),
+            FirstUse::Unsupported(message) if self.logged_refusal.as_ref() != Some(&message) => {
+                cx.log(Level::Warn, format!("transactions are unavailable until every node is upgraded: {message}"));
+                self.logged_refusal = Some(message);
+            }
+            // If a lower level is set, the client's next attempt finds it.
+            FirstUse::Unsupported(_) | FirstUse::LowerLevelSet | FirstUse::Failed => {}
         }
         cx.complete(operation, ());
     }

@@ -4,6 +4,7 @@ use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
 use crate::error::ErrorCode;
 use crate::meta::feature::{Feature, SHARE, TRANSACTION, unsupported_reason};
+use crate::meta::first_use::NOT_A_DOWNGRADE;
 use crate::meta::record::Record;
 
 impl Controller {
@@ -71,7 +72,7 @@ impl Controller {
             LevelChange::Up if *level < now => Err("Can't downgrade the version of this feature without setting the \
                                                     upgrade type to either safe or unsafe downgrade."
                 .to_owned()),
-            LevelChange::Down if *level > now => Err("Can't downgrade to a newer version.".to_owned()),
+            LevelChange::Down if *level > now => Err(NOT_A_DOWNGRADE.to_owned()),
             _ => Ok(()),
         }
     }
