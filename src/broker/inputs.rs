@@ -7,6 +7,122 @@ use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Effect, Input, PeerChannel};
 use crate::types::{ConnId, Millis, NodeId};
 
+/// Defines `Broker::deadline` and `Broker::tick` from one table, as straight-line code.
+///
+/// A row is `deadline => tick;`. Ticks run in order after every step, whether or not they are due. Events are routed
+/// before each stage, and the rows of a `stage(cx)` share one context.
+macro_rules! timers {
+    (
+        $broker:ident, $out:ident;
+        $($(return_unless($condition:expr);)? stage $(($cx:ident))? { $($deadline:expr $(=> $tick:expr)?;)* })*
+    ) => {
+        impl Broker {
+            /// The time of the next timer.
+            pub(crate) fn deadline(&self) -> Option<Millis> {
+                let $broker = self;
+                let mut next = None;
+                $($(next = earlier(next, $deadline);)*)*
+                next
+            }
+
+            /// Runs due timers and the work that follows every step.
+            pub(crate) fn tick(&mut self, $out: &mut Vec<Effect<'_>>) {
+                let $broker = self;
+                $(
+                    $broker.route($out);
+                    $(if !$condition {
+                        return;
+                    })?
+                    $(let $cx = cx!($broker, $out);)?
+                    $($($tick;)?)*
+                )*
+            }
+        }
+    };
+}
+
+// The order of the rows is the order of their effects, on which the simulator's recorded seeds depend. A row with
+// `None` has no deadline of its own: it sends what the step has queued, or its component has another row.
+timers! {
+    broker, out;
+    stage {
+        broker.purgatory.deadline() => broker.expire_due(out);
+        broker.security.sessions.deadline() => broker.security.sessions.tick(broker.state.now, out);
+        // The node flushes these two at the end of the step, after the last entry.
+        broker.state.audit.borrow().deadline();
+        broker.state.changes.borrow().deadline();
+    }
+    stage(cx) {
+        broker.replicas.deadline() => broker.replicas.tick(cx);
+        broker.groups.deadline() => broker.groups.tick(cx, &mut broker.replicas);
+        broker.end_offset_waiters.deadline(&broker.end_offsets)
+            => broker.end_offset_waiters.tick(cx, &broker.end_offsets);
+        broker.txns.deadline() => broker.txns.tick(cx, &mut broker.replicas, &mut broker.txn_peers);
+        broker.share_partitions.deadline() => broker.share_partitions.tick(cx, &mut broker.replicas);
+        broker.share_coordinator.deadline() => broker.share_coordinator.tick(cx, &mut broker.replicas);
+        broker.persister.deadline() => broker.persister.tick(cx, &mut broker.share_coordinator, &mut broker.replicas);
+        broker.cluster.lifecycle.deadline(broker.state.settings.cluster.roles.broker) => {
+            let view = NodeView { replicas: &broker.replicas, metadata: &broker.metadata };
+            broker.cluster.lifecycle.poll_lifecycle(cx, view);
+        };
+    }
+    stage(cx) {
+        None => broker.replicas.send_dir_assignments(cx);
+        broker.metadata.deadline() => broker.metadata.tick_quorum(cx);
+    }
+    return_unless(broker.state.settings.cluster.is_cluster());
+    stage {
+        broker.cluster.channel.deadline(broker.state.settings.cluster.controller_socket_timeout_ms.max(1)) => {
+            let stalled = broker.cluster.channel.poll_controller_requests(cx!(broker, out));
+            broker.reset_channels(stalled, PeerChannel::Control, out);
+            broker.run_local_commands(out);
+        };
+    }
+    stage(cx) {
+        None => broker.cluster.channel.release_delayed_replies(cx);
+        None => broker.replicas.send_proposals(cx);
+        None => broker.replicas.send_resignations(cx);
+        None => broker.cluster.peers.poll_peers(cx);
+    }
+    stage {
+        broker.fetch.fetcher.deadline(broker.fetch_timeout_ms()) => {
+            broker.fetch.fetcher.schedule_changed_followers(cx!(broker, out), &broker.replicas);
+            let stalled = broker.fetch.fetcher.timed_out(broker.state.now, broker.fetch_timeout_ms());
+            broker.reset_channels(stalled, PeerChannel::Fetch, out);
+        };
+        broker.dead_letters.deadline() => {
+            let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
+            let stalled = broker.dead_letters.stalled(cx!(broker, out), has_address);
+            broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
+        };
+        broker.end_offsets.next_destination().map(|_| broker.state.now) => {
+            let stalled = broker.end_offsets.timed_out(broker.state.now);
+            broker.reset_channels(stalled, PeerChannel::Markers, out);
+        };
+        broker.txn_peers.deadline() => {
+            let has_address = |node, channel| broker.cluster.peers.has_address(node, channel);
+            let stalled = broker.txn_peers.stalled(cx!(broker, out), has_address);
+            for (node, channel) in stalled {
+                broker.reset_channel(node, channel, out);
+            }
+        };
+        None => {
+            let cx = cx!(broker, out);
+            let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::Share);
+            let stalled = broker.persister.peers().stalled(cx, has_address);
+            broker.reset_channels(stalled, PeerChannel::Share, out);
+        };
+    }
+}
+
+#[inline]
+fn earlier(a: Option<Millis>, b: Option<Millis>) -> Option<Millis> {
+    match (a, b) {
+        (Some(a), Some(b)) => Some(a.min(b)),
+        _ => a.or(b),
+    }
+}
+
 impl Broker {
     /// Starts the broker by opening the metadata log, which drives the rest of startup.
     pub(crate) fn begin(&mut self, out: &mut Vec<Effect<'_>>) {
@@ -82,94 +198,24 @@ impl Broker {
         self.on_channel_closed(node, channel, reason, out);
     }
 
-    /// The time of the next timer.
-    pub(crate) fn deadline(&self) -> Option<Millis> {
-        let settings = &self.state.settings.cluster;
-        [
-            self.purgatory.deadline(),
-            self.replicas.deadline(),
-            self.groups.deadline(),
-            self.txns.deadline(),
-            self.txn_peers.deadline(),
-            self.share_coordinator.deadline(),
-            self.share_partitions.deadline(),
-            self.persister.deadline(),
-            self.dead_letters.deadline(),
-            self.metadata.deadline(),
-            self.security.sessions.deadline(),
-            self.state.audit.borrow().deadline(),
-            self.state.changes.borrow().deadline(),
-            self.end_offsets.next_destination().map(|_| self.state.now),
-            self.end_offset_waiters.deadline(&self.end_offsets),
-            self.cluster.lifecycle.deadline(settings.roles.broker),
-            self.cluster.channel.deadline(settings.controller_socket_timeout_ms.max(1)),
-            self.fetch.fetcher.deadline(settings.replica.socket_timeout_ms.max(1)),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+    fn fetch_timeout_ms(&self) -> Millis {
+        self.state.settings.cluster.replica.socket_timeout_ms.max(1)
     }
 
-    /// Runs due timers and the work that follows every step.
-    pub(crate) fn tick(&mut self, out: &mut Vec<Effect<'_>>) {
-        self.route(out);
-        while let Some((token, waiting)) = self.purgatory.take_due(self.state.now) {
-            self.expire(token, waiting, out);
-        }
-        self.security.sessions.tick(self.state.now, out);
-        let cx = cx!(self, out);
-        self.replicas.tick(cx);
-        self.groups.tick(cx, &mut self.replicas);
-        self.end_offset_waiters.tick(cx, &self.end_offsets);
-        self.txns.tick(cx, &mut self.replicas, &mut self.txn_peers);
-        self.share_partitions.tick(cx, &mut self.replicas);
-        self.share_coordinator.tick(cx, &mut self.replicas);
-        self.persister.tick(cx, &mut self.share_coordinator, &mut self.replicas);
-        self.cluster.lifecycle.poll_lifecycle(cx, NodeView { replicas: &self.replicas, metadata: &self.metadata });
-        self.route(out);
-        let cx = cx!(self, out);
-        self.replicas.send_dir_assignments(cx);
-        self.metadata.tick_quorum(cx);
-        self.route(out);
-        if self.state.settings.cluster.is_cluster() {
-            self.poll_cluster(out);
-        }
-    }
-
-    fn poll_cluster(&mut self, out: &mut Vec<Effect<'_>>) {
-        if let Some(node) = self.cluster.channel.poll_controller_requests(cx!(self, out)) {
-            self.reset_channel(node, PeerChannel::Control, out);
-        }
-        self.run_local_commands(out);
-        self.route(out);
-        let cx = cx!(self, out);
-        self.cluster.channel.release_delayed_replies(cx);
-        self.replicas.send_proposals(cx);
-        self.replicas.send_resignations(cx);
-        self.cluster.peers.poll_peers(cx);
-        self.route(out);
-        self.fetch.fetcher.schedule_changed_followers(cx!(self, out), &self.replicas);
-        let timeout_ms = self.state.settings.cluster.replica.socket_timeout_ms.max(1);
-        for node in self.fetch.fetcher.timed_out(self.state.now, timeout_ms) {
-            self.reset_channel(node, PeerChannel::Fetch, out);
-        }
-        let has_address = |node| self.cluster.peers.has_address(node, PeerChannel::DeadLetters);
-        let stalled = self.dead_letters.stalled(cx!(self, out), has_address);
-        for node in stalled {
-            self.reset_channel(node, PeerChannel::DeadLetters, out);
-        }
-        if let Some(node) = self.end_offsets.timed_out(self.state.now) {
-            self.reset_channel(node, PeerChannel::Markers, out);
-        }
-        let peers = &self.cluster.peers;
-        for (node, channel) in self.txn_peers.stalled(cx!(self, out), |node, channel| peers.has_address(node, channel))
-        {
+    fn reset_channels(
+        &mut self,
+        nodes: impl IntoIterator<Item = NodeId>,
+        channel: PeerChannel,
+        out: &mut Vec<Effect<'_>>,
+    ) {
+        for node in nodes {
             self.reset_channel(node, channel, out);
         }
-        let cx = cx!(self, out);
-        let peers = &self.cluster.peers;
-        for node in self.persister.peers().stalled(cx, |node| peers.has_address(node, PeerChannel::Share)) {
-            self.reset_channel(node, PeerChannel::Share, out);
+    }
+
+    fn expire_due(&mut self, out: &mut Vec<Effect<'_>>) {
+        while let Some((token, waiting)) = self.purgatory.take_due(self.state.now) {
+            self.expire(token, waiting, out);
         }
     }
 
