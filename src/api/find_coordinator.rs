@@ -162,7 +162,7 @@ fn answer(to: ReplyTo, coordinators: Vec<Coordinator<'_>>, out: &mut Vec<Effect<
     if to.version >= 4 {
         return to.send(&FindCoordinatorResponse { coordinators, ..Default::default() }, out);
     }
-    let Some(one) = coordinators.into_iter().next() else { return };
+    let one = coordinators.into_iter().next().expect("a request before version 4 has one key");
     let message = if one.error_code == 0 { Some(ErrorCode::None.name().into()) } else { one.error_message };
     let response = FindCoordinatorResponse {
         error_code: one.error_code,

@@ -143,7 +143,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         if to.version >= 8 {
             return to.send(&OffsetFetchResponse { groups, ..Default::default() }, out);
         }
-        let Some(group) = groups.into_iter().next() else { return };
+        let group = groups.into_iter().next().expect("a request before version 8 has one group");
         to.send(&old_response(group), out);
     };
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));

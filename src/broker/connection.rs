@@ -174,7 +174,7 @@ impl Connections {
         let Some(connection) = self.by_id.get_mut(&conn) else { return };
         let is_active = |queue: &&mut Option<RequestQueue>| queue.as_ref().is_some_and(|queue| queue.slot == slot);
         let Some(entry) = connection.queues.iter_mut().find(is_active) else { return };
-        let Some(queue) = entry else { return };
+        let queue = entry.as_mut().expect("an active entry has a queue");
         self.bytes -= queue.bytes;
         self.summaries.remove(&(conn, slot));
         if let Some(next) = queue.deferred.pop_front() {

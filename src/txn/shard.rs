@@ -283,7 +283,7 @@ impl Shard {
 
     /// Emits the record of an entry that has changed, and starts what its new state needs: a timeout or markers.
     fn write(&mut self, cx: &Cx<'_>, id: &str, outcome: &mut Outcome) {
-        let Some(entry) = self.entries.get_mut(id) else { return };
+        let entry = self.entries.get_mut(id).expect("the caller has just changed the entry");
         entry.metadata.update_time = cx.written_at;
         let Metadata { state, timeout_ms, .. } = entry.metadata;
         let deadline = entry.deadline.unwrap_or(cx.now.saturating_add(Millis::from(timeout_ms)));

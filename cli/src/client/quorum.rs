@@ -92,7 +92,7 @@ pub fn describe(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failur
     let quorum = quorum.ok_or_else(|| Failure::new("PROTOCOL", "the response does not include the metadata quorum"))?;
     failed(quorum.error_code, quorum.error_message.as_deref())?;
     // Only the ZooKeeper backend adds a message to a successful response.
-    let elsewhere = response.error_message.as_deref().filter(|words| words.contains("ZooKeeper")).map(str::to_owned);
+    let elsewhere = response.error_message.as_deref().filter(|words| !words.is_empty()).map(str::to_owned);
     let summary = Summary {
         zookeeper_message: elsewhere,
         leader: quorum.leader_id,

@@ -281,11 +281,10 @@ impl ControllerChannel {
     /// requests share the connection, so its retries are limited.
     pub fn count_forwarding_failure(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
         let Some(queue) = self.in_flight.get_mut(&node) else { return };
-        let is_forwarded = |request: &Option<ControllerRequest>| {
-            request.as_ref().is_some_and(|e| matches!(e.body, RequestBody::Forwarded(_)))
+        let mut sent = queue.sent.iter_mut().enumerate().filter_map(|(at, request)| Some((at, request.as_mut()?)));
+        let Some((at, first)) = sent.find(|(_, request)| matches!(request.body, RequestBody::Forwarded(_))) else {
+            return;
         };
-        let Some(at) = queue.sent.iter().position(is_forwarded) else { return };
-        let Some(Some(first)) = queue.sent.get_mut(at) else { return };
         first.disconnects += 1;
         if first.disconnects >= DISCONNECTS_MAX {
             let token = first.token;

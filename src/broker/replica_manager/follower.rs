@@ -40,8 +40,8 @@ impl ReplicaManager {
             }
             Step::Nothing => {}
         }
-        let Some(hosted) = self.hosted_mut(log) else { return };
-        let State::Following(follower) = &mut hosted.state else { return };
+        let hosted = self.expect_hosted_mut(log);
+        let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
         let trim_due = follower.trim_due();
         let is_committed = hosted.known_high_watermark() > known;
         if let Some(start) = trim_due {
@@ -54,7 +54,7 @@ impl ReplicaManager {
 
     /// Appends the batches that were stashed while the log was being fully truncated.
     pub(super) fn append_stashed_batches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
+        let hosted = self.expect_hosted_mut(log);
         let Some((epoch, batches)) = hosted.stash.take() else { return };
         let State::Following(follower) = &mut hosted.state else { return };
         if follower.epoch != epoch {
@@ -76,8 +76,8 @@ impl ReplicaManager {
         new_epoch: bool,
     ) {
         let next_producer_id = cx.image.next_producer_id();
-        let Some(hosted) = self.hosted_mut(log) else { return };
-        let State::Following(follower) = &mut hosted.state else { return };
+        let hosted = self.expect_hosted_mut(log);
+        let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
         if follower.take_missed() {
             // The skipped range may have held batches of any existing producer.
             hosted.producers_complete_from = hosted.producers_complete_from.max(next_producer_id);
@@ -98,8 +98,8 @@ impl ReplicaManager {
     fn truncate_follower_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
         self.generations += 1;
         let (generation, expire_ms) = (self.generations, cx.settings.producer_id_expiration_ms);
-        let Some(hosted) = self.hosted_mut(log) else { return };
-        let State::Following(follower) = &hosted.state else { return };
+        let hosted = self.expect_hosted_mut(log);
+        let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
         let name = hosted.name.dir_name();
         let (start, end, leader) = (follower.start(), follower.end(), follower.leader);
         let high_watermark = follower.high_watermark();

@@ -174,14 +174,14 @@ impl ReplicaManager {
         log: LogId,
         result: Result<Opened, StorageError>,
     ) {
-        if let (Ok(opened), Some(hosted)) = (&result, self.hosted_mut(log)) {
-            hosted.dir = Some(opened.dir);
+        if let Ok(opened) = &result {
+            self.expect_hosted_mut(log).dir = Some(opened.dir);
             if !opened.damaged {
                 return self.queue_dir_assignment(log);
             }
         }
         // The log no longer matches the partition's state.
-        let Some(generation) = self.prepare_reopen(log) else { return };
+        let generation = self.prepare_reopen(log);
         self.update_role_index(cx, log);
         self.fail_waiters(cx, log, ErrorCode::KafkaStorageError);
         match result {

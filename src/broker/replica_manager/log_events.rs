@@ -7,6 +7,7 @@ use crate::broker::PartitionStatus;
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
 use crate::event::{Appended, Effect, Level, Opened, StorageError};
+use crate::record::producer::Producers;
 use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
 use crate::types::{LogId, Millis, Offset, ProducerId};
 use std::sync::Arc;
@@ -71,8 +72,7 @@ impl ReplicaManager {
                 PartitionStatus::Failed(ErrorCode::KafkaStorageError)
             }
         };
-        let Some(hosted) = self.hosted_mut(log) else { return };
-        let waiting = std::mem::take(&mut hosted.until_open);
+        let waiting = std::mem::take(&mut self.expect_hosted_mut(log).until_open);
         self.queue_dir_assignment(log);
         cx.emit(Event::LeaderReady(log));
         for (token, index) in waiting {
@@ -103,35 +103,40 @@ impl ReplicaManager {
             Err(fault) => return self.append_failed(cx, log, fault),
         };
         self.resignations.forget(log);
-        let (offset, producers) = match &hosted.state {
-            State::Online(leader) => (leader.end(), leader.producers()),
-            State::Following(follower) => (follower.end(), follower.producers()),
-            State::Opening | State::Offline(_) => return,
+        let save = |offset, producers: &Producers| Effect::SaveProducers {
+            log,
+            generation,
+            offset,
+            bytes: producers.encode(),
         };
-        if done.rolled {
-            cx.out.push(Effect::SaveProducers { log, generation, offset, bytes: producers.encode() });
-            match &mut hosted.state {
-                State::Online(leader) => leader.rolled(),
-                State::Following(follower) => follower.rolled(),
-                State::Opening | State::Offline(_) => {}
-            }
-        }
         let moved = match &mut hosted.state {
-            State::Online(leader) => leader.appended_to(cx.now, done.end),
-            State::Following(follower) => follower.appended_to(cx.now, done.end),
-            State::Opening | State::Offline(_) => return,
+            State::Online(leader) => {
+                if done.rolled {
+                    cx.out.push(save(leader.end(), leader.producers()));
+                    leader.rolled();
+                }
+                leader.appended_to(cx.now, done.end)
+            }
+            State::Following(follower) => {
+                if done.rolled {
+                    cx.out.push(save(follower.end(), follower.producers()));
+                    follower.rolled();
+                }
+                follower.appended_to(cx.now, done.end)
+            }
+            State::Opening | State::Offline(_) => unreachable!("the state was checked above"),
         };
         self.on_log_progress(cx, log, moved);
     }
 
     /// Reacts to a log's appended or flushed offset advancing.
     fn on_log_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, moved: Moved) {
-        let Some(hosted) = self.hosted(log) else { return };
+        let hosted = self.expect_hosted(log);
         let flush_at = hosted.flush_deadline();
         let (leads, safe_for) = match &hosted.state {
             State::Online(_) => (true, None),
             State::Following(follower) => (false, follower.position(cx.now).map(|_| follower.leader)),
-            State::Opening | State::Offline(_) => return,
+            State::Opening | State::Offline(_) => unreachable!("only an open log makes progress"),
         };
         let generation = hosted.generation;
         self.flush_watch.extend(flush_at.map(|at| (at, log)));
@@ -219,7 +224,7 @@ impl ReplicaManager {
 
     /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.
     fn save_producers_below(&self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
-        let Some(hosted) = self.hosted(log) else { return };
+        let hosted = self.expect_hosted(log);
         if let Some((_, end, producers)) = hosted.quiescent_state()
             && producers.have_sent_below(start)
         {
@@ -267,13 +272,13 @@ impl ReplicaManager {
     /// to restore its actual state.
     fn append_failed(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) {
         let until = cx.now.saturating_add(FOLLOW_BACKOFF_MS);
-        if let Some(hosted) = self.hosted_mut(log).filter(|hosted| matches!(hosted.state, State::Following(_))) {
+        let hosted = self.expect_hosted_mut(log);
+        if matches!(hosted.state, State::Following(_)) {
             hosted.backoff_until = until;
         }
-        self.resignations.failed(cx.now, log);
-        let Some(generation) = self.prepare_reopen(log) else { return };
-        let Some(hosted) = self.hosted(log) else { return };
         let message = format!("append to {} failed: {}; reopening the log", hosted.name.dir_name(), fault.message);
+        self.resignations.failed(cx.now, log);
+        let generation = self.prepare_reopen(log);
         cx.log(Level::Error, message);
         self.request_open(cx, log, generation);
         self.update_role_index(cx, log);
@@ -320,10 +325,10 @@ impl ReplicaManager {
 
     /// Prepares a log for reopening and returns its new generation. Producer state is saved for batches still in
     /// flight.
-    pub(super) fn prepare_reopen(&mut self, log: LogId) -> Option<u32> {
+    pub(super) fn prepare_reopen(&mut self, log: LogId) -> u32 {
         self.generations += 1;
         let generation = self.generations;
-        let hosted = self.hosted_mut(log)?;
+        let hosted = self.expect_hosted_mut(log);
         hosted.generation = generation;
         hosted.rejected_producers =
             hosted.leader().map(|leader| leader.producers().without_transactions()).unwrap_or_default();
@@ -334,7 +339,7 @@ impl ReplicaManager {
             hosted.proposed = leader.proposed().cloned();
         }
         hosted.state = State::Opening;
-        Some(generation)
+        generation
     }
 
     pub(super) fn take_offline(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) {

@@ -127,7 +127,7 @@ impl ReplicaManager {
             *place = None;
         }
         self.fail_waiters(cx, log, code);
-        let opening = self.hosted_mut(log).map(|hosted| std::mem::take(&mut hosted.until_open)).unwrap_or_default();
+        let opening = std::mem::take(&mut self.expect_hosted_mut(log).until_open);
         self.hosted[log.0 as usize] = None;
         self.resignations.forget(log);
         self.update_role_index(cx, log);
@@ -220,7 +220,7 @@ impl ReplicaManager {
     /// Makes a newly opened log a leader or follower according to the current image.
     pub(super) fn take_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut opened: Opened) {
         opened.producers.mark_all_active(cx.now);
-        let Some(hosted) = self.hosted(log) else { return };
+        let hosted = self.expect_hosted(log);
         let (generation, durability) = (hosted.generation, hosted.durability());
         let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
         let (assignment, leader, leads) = self.role_of(cx, hosted);
@@ -242,10 +242,9 @@ impl ReplicaManager {
                 State::Following(Box::new(follower))
             }
         };
-        if let Some(hosted) = self.hosted_mut(log) {
-            hosted.state = state;
-            hosted.proposed = None;
-        }
+        let hosted = self.expect_hosted_mut(log);
+        hosted.state = state;
+        hosted.proposed = None;
         self.update_role_index(cx, log);
         self.schedule_isr_check(log);
     }
@@ -255,7 +254,7 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted(log) else { return };
         let (assignment, leader, leads) = self.role_of(cx, hosted);
         let (epoch, registered) = (assignment.leader_epoch, self.replication.registered);
-        let Some(hosted) = self.hosted_mut(log) else { return };
+        let hosted = self.expect_hosted_mut(log);
         let leads = if registered || matches!(hosted.state, State::Online(_)) || Flaw::OldEpochResumed.is_planted() {
             leads
         } else {

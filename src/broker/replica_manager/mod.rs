@@ -116,6 +116,17 @@ impl ReplicaManager {
         self.hosted.get_mut(log.0 as usize)?.as_deref_mut()
     }
 
+    /// A partition that the caller has already found in this step. Only a metadata change removes one.
+    #[track_caller]
+    fn expect_hosted(&self, log: LogId) -> &HostedPartition {
+        self.hosted(log).expect("the partition is hosted")
+    }
+
+    #[track_caller]
+    fn expect_hosted_mut(&mut self, log: LogId) -> &mut HostedPartition {
+        self.hosted_mut(log).expect("the partition is hosted")
+    }
+
     /// All partitions hosted here.
     pub fn all_hosted(&self) -> impl Iterator<Item = (LogId, &HostedPartition)> {
         self.hosted.iter().enumerate().filter_map(|(i, hosted)| Some((LogId(i as u32), hosted.as_deref()?)))

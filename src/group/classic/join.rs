@@ -39,10 +39,10 @@ impl ClassicGroup {
             let id: Arc<str> = request.member_id.as_str().into();
             return self.add(cx, token, id, request, out);
         }
-        if let Err(code) = self.check_member(&request.member_id, request.instance_id.as_deref()) {
-            return refuse(out, code, &request.member_id);
+        match self.check_member(&request.member_id, request.instance_id.as_deref()) {
+            Ok(id) => self.rejoin(cx, token, id, request, out),
+            Err(code) => refuse(out, code, &request.member_id),
         }
-        self.rejoin(cx, token, request, out);
     }
 
     fn has_capacity_for(&self, cx: &Cx<'_>, member_id: &str) -> bool {
@@ -77,9 +77,8 @@ impl ClassicGroup {
     }
 
     /// Handles JoinGroup from an existing member.
-    fn rejoin(&mut self, cx: &Cx<'_>, token: Token, request: Join, out: &mut Outcome) {
-        let Some((id, member)) = self.members.get_key_value(&*request.member_id) else { return };
-        let (id, same) = (Arc::clone(id), member.protocols == request.protocols);
+    fn rejoin(&mut self, cx: &Cx<'_>, token: Token, id: Arc<str>, request: Join, out: &mut Outcome) {
+        let same = self.members[&id].protocols == request.protocols;
         let is_leader = self.leader.as_ref() == Some(&id);
         match self.state {
             State::Empty => out.replies.push((token, Joined::refused(ErrorCode::UnknownMemberId, &id))),
@@ -128,7 +127,7 @@ impl ClassicGroup {
     }
 
     fn update(&mut self, id: &Arc<str>, token: Token, request: Join, out: &mut Outcome) {
-        let Some(mut member) = self.members.remove(id) else { return };
+        let mut member = self.members.remove(id).expect("the caller checked the member");
         self.uncount(&member.protocols);
         self.joining -= usize::from(member.joining.is_some());
         // A retried JoinGroup supersedes the earlier request.
@@ -172,7 +171,7 @@ impl ClassicGroup {
         match self.state {
             State::Stable if self.elect_protocol() == self.protocol => {
                 out.records.push(self.record());
-                let Reply::Join(mut joined) = self.join_response(&id, was_leader && may_skip) else { return };
+                let mut joined = self.joined(&id, was_leader && may_skip);
                 joined.skip_assignment = was_leader && may_skip;
                 if was_leader && !may_skip {
                     // An older client would run the assignor if it were the leader, so report the old id as leader.
@@ -197,13 +196,17 @@ impl ClassicGroup {
 
     /// Builds a member's JoinGroup response for the current generation.
     pub(super) fn join_response(&self, id: &str, with_members: bool) -> Reply {
+        Reply::Join(self.joined(id, with_members))
+    }
+
+    fn joined(&self, id: &str, with_members: bool) -> Box<Joined> {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let member = |(id, m): (&Arc<str>, &Member)| JoinedMember {
             member_id: id.to_string(),
             instance_id: m.instance_id.clone(),
             metadata: m.metadata(protocol).to_vec(),
         };
-        Reply::Join(Box::new(Joined {
+        Box::new(Joined {
             code: ErrorCode::None,
             member_id: id.to_owned(),
             generation: self.generation,
@@ -212,7 +215,7 @@ impl ClassicGroup {
             leader: self.leader.as_deref().unwrap_or_default().to_owned(),
             skip_assignment: false,
             members: if with_members { self.members.iter().map(member).collect() } else { Vec::new() },
-        }))
+        })
     }
 
     /// Builds a SyncGroup response.

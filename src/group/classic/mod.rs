@@ -382,7 +382,7 @@ impl ClassicGroup {
     }
 
     /// Checks that the member exists and owns `instance_id`, if one is given.
-    fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
+    fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<Arc<str>, ErrorCode> {
         if let Some(instance) = instance_id {
             match self.static_members.get(instance) {
                 None => return Err(ErrorCode::UnknownMemberId),
@@ -390,7 +390,7 @@ impl ClassicGroup {
                 Some(_) => {}
             }
         }
-        if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
+        self.members.get_key_value(member_id).map(|(id, _)| Arc::clone(id)).ok_or(ErrorCode::UnknownMemberId)
     }
 
     /// Adds a member and updates the protocol and join counts.

@@ -3,33 +3,31 @@
 use super::{ClassicGroup, State};
 use crate::error::ErrorCode;
 use crate::group::command::{Identity, Leaver, Reply, Sync, Token};
-use crate::group::{Cause, Cx, Outcome, Record, Refusal};
+use crate::group::{Cause, Cx, Outcome, Refusal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl ClassicGroup {
     /// Handles SyncGroup. Followers get their response once the leader has sent the assignment.
     pub fn sync(&mut self, cx: &Cx<'_>, token: Token, request: Sync, out: &mut Outcome) {
-        if let Err(code) = self.check_sync(&request) {
-            return out.replies.push((token, Reply::Refused(code.into())));
-        }
-        let Some((id, member)) = self.members.get_key_value(&*request.who.member_id) else { return };
-        let id = Arc::clone(id);
+        let id = match self.check_sync(&request) {
+            Ok(id) => id,
+            Err(code) => return out.replies.push((token, Reply::Refused(code.into()))),
+        };
         match self.state {
             State::Empty => out.replies.push((token, ErrorCode::UnknownMemberId.into())),
             State::PreparingRebalance => out.replies.push((token, ErrorCode::RebalanceInProgress.into())),
             State::Stable => {
-                let reply = self.sync_response(&member.assignment);
+                let reply = self.sync_response(&self.members[&id].assignment);
                 self.unsynced.remove(&id);
                 self.renew_session(cx, &id, out);
                 out.replies.push((token, reply));
             }
             State::CompletingRebalance => {
                 self.unsynced.remove(&id);
-                if let Some(member) = self.members.get_mut(&id) {
-                    let again = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
-                    Self::reply(out, member.syncing.replace(token), again);
-                }
+                let member = self.members.get_mut(&id).expect("the member was checked above");
+                let again = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
+                Self::reply(out, member.syncing.replace(token), again);
                 if self.leader.as_ref() == Some(&id) {
                     self.assign(cx, request.assignments, out);
                 }
@@ -37,16 +35,16 @@ impl ClassicGroup {
         }
     }
 
-    fn check_sync(&self, request: &Sync) -> Result<(), ErrorCode> {
+    fn check_sync(&self, request: &Sync) -> Result<Arc<str>, ErrorCode> {
         let differ = |requested: &Option<String>, known: &Option<String>| matches!((requested, known), (Some(requested), Some(known)) if requested != known);
-        self.check_member(&request.who.member_id, request.who.instance_id.as_deref())?;
+        let id = self.check_member(&request.who.member_id, request.who.instance_id.as_deref())?;
         if request.who.generation != self.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
         if differ(&request.protocol_type, &self.protocol_type) || differ(&request.protocol, &self.protocol) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
-        Ok(())
+        Ok(id)
     }
 
     /// Writes the leader's assignment as a snapshot. Waiting members get their assignments once it is committed.
@@ -64,12 +62,7 @@ impl ClassicGroup {
             return self.prepare_rebalance(cx, Cause::group("the assignment is too large to store"), out);
         }
         self.state_timestamp = Some(cx.written_at);
-        let record = self.snapshot(|_, _| &[]);
-        let Record::Group(key, Some(mut value)) = record else { return };
-        for member in &mut value.members {
-            member.assignment = share(&member.member_id).to_vec().into();
-        }
-        out.records.push(Record::Group(key, Some(value)));
+        out.records.push(self.snapshot(|id, _| share(id)));
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             let token = self.members.get_mut(&id).and_then(|member| member.syncing.take());
@@ -82,23 +75,19 @@ impl ClassicGroup {
 
     /// Handles Heartbeat.
     pub fn heartbeat(&mut self, cx: &Cx<'_>, who: &Identity, out: &mut Outcome) -> ErrorCode {
-        if let Err(code) = self.check_member(&who.member_id, who.instance_id.as_deref()) {
-            return code;
-        }
+        let id = match self.check_member(&who.member_id, who.instance_id.as_deref()) {
+            Ok(id) => id,
+            Err(code) => return code,
+        };
         if who.generation != self.generation {
             return ErrorCode::IllegalGeneration;
         }
-        self.renew_session_by_id(cx, &who.member_id, out);
+        self.renew_session(cx, &id, out);
         match self.state {
             State::Empty => ErrorCode::UnknownMemberId,
             State::PreparingRebalance => ErrorCode::RebalanceInProgress,
             State::CompletingRebalance | State::Stable => ErrorCode::None,
         }
-    }
-
-    fn renew_session_by_id(&mut self, cx: &Cx<'_>, member_id: &str, out: &mut Outcome) {
-        let Some(id) = self.members.get_key_value(member_id).map(|(id, _)| Arc::clone(id)) else { return };
-        self.renew_session(cx, &id, out);
     }
 
     /// Handles LeaveGroup. Returns an error code for each leaving member.
@@ -126,10 +115,10 @@ impl ClassicGroup {
         } else if self.pending.remove(&*leaver.member_id).is_some() {
             return ErrorCode::None;
         } else {
-            if let Err(code) = self.check_member(&leaver.member_id, instance) {
-                return code;
+            match self.check_member(&leaver.member_id, instance) {
+                Ok(id) => id,
+                Err(code) => return code,
             }
-            leaver.member_id.as_str().into()
         };
         self.remove_and_fail_requests(&id, out);
         ErrorCode::None
@@ -147,14 +136,14 @@ impl ClassicGroup {
         if anonymous {
             return Err(ErrorCode::UnknownMemberId);
         }
-        self.check_member(&who.member_id, who.instance_id.as_deref())?;
+        let id = self.check_member(&who.member_id, who.instance_id.as_deref())?;
         if who.generation != self.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
         if self.state == State::CompletingRebalance {
             return Err(ErrorCode::RebalanceInProgress);
         }
-        self.renew_session_by_id(cx, &who.member_id, out);
+        self.renew_session(cx, &id, out);
         Ok(())
     }
 

@@ -254,7 +254,7 @@ impl ShareGroup {
     /// Moves a member to its target, without topics that it has dropped or that were deleted since the target was
     /// computed. Returns whether its partitions have changed.
     fn reconcile(&mut self, cx: &Cx<'_>, id: &str) -> bool {
-        let Some(Member { subscription, current }) = self.members.get(id) else { return false };
+        let Member { subscription, current } = &self.members[id];
         let mut assigned = self.targets.get(id).cloned().unwrap_or_default();
         assigned
             .retain(|topic, _| cx.topics.name_of(*topic).is_some_and(|name| subscription.topic_names.contains(name)));

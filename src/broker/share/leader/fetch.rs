@@ -323,7 +323,7 @@ impl SharePartitionManager {
     /// Moves a complete fetch's records and errors to the request's result.
     pub(super) fn finish_fetch(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, request: RequestId) {
         let Some(fetch) = self.take_fetch(cx, request) else { return };
-        let Some(pending) = self.requests.get_mut(&request) else { return };
+        let pending = self.requests.get_mut(&request).expect("the fetch was taken from this request");
         let Some(session) = self.sessions.get_mut(&fetch.session) else { return };
         for part in fetch.parts {
             let cached = part.source.as_ref().ok().and_then(|id| self.cache.get(id));
