@@ -4,6 +4,7 @@
 use crate::failure::Failure;
 use crate::output::{Color, Format, Settings, Ui, Verbosity};
 use crate::time;
+use crate::units::setting_value;
 use clap::Args;
 use kq::config::text::Legacy;
 use std::path::{Path, PathBuf};
@@ -160,6 +161,15 @@ pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Fa
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim(), value.trim())),
         _ => Err(Failure::usage(format!("{flag} {text}: expected NAME=VALUE"))),
     }
+}
+
+/// Splits `K=V`, and converts a duration or a size into the setting's unit.
+///
+/// # Errors
+/// A usage failure if there is no `=`, or the value does not fit the setting's unit.
+pub fn setting<'a>(flag: &str, text: &'a str) -> Result<(&'a str, String), Failure> {
+    let (name, value) = key_value(flag, text)?;
+    Ok((name, setting_value(name, value)?))
 }
 
 /// Converts flag values to Kafka's spelling, ignoring case, dashes and underscores.

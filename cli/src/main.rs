@@ -14,9 +14,9 @@ mod push;
 mod scripts;
 mod signal;
 mod time;
+mod units;
 mod web;
 
-use clap::Parser;
 use std::process::ExitCode;
 
 /// The first argument that runs this executable as the broker daemon. Used by `kq playground`.
@@ -27,7 +27,7 @@ fn main() -> ExitCode {
     if let Some(code) = scripts::dispatch(&words).or_else(|| cmd::run_before_parsing(&words)) {
         return code;
     }
-    match cmd::Cli::try_parse_from(&words) {
+    match cmd::Cli::from_words(&words) {
         Ok(cli) => ExitCode::from(cli.run()),
         Err(error) => ExitCode::from(cmd::usage(&error, &words)),
     }

@@ -29,6 +29,7 @@ mod redrive;
 mod secure;
 mod server_scripts;
 mod share_group;
+mod shorthand;
 mod throttled;
 mod topic;
 mod topology;

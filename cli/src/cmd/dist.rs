@@ -9,6 +9,7 @@ use crate::fleet::plan::{Intent, Record};
 use crate::fleet::sync::Options;
 use crate::fleet::topology::{HostArgs, Target};
 use crate::output::{Column, Ui};
+use crate::units::parse_size;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -165,17 +166,10 @@ fn print_changes(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> 
 
 /// Parses a rate in bytes per second: `500K`, `20M`, `1G` or a plain number.
 fn parse_rate(text: &str) -> Result<u64, String> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
-    let wrong = || format!("`{text}` is not a valid rate: expected a value such as 500K, 20M or 1G");
-    let factor = match unit.trim_end_matches("/s").trim_end_matches(['B', 'b']).trim_end_matches('i') {
-        "" => 1u64,
-        "k" | "K" => 1 << 10,
-        "m" | "M" => 1 << 20,
-        "g" | "G" => 1 << 30,
-        _ => return Err(wrong()),
-    };
-    let bytes = number.parse::<f64>().map_err(|_| wrong())? * factor as f64;
-    if bytes >= 1.0 { Ok(bytes as u64) } else { Err(wrong()) }
+    match parse_size(text.trim_end_matches("/s")) {
+        Some(bytes) if bytes >= 1.0 => Ok(bytes as u64),
+        _ => Err(format!("`{text}` is not a valid rate: expected a value such as 500K, 20M or 1G")),
+    }
 }
 
 #[cfg(test)]
@@ -186,6 +180,6 @@ mod tests {
     fn rates() {
         let rates = ["1", "500K", "1.5M", "2GiB/s"].map(parse_rate);
         assert_eq!(rates, [Ok(1), Ok(512_000), Ok(1_572_864), Ok(2 << 30)]);
-        assert!(["", "0", "x", "5T", "-1"].iter().all(|text| parse_rate(text).is_err()));
+        assert!(["", "0", "x", "5X", "-1"].iter().all(|text| parse_rate(text).is_err()));
     }
 }

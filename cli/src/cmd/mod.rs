@@ -29,6 +29,7 @@ mod quota;
 mod release;
 mod releases;
 mod resume;
+mod shorthand;
 mod top;
 mod topic;
 mod txn;
@@ -43,7 +44,7 @@ use crate::client::profile::Profiles;
 use crate::client::{Kafka, Settings, known_settings};
 use crate::failure::Failure;
 use crate::output::{Format, Settings as UiSettings, Ui};
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -55,8 +56,8 @@ Getting started
 
 Topics and records
   topic             create, list, describe, alter, delete, trim, offsets, elect-leaders, move
-  console-producer  write records: `kq console-producer -t orders`
-  console-consumer  read records: `kq console-consumer -t orders --from-beginning`
+  console-producer  write records: `kq produce orders`
+  console-consumer  read records: `kq consume orders --from-beginning`
   push              deliver records to a URL: `kq push -t orders -g hooks --url URL`
 
 Groups and transactions
@@ -232,6 +233,16 @@ enum Command {
 }
 
 impl Cli {
+    /// Parses a command line, which starts with the program's name and may use [short forms](shorthand).
+    ///
+    /// # Errors
+    /// The command line is invalid, or asks for help.
+    pub fn from_words(words: &[OsString]) -> Result<Cli, clap::Error> {
+        let tree = Cli::command();
+        let words = shorthand::expand(&tree, words);
+        Cli::from_arg_matches(&tree.try_get_matches_from(words)?)
+    }
+
     /// Runs the command and returns the exit code.
     pub fn run(self) -> u8 {
         self.run_in(&Ctx::default())

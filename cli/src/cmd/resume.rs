@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::fleet::host::SshArgs;
 use crate::fleet::plan::journal::Run;
 use crate::output::{Settings, Ui};
-use clap::Parser;
+use std::ffi::OsString;
 
 /// Continue a run that was interrupted by Ctrl-C, kq exiting, a lost connection or a host failure
 #[derive(clap::Args, Debug)]
@@ -65,8 +65,8 @@ fn find(ui: &Ui, args: &Args) -> Result<(Cli, Ctx), Failure> {
     let positionals = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
     words.extend(flags.into_iter().chain(positionals));
     ui.note(format!("resuming run {}: kq {}", began.id, began.argv.join(" ")));
-    let cli = Cli::try_parse_from(std::iter::once("kq".to_owned()).chain(words));
-    let cli = cli.map_err(|error| {
+    let words: Vec<OsString> = std::iter::once("kq".to_owned()).chain(words).map(OsString::from).collect();
+    let cli = Cli::from_words(&words).map_err(|error| {
         Failure::usage(format!("run {} was started by a different version of kq: {error}", began.id))
     })?;
     Ok((cli, Ctx { resumes: Some(began.id) }))

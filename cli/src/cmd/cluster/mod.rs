@@ -43,6 +43,7 @@ pub enum Verb {
     Rebalance(rebalance::Args),
     RotateCerts(rotate_certs::Args),
     Status(status::Args),
+    #[command(alias = "info")]
     Health(health::Args),
     Enable(boot::EnableArgs),
     Disable(boot::DisableArgs),

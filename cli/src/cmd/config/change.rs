@@ -1,7 +1,7 @@
 //! `kq config set` and `kq config unset`.
 
 use super::EntityArgs;
-use crate::args::{CommonArgs, key_value};
+use crate::args::{self, CommonArgs};
 use crate::client::configs::{Change, Documented, Entity, Setting, ValidateOnly};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -11,7 +11,7 @@ use serde_json::json;
 /// Change settings without a restart
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq config set topic orders retention.ms=86400000 cleanup.policy=compact\n  kq config set broker 1 num.io.threads=16\n  kq config set cluster log.retention.ms=3600000 --dry-run"
+    after_help = "Examples:\n  kq config set topic orders retention.ms=7d retention.bytes=1GiB cleanup.policy=compact\n  kq config set broker 1 num.io.threads=16\n  kq config set cluster log.retention.ms=3600000 --dry-run"
 )]
 pub struct SetArgs {
     #[command(flatten)]
@@ -56,8 +56,8 @@ pub fn set(ui: &mut Ui, ctx: &Ctx, args: &SetArgs) -> Result<(), Failure> {
     }
     let (entity, words) = args.entity.entity()?;
     let pair = |text: &String| {
-        let (name, value) = key_value("setting", text)?;
-        Ok((Change::Set, name.to_string(), Some(value.to_string())))
+        let (name, value) = args::setting("setting", text)?;
+        Ok((Change::Set, name.to_string(), Some(value)))
     };
     let changes = words.iter().map(pair).collect::<Result<Vec<_>, Failure>>()?;
     change(ui, ctx, &args.common, &entity, &changes, args.dry_run.into())

@@ -57,7 +57,7 @@ pub enum Isolation {
 /// kafka-console-consumer.sh.
 #[derive(Args, Clone, Debug)]
 pub struct ConsumerArgs {
-    /// Topic to read
+    /// Topic to read; the flag may be left out, as in `kq consume orders`
     #[arg(short = 't', long, value_name = "TOPIC", conflicts_with = "include", required_unless_present = "include")]
     pub topic: Option<String>,
     /// Read every topic whose entire name matches this regular expression
@@ -66,7 +66,8 @@ pub struct ConsumerArgs {
     /// Read only these partitions
     #[arg(short = 'p', long, value_name = "N", value_delimiter = ',')]
     pub partition: Vec<i32>,
-    /// Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME
+    /// Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME. With
+    /// the name of a format, as in `-o json`, -o is short for --output
     #[arg(short = 'o', long, value_name = "PLACE", allow_hyphen_values = true, conflicts_with_all = ["from_beginning", "tail"])]
     pub offset: Option<String>,
     /// Start from the earliest record

@@ -1,7 +1,7 @@
 //! `kq quota set`.
 
 use super::{COLUMNS, EntityArgs, Row};
-use crate::args::{CommonArgs, key_value};
+use crate::args::{CommonArgs, setting};
 use crate::client::config_resources::Bootstrap;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -14,7 +14,7 @@ use crate::output::Ui;
          request_percentage        request handling time; 100 is one thread\n  \
          controller_mutation_rate  partitions created or deleted per second\n  \
          connection_creation_rate  new connections per second; the only quota of an IP address\n\n\
-         Examples:\n  kq quota set --user alice producer_byte_rate=1048576 consumer_byte_rate=2e6\n  \
+         Examples:\n  kq quota set --user alice producer_byte_rate=1MiB consumer_byte_rate=2e6\n  \
          kq quota set --default-user --client-id backup request_percentage=20\n  \
          kq quota set --default-ip connection_creation_rate=50")]
 pub struct Args {
@@ -39,7 +39,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let result = if args.dry_run { "valid" } else { "set" };
     let (mut changes, mut rows) = (Vec::new(), Vec::new());
     for text in &args.limits {
-        let (name, value) = key_value("quota", text)?;
+        let (name, value) = setting("quota", text)?;
         let kind = entity.quota_kind(name)?;
         let limit = value.parse::<f64>().map_err(|_| Failure::usage(format!("quota {text}: expected a number")))?;
         kind.check(limit).map_err(Failure::usage)?;

@@ -1,6 +1,6 @@
 //! `kq topic alter`.
 
-use crate::args::{CommonArgs, key_value};
+use crate::args::{CommonArgs, setting};
 use crate::client::configs::{Change, Entity};
 use crate::client::topic_admin::alter::alter;
 use crate::cmd::Ctx;
@@ -11,7 +11,7 @@ use serde_json::json;
 /// Change the settings or partition count of topics
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq topic alter orders --set retention.ms=86400000 --unset segment.bytes\n  kq topic alter orders --append cleanup.policy=compact\n  kq topic alter orders --partitions 24"
+    after_help = "Examples:\n  kq topic alter orders --set retention.ms=7d --unset segment.bytes\n  kq topic alter orders --append cleanup.policy=compact\n  kq topic alter orders --partitions 24"
 )]
 #[group(id = "what", required = true, multiple = true, args = ["set", "unset", "append", "subtract", "partitions", "add_partitions"])]
 pub struct Args {
@@ -56,7 +56,7 @@ const COLUMNS: &[Column<Row>] = &[
 /// Parses `--set`, `--unset`, `--append` and `--subtract`.
 ///
 /// # Errors
-/// A usage error if a pair has no `=`.
+/// A usage error if a pair has no `=`, or its value does not fit the setting's unit.
 pub fn changes(
     set: &[String],
     unset: &[String],
@@ -68,8 +68,8 @@ pub fn changes(
         [(Change::Set, "--set", set), (Change::Append, "--append", append), (Change::Subtract, "--subtract", subtract)]
     {
         for text in texts {
-            let (name, value) = key_value(flag, text)?;
-            all.push((change, name.to_string(), Some(value.to_string())));
+            let (name, value) = setting(flag, text)?;
+            all.push((change, name.to_string(), Some(value)));
         }
     }
     all.extend(unset.iter().map(|name| (Change::Unset, name.clone(), None)));

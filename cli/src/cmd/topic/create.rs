@@ -1,6 +1,6 @@
 //! `kq topic create`.
 
-use crate::args::{CommonArgs, key_value};
+use crate::args::{CommonArgs, setting};
 use crate::client::configs::Entity;
 use crate::client::topic_admin::create::{NewTopics, Row, create};
 use crate::cmd::Ctx;
@@ -12,7 +12,7 @@ use serde_json::json;
 /// Create topics
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq topic create orders -p 12 -c retention.ms=86400000\n  kq topic create a b c --if-not-exists\n  kq topic create pinned --replica-assignment 1:2,2:3"
+    after_help = "Examples:\n  kq topic create orders -p 12 -c retention.ms=7d\n  kq topic create a b c --if-not-exists\n  kq topic create pinned --replica-assignment 1:2,2:3"
 )]
 pub struct Args {
     /// Topic names
@@ -68,7 +68,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let assignments = args.replica_assignment.as_deref().map(assignment).transpose()?.unwrap_or_default();
-    let configs = args.configs.iter().map(|text| key_value("-c", text)).collect::<Result<Vec<_>, _>>()?;
+    let configs = args.configs.iter().map(|text| setting("-c", text)).collect::<Result<Vec<_>, _>>()?;
+    let configs: Vec<(&str, &str)> = configs.iter().map(|(name, value)| (*name, value.as_str())).collect();
     let new = NewTopics {
         names: &args.names,
         partitions: args.partitions,
