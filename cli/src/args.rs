@@ -1,6 +1,7 @@
 //! Flags shared between commands. They come in small sets to flatten, so that `-o` can mean output in one command and
 //! offset in another.
 
+use crate::client::ClientOptions;
 use crate::failure::Failure;
 use crate::output::{Color, Format, Settings, Ui, Verbosity};
 use crate::time;
@@ -9,6 +10,8 @@ use clap::Args;
 use kq::config::text::Legacy;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+pub use crate::client::key_value;
 
 /// Selects the cluster and the client settings.
 #[derive(Args, Clone, Debug, Default)]
@@ -25,6 +28,14 @@ pub struct ConnectArgs {
     /// Read client settings from a Kafka properties file
     #[arg(long, value_name = "FILE", help_heading = "Connection")]
     pub command_config: Option<PathBuf>,
+}
+
+impl ConnectArgs {
+    /// The flags as the client library takes them.
+    pub fn options(&self) -> ClientOptions {
+        let ConnectArgs { bootstrap_server, cluster, settings, command_config } = self.clone();
+        ClientOptions { bootstrap_server, cluster, settings, command_config }
+    }
 }
 
 /// The command timeout.
@@ -149,17 +160,6 @@ impl ChangeArgs {
             _ => format!("{} {kind}s ({})", names.len(), names.join(", ")),
         };
         self.confirm(ui, &format!("delete {what} with {with}?"))
-    }
-}
-
-/// Splits `K=V`.
-///
-/// # Errors
-/// A usage failure that names the flag.
-pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Failure> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim(), value.trim())),
-        _ => Err(Failure::usage(format!("{flag} {text}: expected NAME=VALUE"))),
     }
 }
 

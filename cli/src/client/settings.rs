@@ -1,6 +1,5 @@
 //! Resolves and validates client settings from flags, files, profiles and the environment.
 
-use crate::args::{ConnectArgs, key_value};
 use crate::client::profile::{Profile, Profiles};
 use crate::client::security::Security;
 use crate::failure::{Failure, Kind};
@@ -8,7 +7,7 @@ use kq::config::security::ClientSecurity;
 use kq::config::{ConfigError, Entry, client, excerpt, provider};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use client::BOOTSTRAP_DEFAULT;
@@ -35,6 +34,30 @@ pub fn check_name(name: &str) -> Result<(), Failure> {
     let near = client::suggestion(name).map(|near| format!("did you mean {near}? ")).unwrap_or_default();
     Err(Failure::usage(format!("-X {}: no such client setting", excerpt(name)))
         .hint(format!("{near}`-X list` shows all settings")))
+}
+
+/// Splits `K=V`.
+///
+/// # Errors
+/// A usage failure that names the flag.
+pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Failure> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim(), value.trim())),
+        _ => Err(Failure::usage(format!("{flag} {text}: expected NAME=VALUE"))),
+    }
+}
+
+/// The caller's choice of a cluster and of client settings.
+#[derive(Clone, Debug, Default)]
+pub struct ClientOptions {
+    /// Bootstrap servers, comma-separated.
+    pub bootstrap_server: Option<String>,
+    /// The name of a profile.
+    pub cluster: Option<String>,
+    /// Client settings as `NAME=VALUE`.
+    pub settings: Vec<String>,
+    /// A Kafka properties file with client settings.
+    pub command_config: Option<PathBuf>,
 }
 
 /// A setting's effective value and its source.
@@ -78,7 +101,7 @@ impl Settings {
     ///
     /// # Errors
     /// A usage error that names the invalid setting.
-    pub fn resolve(args: &ConnectArgs, timeout: Option<Duration>, profiles: &Profiles) -> Result<Self, Failure> {
+    pub fn resolve(args: &ClientOptions, timeout: Option<Duration>, profiles: &Profiles) -> Result<Self, Failure> {
         Self::resolve_with(args, &[], timeout, profiles)
     }
 
@@ -88,7 +111,7 @@ impl Settings {
     /// # Errors
     /// A usage error that names the invalid setting.
     pub fn resolve_with(
-        args: &ConnectArgs,
+        args: &ClientOptions,
         properties: &[(&str, &str)],
         timeout: Option<Duration>,
         profiles: &Profiles,
@@ -244,7 +267,10 @@ fn client_security(given: &[(String, Origin)]) -> Result<Security, Failure> {
     Ok(Security::new(config)?.with_token_options(options))
 }
 
-fn selected_profile<'p>(args: &ConnectArgs, profiles: &'p Profiles) -> Result<Option<(&'p str, &'p Profile)>, Failure> {
+fn selected_profile<'p>(
+    args: &ClientOptions,
+    profiles: &'p Profiles,
+) -> Result<Option<(&'p str, &'p Profile)>, Failure> {
     let named = args.cluster.clone().or_else(|| env("KQ_CLUSTER"));
     let Some(name) = named.as_ref().or(profiles.current.as_ref()) else { return Ok(None) };
     match profiles.profiles.get_key_value(name) {
@@ -297,7 +323,7 @@ mod tests {
     fn from_file(bytes: &[u8]) -> Result<Settings, Failure> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
-        let args = ConnectArgs { command_config: Some(file.path().into()), ..Default::default() };
+        let args = ClientOptions { command_config: Some(file.path().into()), ..Default::default() };
         Settings::resolve(&args, None, &Profiles::default())
     }
 
@@ -327,12 +353,12 @@ mod tests {
             assert!(from_file(text.as_bytes()).is_err(), "{text}");
         }
         let profiles = Profiles { current: Some("gone".into()), ..Default::default() };
-        assert!(Settings::resolve(&ConnectArgs::default(), None, &profiles).is_err());
+        assert!(Settings::resolve(&ClientOptions::default(), None, &profiles).is_err());
     }
 
     #[test]
     fn an_unknown_setting_suggests_a_known_one() {
-        let args = ConnectArgs { settings: vec!["timeout.ms=3".into()], ..Default::default() };
+        let args = ClientOptions { settings: vec!["timeout.ms=3".into()], ..Default::default() };
         let failure = Settings::resolve(&args, None, &Profiles::default()).unwrap_err();
         assert!(failure.hint.unwrap().contains("-X list"));
     }
@@ -355,7 +381,7 @@ mod tests {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, text).unwrap();
             let command_config = Some(file.path().into());
-            let args = ConnectArgs { cluster: Some("p".into()), command_config, ..Default::default() };
+            let args = ClientOptions { cluster: Some("p".into()), command_config, ..Default::default() };
             let result = Settings::resolve(&args, None, &profiles);
             assert!(!format!("{result:?} {profiles:?}").contains("-secret"), "{text}");
             let user = result.ok().and_then(|settings| match &settings.security.config().sasl {
@@ -371,8 +397,8 @@ mod tests {
         let mut profiles = Profiles { current: Some("p".into()), ..Default::default() };
         let profile = Profile { bootstrap_server: Some("p:1".into()), ..Default::default() };
         profiles.profiles.insert("p".into(), profile);
-        let mut args = ConnectArgs::default();
-        let seed = |args: &ConnectArgs| Settings::resolve(args, None, &profiles).unwrap().seeds[0].0.clone();
+        let mut args = ClientOptions::default();
+        let seed = |args: &ClientOptions| Settings::resolve(args, None, &profiles).unwrap().seeds[0].0.clone();
         if env("KQ_BOOTSTRAP_SERVER").is_none() {
             assert_eq!(seed(&args), "p");
         }
