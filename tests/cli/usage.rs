@@ -67,7 +67,7 @@ fn wrong_words_are_usage_errors() {
             $ kq topic list -b http://x
             ! error: cannot connect to x:9092
             !   cause: cannot resolve the hostname: failed to lookup address information: Name or service not known
-            !   hint:  start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity
+            !   hint:  check the address and that the broker is running; `kq doctor` tests the connection
             exit 1
             $ kq topic list -X no.such=1
             ! error: -X no.such: no such client setting
@@ -79,7 +79,7 @@ fn wrong_words_are_usage_errors() {
             exit 2
             $ kq config get orders
             ! error: unknown entity type `orders`: expected topic, broker, cluster or group
-            !   hint:  if this is a topic name, use: kq config get topic orders
+            !   hint:  if this is a topic name, write `topic orders`
             exit 2
         "#]],
     );
@@ -104,7 +104,7 @@ fn a_missing_broker_is_a_failure_with_a_hint() {
             $ kq topic list -b 127.0.0.1:1
             ! error: cannot connect to 127.0.0.1:1
             !   cause: Connection refused (os error 111)
-            !   hint:  start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity
+            !   hint:  check the address and that the broker is running; `kq doctor` tests the connection
             exit 1
             $ kq topic list -b 127.0.0.1:1,127.0.0.1:2 -o json
             {
@@ -118,14 +118,14 @@ fn a_missing_broker_is_a_failure_with_a_hint() {
                   "cannot connect to 127.0.0.1:2",
                   "Connection refused (os error 111)"
                 ],
-                "hint": "start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity"
+                "hint": "check the address and that the broker is running; `kq doctor` tests the connection"
               }
             }
             ! error: cannot connect to 127.0.0.1:1
             !   cause: Connection refused (os error 111)
             !   cause: cannot connect to 127.0.0.1:2
             !   cause: Connection refused (os error 111)
-            !   hint:  start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity
+            !   hint:  check the address and that the broker is running; `kq doctor` tests the connection
             exit 1
             $ kq doctor -b 127.0.0.1:1
             CHECK                RESULT  VALUE                                                             FIX
@@ -150,6 +150,11 @@ fn a_silent_port_times_out() {
           hint:  raise --timeout to wait longer
     "#]]
     .assert_eq(&story);
+    for command in ["produce", "consume"] {
+        let output = kq("none").args([command, "t", "-X", "default.api.timeout.ms=300", "-b", &address]).output();
+        let stderr = String::from_utf8(output.unwrap().stderr).unwrap();
+        assert!(stderr.contains("hint:  raise default.api.timeout.ms"), "{command}: {stderr}");
+    }
 }
 
 #[test]
@@ -168,9 +173,13 @@ fn a_port_that_speaks_something_else_is_named() {
     let story = String::from_utf8_lossy(&output.stderr).replace(&address, "BROKER");
     expect![[r#"
         error: BROKER: invalid frame length 1213486160: the port does not appear to be a Kafka listener
-          hint:  start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity
+          hint:  check the address and that the broker is running; `kq doctor` tests the connection
     "#]]
     .assert_eq(&story);
+    assert!(kq("wrong-port").args(["profile", "create", "prod", "-b", &address]).output().unwrap().status.success());
+    let output = kq("wrong-port").args(["topic", "list"]).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("check the address (from profile prod) and"), "{stderr}");
 }
 
 #[test]

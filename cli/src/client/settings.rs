@@ -18,6 +18,9 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// A file with more unknown keys than this is rejected.
 const UNKNOWN_MAX: usize = 500;
 
+/// The source of an address that the caller passed directly.
+const FROM_FLAG: &str = "flag -b";
+
 /// Returns the client settings that kq uses, sorted by name.
 pub fn known_settings() -> impl Iterator<Item = &'static kq::config::Setting> {
     client::all().iter().filter(|setting| client::is_used(setting.name))
@@ -178,7 +181,7 @@ impl Settings {
             set(name, value, "-X");
         }
         if let Some(servers) = &args.bootstrap_server {
-            set("bootstrap.servers", servers, "flag -b");
+            set("bootstrap.servers", servers, FROM_FLAG);
         }
         if let Some(timeout) = timeout {
             set("default.api.timeout.ms", &timeout.as_millis().to_string(), "flag --timeout");
@@ -218,6 +221,16 @@ impl Settings {
     /// Sets a value unless the user has set one.
     pub fn set_default(&mut self, name: &str, value: &str) {
         self.all.entry(name.into()).or_insert_with(|| Origin { value: value.into(), from: "default".into() });
+    }
+
+    /// What to do if no bootstrap server is reachable.
+    pub fn unreachable_hint(&self) -> String {
+        let source = match self.all.get("bootstrap.servers") {
+            None => return "start a broker with `kq playground`, or specify one with -b HOST:PORT".into(),
+            Some(origin) if origin.from == FROM_FLAG => String::new(),
+            Some(origin) => format!(" (from {})", origin.from),
+        };
+        format!("check the address{source} and that the broker is running; `kq doctor` tests the connection")
     }
 
     /// Returns `client.id`.
@@ -354,6 +367,14 @@ mod tests {
         }
         let profiles = Profiles { current: Some("gone".into()), ..Default::default() };
         assert!(Settings::resolve(&ClientOptions::default(), None, &profiles).is_err());
+    }
+
+    #[test]
+    fn the_playground_is_suggested_only_for_the_default_address() {
+        let mut settings = from_file(b"bootstrap.servers=h").unwrap();
+        assert!(settings.unreachable_hint().starts_with("check the address (from /"));
+        settings.all.clear();
+        assert!(settings.unreachable_hint().contains("kq playground"));
     }
 
     #[test]

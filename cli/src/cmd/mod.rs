@@ -253,17 +253,17 @@ impl Cli {
         match self.command {
             Command::Topic { verb } => verb.run(ctx),
             Command::ConsoleProducer(args) => perform("console-producer", args.story.settings(Format::Table), |ui| {
-                console_producer::run(ui, ctx, &args)
+                console_producer::run(ui, ctx, &args).map_err(without_timeout_flag)
             }),
             Command::DumpLog(args) => {
                 perform("dump-log", args.story.settings(Format::Table), |ui| dump_log::run(ui, ctx, &args))
             }
             Command::ConsoleConsumer(args) => perform("console-consumer", args.story.settings(Format::Table), |ui| {
-                console_consumer::run(ui, ctx, &args)
+                console_consumer::run(ui, ctx, &args).map_err(without_timeout_flag)
             }),
-            Command::Push(args) => {
-                perform("push", args.verbosity.settings(Format::Table), |ui| push::run(ui, ctx, &args))
-            }
+            Command::Push(args) => perform("push", args.verbosity.settings(Format::Table), |ui| {
+                push::run(ui, ctx, &args).map_err(without_timeout_flag)
+            }),
             Command::Group { verb } => verb.run(ctx),
             Command::Txn { verb } => verb.run(ctx),
             Command::Cluster { verb } => verb.run(ctx),
@@ -328,6 +328,14 @@ pub fn perform(name: &'static str, settings: UiSettings, run: impl FnOnce(&mut U
     crate::output::logging::install(ui.verbosity(), ui.colored(&std::io::stderr()));
     let result = run(&mut ui);
     ui.finish(result)
+}
+
+/// Replaces the default hint of a timeout, for a command that has no `--timeout` or gives it another meaning.
+fn without_timeout_flag(failure: Failure) -> Failure {
+    if failure.hint != Failure::timed_out("").hint {
+        return failure;
+    }
+    failure.hint("raise default.api.timeout.ms and request.timeout.ms with -X to wait longer")
 }
 
 /// Handles the invocations that bypass clap: daemon, agent and supervisor modes, `--help-json` and `-X list`.

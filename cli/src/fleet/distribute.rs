@@ -5,7 +5,7 @@ use crate::fleet::agent::service::{CONFIG_MODE, Chown, Deployment, State};
 use crate::fleet::config_change::hide_secrets;
 use crate::fleet::host::{Agent, connect, each};
 use crate::fleet::plan::{Record, start_agent};
-use crate::fleet::release::{Home, Version};
+use crate::fleet::release::{Home, Release, Version};
 use crate::fleet::sync::{Excludes, Item, Options, Outcome, Source, Switch, put_with};
 use crate::fleet::topology::{HostArgs, Node, Target, Topology};
 use crate::output::Ui;
@@ -32,6 +32,8 @@ pub struct Payload {
     pub cluster: Option<(Topology, Option<Version>)>,
     /// The release was chosen explicitly, so it may replace a different running release.
     is_explicit: bool,
+    /// Keeps the files of a release that was assembled for this run.
+    _local_build: Option<Release>,
 }
 
 /// The result of the copy to all hosts.
@@ -133,7 +135,7 @@ impl Payload {
                 items.push(Item { from, to });
             }
         }
-        Ok(Payload { items, cluster: None, is_explicit: true })
+        Ok(Payload { items, cluster: None, is_explicit: true, _local_build: None })
     }
 
     /// Selects the cluster's nodes and, unless `config_only` is set, a release from the installation in `dir`.
@@ -150,19 +152,30 @@ impl Payload {
             return Err(Failure::usage(message).hint("specify the paths to copy, or add the node to the topology file"));
         }
         if config_only {
-            return Ok((Payload { items: Vec::new(), cluster: Some((topology, None)), is_explicit: true }, targets));
+            return Ok((
+                Payload { items: Vec::new(), cluster: Some((topology, None)), is_explicit: true, _local_build: None },
+                targets,
+            ));
         }
         let home = Home::find(dir);
-        let named = release.or(topology.version.as_deref()).map(|text| text.parse()).transpose()?;
-        let is_named = named.is_some();
-        let version = named.or_else(|| home.current()).ok_or_else(|| {
-            Failure::new("NOT_INSTALLED", format!("no release is installed in {}", home.dir().display()))
-                .hint("run `kq install`, or use --config-only to copy only the configuration")
-        })?;
-        let from = home.find_installed(&version)?;
-        let to = Home::at(&topology.global.deploy_dir).release(&version);
+        let named = release.or(topology.version.as_deref());
+        let version = named.map(str::parse::<Version>).transpose()?.or_else(|| home.current());
+        let is_installed = version.as_ref().is_some_and(|version| home.find_installed(version).is_ok());
+        // Like `kq cluster deploy`, fall back to this executable and the kqd next to it.
+        let local_build = if is_installed || dir.is_some() { None } else { Release::find(named).ok() };
+        let (from, version) = match (&local_build, version) {
+            (Some(build), _) => (build.dir.clone(), build.version.parse::<Version>()?),
+            (None, Some(version)) => (home.find_installed(&version)?, version),
+            (None, None) => {
+                let message = format!("no release is installed on this machine in {}", home.dir().display());
+                return Err(Failure::new("NOT_INSTALLED", message)
+                    .hint("run `kq install`, or use --config-only to copy only the configuration"));
+            }
+        };
+        let items = vec![Item { from, to: Home::at(&topology.global.deploy_dir).release(&version) }];
+        let is_explicit = named.is_some();
         Ok((
-            Payload { items: vec![Item { from, to }], cluster: Some((topology, Some(version))), is_explicit: is_named },
+            Payload { items, cluster: Some((topology, Some(version))), is_explicit, _local_build: local_build },
             targets,
         ))
     }
@@ -182,7 +195,7 @@ impl Payload {
             let running = agent.call(&State(place.clone()))?.running.and_then(|running| running.release);
             if let Some(other) = running.filter(|other| *other != version.to_string()) {
                 let message =
-                    format!("the host runs kqd {other}, which would be replaced by the active local release {version}");
+                    format!("the host runs kqd {other}, which would be replaced by the local release {version}");
                 return Err(Failure { kind: Kind::Preflight, ..Failure::new("RUNNING", message) }.hint(format!(
                     "run `kq install --use {other}` first, or pass `--release {version}` to replace it"
                 )));

@@ -68,7 +68,7 @@ fn lifecycle(stage: &mut Stage) {
     println!("{}", status.stdout);
     let stopped = stage.kq(&["cluster", "stop"]).exits_with(0).prints("stopped cleanly");
     assert_eq!(pids(stage), [0, 0, 0]);
-    stage.kq(&["cluster", "status"]).exits_with(10).prints("kq2 is down");
+    stage.kq(&["cluster", "status"]).exits_with(10).prints("kq2 is down").prints("run `kq cluster start`");
     let started = stage.kq(&["cluster", "start"]).exits_with(0);
     println!("{}  stop: {:?}, start to healthy: {:?}", started.stderr, stopped.took, started.took);
     check_records(stage);
@@ -141,6 +141,9 @@ fn apply_dynamic_setting(stage: &Stage) {
 fn apply(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
+    // Nothing is installed on this machine, so dist finds the files that deploy took from the local build.
+    let copied = stage.kq(&["dist", "-o", "tsv"]).exits_with(0).stdout;
+    assert_eq!(copied.lines().map(|line| line.split('\t').nth(1)).collect::<Vec<_>>(), [Some("0"); 3], "{copied}");
     stage.kq(&["cluster", "apply"]).exits_with(0).prints("no restart needed");
     let before = pids(stage);
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");

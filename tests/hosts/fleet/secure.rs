@@ -97,6 +97,17 @@ fn deploy(stage: &mut Stage) {
     stage.kq(&["cluster", "status"]).exits_with(0);
     stage.kq(&["cluster", "health", "--topology", "cluster.toml"]).exits_with(0);
 
+    // The runbook for a lost admin password works on a host as it is written.
+    let runbooks = include_str!("../../../docs/runbooks.md");
+    let command = runbooks.split("```").find(|block| block.contains("user passwd admin -b")).expect("the runbook");
+    let command = command.trim_start_matches("sh").replace("\\\n", "").replace("kq1:", &format!("{}:", address(1)));
+    fs::write(stage.machines[0].path("/opt/kq/password"), "recovered\n").expect("a password file");
+    let mut words = vec!["xcall", "-N", "kq1", "--"];
+    words.extend(command.split_whitespace().chain(["--password-file", "/opt/kq/password"]));
+    stage.kq(&words).exits_with(0);
+    stage.write("recovered.properties", &admin.replace(password, "recovered"));
+    stage.kq(&["user", "list", "-b", &broker, "--command-config", "recovered.properties"]).exits_with(0);
+
     // Neither another CA nor a missing section reaches a running cluster.
     edit(stage, "[security]\n", "[security]\ndir = \"other\"\n");
     stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0);

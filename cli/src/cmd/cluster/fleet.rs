@@ -50,7 +50,10 @@ impl FleetArgs {
     pub fn report_observers(&self, ui: &Ui, topology: &Topology) {
         let observers = self.cluster_state(topology).map(|picture| picture.health.observers).unwrap_or_default();
         for node in topology.nodes.iter().filter(|node| node.is(Role::Controller) && observers.contains(&node.id)) {
-            ui.note(format!("controller {0} is not a voter yet; next: kq quorum add {0}", node.id));
+            ui.note(format!(
+                "controller {0} is not a voter yet; next: kq quorum add -C {1} {0}",
+                node.id, topology.name
+            ));
         }
     }
 

@@ -158,7 +158,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     ui.sections(&[section("cluster", CLUSTER, std::slice::from_ref(&whole)), section("nodes", NODES, &rows)])?;
     ui.flush()?;
     Failure::of_hosts(ui, failures, nodes.len())?;
-    verdict(&whole, &rows, &problems)
+    verdict(&whole, &rows, &problems, nodes.len() < topology.nodes.len())
 }
 
 /// The problems that only `kq cluster recover` solves. The brokers of a cluster that formed by accident report none.
@@ -189,7 +189,12 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
     Ok(NodeReport { service: standing, health: picture, certificate_problem, stored })
 }
 
-fn verdict(whole: &ClusterSummary, rows: &[Row], metadata_problems: &[String]) -> Result<(), Failure> {
+fn verdict(
+    whole: &ClusterSummary,
+    rows: &[Row],
+    metadata_problems: &[String],
+    is_partial: bool,
+) -> Result<(), Failure> {
     let mut reasons = whole.state.as_ref().map_or(metadata_problems, |picture| picture.reasons.as_slice()).to_vec();
     reasons.extend(
         rows.iter()
@@ -207,7 +212,49 @@ fn verdict(whole: &ClusterSummary, rows: &[Row], metadata_problems: &[String]) -
     let hint = match whole.state.as_ref().is_some_and(|report| report.health.awaits_zookeeper) {
         true => ZOOKEEPER_HINT,
         false if !metadata_problems.is_empty() => RECOVER_HINT,
-        false => "run `kq cluster start` to start stopped nodes, and `kq logs` to see why they stopped",
+        false => node_hint(rows, is_partial),
     };
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))
+}
+
+/// The next step for an unhealthy cluster, from the states of its nodes. `is_partial` means that some have no row.
+fn node_hint(rows: &[Row], is_partial: bool) -> &'static str {
+    let any = |state: &str| rows.iter().any(|row| row.state() == state);
+    if any("crashing") {
+        "kqd exits after each start; `kq logs` shows why"
+    } else if any("absent") {
+        "run `kq cluster deploy --start` to install and start the absent nodes"
+    } else if any("down") {
+        "run `kq cluster start` to start stopped nodes, and `kq logs` to see why they stopped"
+    } else if is_partial {
+        "the selected nodes are running; leave out -N, -R and -x to see the others"
+    } else {
+        "every node is running and may still be starting or catching up; if this lasts, see `kq logs`"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fleet::agent::service::Running;
+    use std::path::Path;
+
+    #[test]
+    fn the_hint_follows_the_states_of_the_nodes() {
+        let text = "nodes = [{ id = 1, host = \"a\" }]\n[cluster]\nname = \"prod\"\n";
+        let topology = Topology::read(Path::new("cluster.toml"), text).unwrap();
+        let row = |service| Row { node: topology.nodes[0].clone(), service: Some(service), load: None };
+        let running = Running { pid: 1, uptime_ms: 1, release: None, outdated: None };
+        let down = ServiceStatus { whole: true, ..ServiceStatus::default() };
+        let up = ServiceStatus { running: Some(running), ..down.clone() };
+        for (service, expected) in [
+            (up.clone(), "every node is running"),
+            (ServiceStatus { kept: true, ..down.clone() }, "kqd exits after each start"),
+            (down, "run `kq cluster start`"),
+            (ServiceStatus::default(), "run `kq cluster deploy --start`"),
+        ] {
+            assert!(node_hint(&[row(up.clone()), row(service)], false).starts_with(expected), "{expected}");
+        }
+        assert!(node_hint(&[row(up)], true).starts_with("the selected nodes are running"));
+    }
 }

@@ -66,7 +66,7 @@ impl EntityArgs {
             .ok_or_else(|| Failure::usage("missing entity type: expected topic, broker, cluster or group"))?;
         let kind = Kind::from_str(first, true).map_err(|_| {
             Failure::usage(format!("unknown entity type `{first}`: expected topic, broker, cluster or group"))
-                .hint(format!("if this is a topic name, use: kq config get topic {first}"))
+                .hint(format!("if this is a topic name, write `topic {first}`"))
         })?;
         Ok((kind, rest))
     }

@@ -151,9 +151,9 @@ impl Topology {
     pub fn load(flag: Option<&Path>, cluster: Option<&str>) -> Result<Topology, Failure> {
         let path = find(flag, cluster)?;
         let text = kqd::input::read_config(&path).map_err(|error| {
-            Failure::usage(format!("cannot read {}", path.display()))
-                .because(error)
-                .hint("create one with `kq cluster init`")
+            let hint = (error.kind() == std::io::ErrorKind::NotFound)
+                .then(|| "give the topology's path with --topology, or create one with `kq cluster init`".to_owned());
+            Failure { hint, ..Failure::usage(format!("cannot read {}", path.display())).because(error) }
         })?;
         read::read(&path, &text)
     }
