@@ -1,7 +1,7 @@
 //! Flags shared between commands. They come in small sets to flatten, so that `-o` can mean output in one command and
 //! offset in another.
 
-use crate::client::ClientOptions;
+use crate::client::SettingSources;
 use crate::failure::Failure;
 use crate::output::{Color, Format, Settings, Ui, Verbosity};
 use crate::time;
@@ -32,9 +32,9 @@ pub struct ConnectArgs {
 
 impl ConnectArgs {
     /// The flags as the client library takes them.
-    pub fn options(&self) -> ClientOptions {
+    pub fn sources(&self) -> SettingSources {
         let ConnectArgs { bootstrap_server, cluster, settings, command_config } = self.clone();
-        ClientOptions { bootstrap_server, cluster, settings, command_config }
+        SettingSources { bootstrap_server, cluster, settings, command_config }
     }
 }
 

@@ -221,11 +221,11 @@ def browser(playground):
 
 def test_topics(browser, playground):
     assert MARKUP in browser.open("topic-new").capture("topic-new").submit("topic-create", name=MARKUP).text("#failure")
-    browser.open("topic-new").submit("topic-create", name="clicks", partitions="60", settings="segment.ms=7200000")
+    browser.open("topic-new").submit("topic-create", name="clicks", partitions="60", settings="segment.ms=2h")
     assert len(browser.texts("tbody tr")) == 50 and len(browser.click("Next").texts("tbody tr")) == 10
     assert "of 61" in browser.confirm("topic-grow", "clicks", partitions="61").text(".pager")
     browser.open("topic-settings", name="clicks", edit="retention.ms").capture("topic-settings")
-    browser.confirm("topic-configure", "clicks", value="86400000")
+    browser.confirm("topic-configure", "clicks", value="1d")
     browser.open("topic-settings", name="clicks", edit="segment.ms").submit("topic-configure", reset=True)
     until(lambda: "7200000" not in browser.open("topic-settings", name="clicks").text("tbody"))
     assert "retention.ms 86400000 topic" in browser.text("tbody")

@@ -464,11 +464,7 @@ impl Kafka {
             failure.causes.push(other.message);
             failure.causes.extend(other.causes);
         }
-        failure.hint.get_or_insert_with(|| {
-            "start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check \
-             connectivity"
-                .into()
-        });
+        failure.hint.get_or_insert_with(|| self.settings.unreachable_hint());
         Err(failure)
     }
 }

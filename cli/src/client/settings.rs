@@ -52,7 +52,7 @@ pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Fa
 
 /// The caller's choice of a cluster and of client settings.
 #[derive(Clone, Debug, Default)]
-pub struct ClientOptions {
+pub struct SettingSources {
     /// Bootstrap servers, comma-separated.
     pub bootstrap_server: Option<String>,
     /// The name of a profile.
@@ -104,7 +104,7 @@ impl Settings {
     ///
     /// # Errors
     /// A usage error that names the invalid setting.
-    pub fn resolve(args: &ClientOptions, timeout: Option<Duration>, profiles: &Profiles) -> Result<Self, Failure> {
+    pub fn resolve(args: &SettingSources, timeout: Option<Duration>, profiles: &Profiles) -> Result<Self, Failure> {
         Self::resolve_with(args, &[], timeout, profiles)
     }
 
@@ -114,7 +114,7 @@ impl Settings {
     /// # Errors
     /// A usage error that names the invalid setting.
     pub fn resolve_with(
-        args: &ClientOptions,
+        args: &SettingSources,
         properties: &[(&str, &str)],
         timeout: Option<Duration>,
         profiles: &Profiles,
@@ -281,7 +281,7 @@ fn client_security(given: &[(String, Origin)]) -> Result<Security, Failure> {
 }
 
 fn selected_profile<'p>(
-    args: &ClientOptions,
+    args: &SettingSources,
     profiles: &'p Profiles,
 ) -> Result<Option<(&'p str, &'p Profile)>, Failure> {
     let named = args.cluster.clone().or_else(|| env("KQ_CLUSTER"));
@@ -336,7 +336,7 @@ mod tests {
     fn from_file(bytes: &[u8]) -> Result<Settings, Failure> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
-        let args = ClientOptions { command_config: Some(file.path().into()), ..Default::default() };
+        let args = SettingSources { command_config: Some(file.path().into()), ..Default::default() };
         Settings::resolve(&args, None, &Profiles::default())
     }
 
@@ -366,7 +366,7 @@ mod tests {
             assert!(from_file(text.as_bytes()).is_err(), "{text}");
         }
         let profiles = Profiles { current: Some("gone".into()), ..Default::default() };
-        assert!(Settings::resolve(&ClientOptions::default(), None, &profiles).is_err());
+        assert!(Settings::resolve(&SettingSources::default(), None, &profiles).is_err());
     }
 
     #[test]
@@ -379,7 +379,7 @@ mod tests {
 
     #[test]
     fn an_unknown_setting_suggests_a_known_one() {
-        let args = ClientOptions { settings: vec!["timeout.ms=3".into()], ..Default::default() };
+        let args = SettingSources { settings: vec!["timeout.ms=3".into()], ..Default::default() };
         let failure = Settings::resolve(&args, None, &Profiles::default()).unwrap_err();
         assert!(failure.hint.unwrap().contains("-X list"));
     }
@@ -402,7 +402,7 @@ mod tests {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, text).unwrap();
             let command_config = Some(file.path().into());
-            let args = ClientOptions { cluster: Some("p".into()), command_config, ..Default::default() };
+            let args = SettingSources { cluster: Some("p".into()), command_config, ..Default::default() };
             let result = Settings::resolve(&args, None, &profiles);
             assert!(!format!("{result:?} {profiles:?}").contains("-secret"), "{text}");
             let user = result.ok().and_then(|settings| match &settings.security.config().sasl {
@@ -418,8 +418,8 @@ mod tests {
         let mut profiles = Profiles { current: Some("p".into()), ..Default::default() };
         let profile = Profile { bootstrap_server: Some("p:1".into()), ..Default::default() };
         profiles.profiles.insert("p".into(), profile);
-        let mut args = ClientOptions::default();
-        let seed = |args: &ClientOptions| Settings::resolve(args, None, &profiles).unwrap().seeds[0].0.clone();
+        let mut args = SettingSources::default();
+        let seed = |args: &SettingSources| Settings::resolve(args, None, &profiles).unwrap().seeds[0].0.clone();
         if env("KQ_BOOTSTRAP_SERVER").is_none() {
             assert_eq!(seed(&args), "p");
         }

@@ -316,7 +316,7 @@ impl Ctx {
     /// # Errors
     /// A usage error if a setting is invalid.
     pub fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
-        let settings = Settings::resolve(&connect.options(), timeout, &Profiles::load()?)?;
+        let settings = Settings::resolve(&connect.sources(), timeout, &Profiles::load()?)?;
         settings.warnings.iter().for_each(|warning| ui.warn(warning));
         Ok(Kafka::new(settings))
     }

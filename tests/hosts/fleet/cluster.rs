@@ -141,9 +141,9 @@ fn apply_dynamic_setting(stage: &Stage) {
 fn apply(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
-    // Nothing is installed on this machine, so dist finds the files that deploy took from the local build.
+    // Nothing is installed on this machine, so dist takes the local build, as deploy did, and sends no bytes.
     let copied = stage.kq(&["dist", "-o", "tsv"]).exits_with(0).stdout;
-    assert_eq!(copied.lines().map(|line| line.split('\t').nth(1)).collect::<Vec<_>>(), [Some("0"); 3], "{copied}");
+    assert_eq!(copied.lines().map(|line| line.split('\t').nth(5)).collect::<Vec<_>>(), [Some("0"); 3], "{copied}");
     stage.kq(&["cluster", "apply"]).exits_with(0).prints("no restart needed");
     let before = pids(stage);
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");

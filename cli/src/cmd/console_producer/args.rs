@@ -77,7 +77,7 @@ fn acks(text: &str) -> Result<i16, String> {
 /// Kafka's kafka-console-producer.sh. Exits with code 1 if any record could not be sent.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ProducerArgs {
-    /// Topic to write to
+    /// Topic to write to; the flag may be left out, as in `kq produce orders`
     #[arg(short = 't', long, value_name = "TOPIC")]
     pub topic: String,
     /// Key for every record

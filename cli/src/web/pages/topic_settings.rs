@@ -49,7 +49,7 @@ pub fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         Some(_) => (Change::Unset, None, format!("Removed the topic's own value of {setting}.")),
         None => {
             let value = request.get("value").unwrap_or_default().trim();
-            (Change::Set, Some(value.to_owned()), format!("Changed {setting}."))
+            (Change::Set, Some(crate::units::setting_value(setting, value)?), format!("Changed {setting}."))
         }
     };
     kafka.alter_configs(&Entity::Topic(name.to_owned()), &[(change, setting.to_owned(), value)], ValidateOnly::No)?;

@@ -166,8 +166,9 @@ pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         let Some((setting, value)) = line.split_once('=') else {
             return Err(Failure::usage(format!("settings: `{}` is not in the form NAME=VALUE", excerpt(line))));
         };
-        configs.push((setting.trim(), value.trim()));
+        configs.push((setting.trim(), crate::units::setting_value(setting.trim(), value.trim())?));
     }
+    let configs: Vec<(&str, &str)> = configs.iter().map(|(setting, value)| (*setting, value.as_str())).collect();
     let new = NewTopics {
         names: &[name.to_owned()],
         partitions: request.number("partitions")?,
