@@ -7,8 +7,7 @@ use crate::output::{Color, Format, Settings, Ui, Verbosity};
 use crate::time;
 use crate::units::setting_value;
 use clap::Args;
-use kq::config::text::Legacy;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 pub use crate::client::key_value;
@@ -185,15 +184,4 @@ pub fn canonicalize(flag: &str, words: &[String], known: &[&str]) -> Result<Vec<
             .ok_or_else(|| Failure::usage(format!("{flag} {word}: expected one of {}", known.join(", "))))
     };
     words.iter().map(one).collect()
-}
-
-/// The largest reassignment plan or offsets file, in bytes: about a million partitions.
-const PLAN_BYTES_MAX: u64 = 64 << 20;
-
-/// Reads a reassignment plan or an offsets file.
-///
-/// # Errors
-/// The file cannot be read, is too large, or is not text.
-pub fn read_plan(path: &Path) -> std::io::Result<String> {
-    kqd::input::read_text(path, PLAN_BYTES_MAX, Legacy::Refuse)
 }

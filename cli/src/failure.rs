@@ -1,6 +1,5 @@
 //! The CLI's error type: a message, causes, a hint and an exit code.
 
-use crate::output::Ui;
 use kq::client::ClientError;
 use kq::error::ErrorCode;
 use kq::wire::WireError;
@@ -159,23 +158,6 @@ impl Failure {
         error
     }
 
-    /// Prints each host's failure with its cause and hint, and returns a summary. `of` is the total number of hosts.
-    /// The JSON envelope lists the failures in `error.hosts`.
-    ///
-    /// # Errors
-    /// `failures` is not empty.
-    pub fn of_hosts(ui: &Ui, mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
-        ui.record_host_failures(&failures);
-        if failures.len() == 1 && of == 1 {
-            return Err(failures.remove(0));
-        }
-        failures.iter().for_each(|failure| ui.error(failure));
-        let Some(worst) = failures.iter().rev().max_by_key(|failure| failure.kind.severity()) else { return Ok(()) };
-        let names = join(failures.iter().filter_map(|failure| failure.host.as_deref()).map(str::to_owned), ", ");
-        let message = format!("{} of {of} hosts failed: {names}", failures.len());
-        Err(Failure { kind: worst.kind, ..Failure::new(&worst.code, message) })
-    }
-
     /// Combines the failures of `of` items. If they all have the same kind it sets the exit code; otherwise the code is
     /// 1.
     pub fn of_many(mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
@@ -183,8 +165,8 @@ impl Failure {
             0 => Ok(()),
             1 if of == 1 => Err(failures.remove(0)),
             failed => {
-                let message =
-                    format!("{failed} of {of} failed: {}", join(failures.iter().map(Failure::message_with_host), "; "));
+                let messages: Vec<String> = failures.iter().map(Failure::message_with_host).collect();
+                let message = format!("{failed} of {of} failed: {}", messages.join("; "));
                 let kind = failures[0].kind;
                 let all = Failure::new(&failures[0].code.clone(), message);
                 let kind = if failures.iter().all(|failure| failure.kind == kind) { kind } else { all.kind };
@@ -193,22 +175,6 @@ impl Failure {
             }
         }
     }
-}
-
-impl Kind {
-    /// When several hosts fail, the most severe kind sets the exit code: unreachable, then a failed remote command,
-    /// then anything else.
-    fn severity(self) -> u8 {
-        match self {
-            Kind::Unreachable => 2,
-            Kind::Remote => 1,
-            _ => 0,
-        }
-    }
-}
-
-fn join(items: impl Iterator<Item = String>, separator: &str) -> String {
-    items.collect::<Vec<_>>().join(separator)
 }
 
 /// A JSON error with its position. Serde quotes the offending text in full, however long it is.

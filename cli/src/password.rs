@@ -1,18 +1,16 @@
-//! Obtains a new password from a hidden prompt, standard input, a file or the random source. It never comes from the
-//! command line, which other users of the machine can see.
+//! Reads and validates a new password, or generates one. It never comes from the command line, which other users of
+//! the machine can see.
 
-use crate::failure::{Failure, Kind};
-use crate::output::{Ui, printable};
+use crate::failure::Failure;
+use crate::report::Reporter;
 use kq::config::security::Secret;
 use ring::rand::{SecureRandom, SystemRandom};
-use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 /// The longest password. A terminal's line can be four times as long, so a truncated line is always refused.
 const PASSWORD_BYTES_MAX: usize = 1024;
-const TERMINAL_LINE_BYTES_MAX: usize = 4096;
 
 /// Returns unpredictable bytes.
 ///
@@ -42,50 +40,6 @@ pub fn from_file(path: &Path) -> Result<Secret, Failure> {
     read(File::open(path).map_err(|error| unreadable(&source, error))?, &source)
 }
 
-/// Reads the password from standard input, to its end.
-///
-/// # Errors
-/// As for [`from_file`].
-pub fn from_stdin() -> Result<Secret, Failure> {
-    read(io::stdin(), "standard input")
-}
-
-/// Asks twice on the terminal, without echo.
-///
-/// # Errors
-/// The user presses Ctrl-C, or the answers are empty or differ.
-pub fn prompt(user: &str) -> Result<Secret, Failure> {
-    let password = read_hidden(&format!("New password for {}:", printable(user)))?;
-    if read_hidden("Repeat the password:")? != password {
-        return Err(Failure::usage("the passwords differ; nothing was changed"));
-    }
-    Ok(password)
-}
-
-fn read_hidden(question: &str) -> Result<Secret, Failure> {
-    const SOURCE: &str = "the terminal";
-    let failed = |error: rustix::io::Errno| unreadable(SOURCE, error.into());
-    let normal = tcgetattr(io::stdin()).map_err(failed)?;
-    let interrupt = normal.special_codes[SpecialCodeIndex::VINTR];
-    // Ctrl-C ends the line instead of the process, which would leave the terminal without echo.
-    let mut hidden = normal.clone();
-    hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
-    hidden.local_modes.insert(LocalModes::ICANON);
-    hidden.special_codes[SpecialCodeIndex::VEOL] = interrupt;
-    tcsetattr(io::stdin(), OptionalActions::Flush, &hidden).map_err(failed)?;
-    eprint!("{question} ");
-    let mut buffer = [0_u8; TERMINAL_LINE_BYTES_MAX];
-    let length = io::stdin().read(&mut buffer);
-    tcsetattr(io::stdin(), OptionalActions::Now, &normal).map_err(failed)?;
-    eprintln!();
-    let line = &buffer[..length.map_err(|error| unreadable(SOURCE, error))?];
-    if line.last() == Some(&interrupt) {
-        let failure = Failure::new("INTERRUPTED", "interrupted; nothing was changed");
-        return Err(Failure { kind: Kind::Interrupted, ..failure });
-    }
-    read(line, SOURCE)
-}
-
 /// Reads and validates a password, by the rules of [`kqd::input::read_secret_from`].
 pub fn read(input: impl Read, source: &str) -> Result<Secret, Failure> {
     let invalid = |why: &str| Failure::usage(format!("the password from {source} {why}"));
@@ -103,13 +57,14 @@ pub fn read(input: impl Read, source: &str) -> Result<Secret, Failure> {
 }
 
 /// Warns if a secret starts or ends with a space, which is part of it but easy to miss. `what` names the secret.
-pub fn warn_about_spaces(ui: &Ui, what: &str, secret: &Secret) {
+pub fn warn_about_spaces(reporter: &dyn Reporter, what: &str, secret: &Secret) {
     if secret.expose().trim_ascii() != secret.expose() {
-        ui.warn(format!("{what} starts or ends with a space, which is part of it"));
+        reporter.warn(&format!("{what} starts or ends with a space, which is part of it"));
     }
 }
 
-fn unreadable(source: &str, error: io::Error) -> Failure {
+/// The failure for a `source` that cannot be read.
+pub fn unreadable(source: &str, error: io::Error) -> Failure {
     Failure::usage(format!("cannot read the password from {source}")).because(error)
 }
 

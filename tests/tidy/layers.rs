@@ -1,5 +1,5 @@
 //! In `src/`, imports only go down. The layers are read from the table in `src/lib.rs`, so that it stays true.
-//! In `cli/src`, the modules below the commands do not import `cmd`.
+//! In `cli/src`, front ends import libraries, and libraries know no terminal.
 
 use crate::none;
 use crate::tree::{code, root, rust};
@@ -7,6 +7,32 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The layer of the state machines, which do not import each other.
 const MACHINES: u32 = 3;
+
+/// The modules of `cli/src` that every other may import, and that import only each other.
+const CLI_BASE: [&str; 7] = ["failure", "password", "pattern", "report", "signal", "time", "units"];
+
+/// The other modules of `cli/src`, each with the modules that it may import.
+const CLI_IMPORTS: [(&str, &str); 12] = [
+    ("client", ""),
+    ("log_files", "client"),
+    ("push", "client"),
+    ("playground", "client"),
+    ("output", "client log_files"),
+    ("input", "client output"),
+    ("args", "client output"),
+    ("fleet", "client output"),
+    ("perf", "client output"),
+    ("web", "client output"),
+    ("cmd", "args client fleet input output perf playground push web"),
+    ("scripts", "args client cmd fleet input output perf"),
+];
+
+/// Code that uses the terminal or parses the command line. A module that may not import `output` has none.
+const TERMINAL: [&str; 9] =
+    ["print!", "println!", "io::stdin", "io::stdout", "io::stderr", "IsTerminal", "clap::", "indicatif::", "ratatui::"];
+
+/// Code that reaches a broker or a file. `output` has none.
+const DATA_SOURCES: [&str; 4] = ["Kafka", "Sampler", "std::fs", "kqd::input"];
 
 /// The layer of each module, from lines like ` 6  node  client      entry points`.
 fn layers() -> BTreeMap<String, u32> {
@@ -21,11 +47,11 @@ fn layers() -> BTreeMap<String, u32> {
     layers
 }
 
-/// The top-level module of a file in `src/`: its first directory, or its own name.
-fn module(path: &str) -> Option<&str> {
-    let inside = path.strip_prefix("src/")?;
+/// The top-level module of a file under `source`: its first directory, or its own name.
+fn module<'a>(source: &str, path: &'a str) -> Option<&'a str> {
+    let inside = path.strip_prefix(source)?;
     let module = inside.split('/').next()?;
-    Some(module.strip_suffix(".rs").unwrap_or(module)).filter(|module| *module != "lib")
+    Some(module.strip_suffix(".rs").unwrap_or(module)).filter(|module| !["lib", "main"].contains(module))
 }
 
 /// The modules that a text names as `crate::module` or in `crate::{module, …}`.
@@ -68,7 +94,7 @@ fn imports_only_go_down() {
     let layers = layers();
     let mut wrong = Vec::new();
     for file in rust() {
-        let Some(module) = module(&file.path) else { continue };
+        let Some(module) = module("src/", &file.path) else { continue };
         let Some(layer) = layers.get(module) else {
             wrong.push(format!("{}: the module {module} has no layer in src/lib.rs", file.path));
             continue;
@@ -84,16 +110,46 @@ fn imports_only_go_down() {
     none(&wrong, "move the code down a layer, or let the caller pass what is needed");
 }
 
+/// The rules that `code` breaks in a module of `cli/src`.
+fn cli_violations(module: &str, code: &str) -> Vec<String> {
+    let row = |name: &str| CLI_IMPORTS.iter().find(|row| row.0 == name).map(|row| row.1);
+    let Some(allowed) = row(module).or(CLI_BASE.contains(&module).then_some("")) else {
+        return vec![format!("the module {module} is not in tests/tidy/layers.rs")];
+    };
+    let may_import = |other: &str| other == module || allowed.split(' ').any(|name| name == other);
+    let imports = named(code).into_iter().filter(|other| row(other).is_some() && !may_import(other));
+    let banned: &[&str] = match module {
+        "output" => &DATA_SOURCES,
+        _ if may_import("output") => &[],
+        _ => &TERMINAL,
+    };
+    let uses = banned.iter().filter(|word| code.contains(**word)).map(|word| format!("{module} uses {word}"));
+    imports.map(|other| format!("{module} imports {other}")).chain(uses).collect()
+}
+
 #[test]
-fn only_entry_points_import_the_commands() {
-    const ALLOWED: [&str; 3] = ["cli/src/main.rs", "cli/src/cmd/", "cli/src/scripts/"];
-    let (allowed, others): (Vec<_>, Vec<_>) = rust()
-        .into_iter()
-        .filter(|file| file.path.starts_with("cli/src/") && named(&code(&file.text)).contains("cmd"))
-        .partition(|file| ALLOWED.iter().any(|prefix| file.path.starts_with(prefix)));
-    assert!(!allowed.is_empty(), "tidy sees no import of crate::cmd in cli/src");
-    let wrong: Vec<String> = others.iter().map(|file| format!("{}: imports crate::cmd", file.path)).collect();
-    none(&wrong, "move the type or function from cli/src/cmd to the module that uses it");
+fn the_cli_keeps_its_layers() {
+    let mut wrong = Vec::new();
+    for file in rust() {
+        let Some(module) = module("cli/src/", &file.path) else { continue };
+        wrong.extend(cli_violations(module, &code(&file.text)).iter().map(|rule| format!("{}: {rule}", file.path)));
+    }
+    none(&wrong, "return a value or take a Reporter in the library, and print in the front end");
+}
+
+#[test]
+fn broken_cli_layers_are_found() {
+    assert_eq!(module("cli/src/", "cli/src/client/share/mod.rs"), Some("client"));
+    for (module, code, expected) in [
+        ("client", "use crate::{client::Kafka, failure::Failure};", ""),
+        ("client", "use crate::output::Ui; eprintln!();", "client imports output; client uses println!"),
+        ("failure", "use crate::output::Ui;", "failure imports output"),
+        ("fleet", "crate::scripts::dispatch()", "fleet imports scripts"),
+        ("output", "use crate::client::Kafka;", "output uses Kafka"),
+        ("other", "", "the module other is not in tests/tidy/layers.rs"),
+    ] {
+        assert_eq!(cli_violations(module, code).join("; "), expected);
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::client::reassignment;
 use crate::client::reassignment::{Row, format_partitions};
 use crate::client::{Kafka, brokers, unknown_broker};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -101,7 +101,7 @@ pub fn cancel_moves(kafka: &mut Kafka, origins: &Assignments) -> Result<Results,
 
 /// Moves all replicas off the broker, including any created meanwhile, and keeps `standing` up to date.
 pub fn move_replicas(
-    ui: &mut Ui,
+    reporter: &dyn Reporter,
     kafka: &mut Kafka,
     id: i32,
     timeout: Option<Duration>,
@@ -136,7 +136,7 @@ pub fn move_replicas(
         }
         failures.extend(results.into_values().filter_map(Result::err));
         wanted.retain(|place, _| rows.get(place).is_some_and(|row| row.result == "moving"));
-        match reassignment::wait(ui, kafka, &wanted, deadline) {
+        match reassignment::wait(reporter, kafka, &wanted, deadline) {
             Ok(words) => {
                 for (place, word) in words {
                     rows.entry(place).and_modify(|row| row.result = word.into());

@@ -1,6 +1,7 @@
 //! Drives [`kq::client`] over blocking sockets, with one lazily opened connection per broker.
 
 pub mod acls;
+pub mod activity;
 pub mod brokers;
 pub mod config_resources;
 pub mod configs;
@@ -16,6 +17,7 @@ mod link;
 pub mod moves;
 pub mod offsets;
 pub mod placement;
+mod plan_file;
 mod probe;
 pub mod producer;
 pub mod profile;
@@ -31,6 +33,7 @@ mod settings;
 pub mod share;
 mod stream;
 pub mod throttle;
+pub mod throughput;
 pub mod topic_admin;
 mod topics;
 pub mod transactions;
@@ -40,10 +43,12 @@ pub mod znodes;
 pub mod zookeeper;
 
 pub use link::Link;
-pub use settings::{BOOTSTRAP_DEFAULT, Settings, check_name, known_settings, parse_seeds, read_client_config};
+pub use plan_file::read_plan;
+pub use settings::{
+    BOOTSTRAP_DEFAULT, SettingSources, Settings, check_name, key_value, known_settings, parse_seeds, read_client_config,
+};
 pub use stream::Stream;
 
-use crate::args::ConnectArgs;
 use crate::failure::{Failure, Kind};
 use crate::time::now_ms;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
@@ -118,7 +123,7 @@ impl Kafka {
     /// # Errors
     /// The servers are not a valid list.
     pub fn with_bootstrap(bootstrap: &str, timeout: Duration) -> Result<Kafka, Failure> {
-        let args = ConnectArgs { bootstrap_server: Some(bootstrap.to_owned()), ..ConnectArgs::default() };
+        let args = SettingSources { bootstrap_server: Some(bootstrap.to_owned()), ..SettingSources::default() };
         Settings::resolve(&args, Some(timeout), &profile::Profiles::default()).map(Kafka::new)
     }
 

@@ -1,12 +1,11 @@
-//! Shared by the commands that reassign partitions: the output rows, and waiting for completion.
+//! Shared by the commands that reassign partitions: their results, and waiting for completion.
 
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::{Assignments, CandidateBroker};
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::report::Reporter;
 use crate::time::now_ms;
-use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -24,19 +23,6 @@ pub struct Row {
     pub after: Vec<i32>,
     pub result: String,
 }
-
-/// Columns of the reassignment table.
-pub const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
-    Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
-    Column::new("replicas", "list of integers: current replicas, preferred leader first", |r| json!(r.before)),
-    Column::new("target", "list of integers: replicas after the reassignment", |r| json!(r.after)),
-    Column::new(
-        "result",
-        "string: planned (without -y), same, moving, moved, called-off (cancelled), or the Kafka error name",
-        |r| json!(r.result),
-    ),
-];
 
 /// Names the first few partitions, for a message.
 pub fn format_partitions(partitions: &[TopicPartition]) -> String {
@@ -66,17 +52,17 @@ pub fn assignments<'a>(kafka: &Kafka, topics: impl IntoIterator<Item = &'a Strin
 /// # Errors
 /// If the deadline passes or no broker is reachable.
 pub fn wait(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     kafka: &mut Kafka,
     wanted: &Assignments,
     deadline: Option<Instant>,
 ) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
-    let progress = ui.progress("moving partitions", wanted.len() as u64);
+    let progress = reporter.progress("moving partitions", wanted.len() as u64);
     loop {
         let poll_timeout = kafka.settings().timeout;
         kafka.set_deadline(Instant::now() + poll_timeout);
         let left = kafka.moves()?.keys().filter(|place| wanted.contains_key(*place)).count();
-        progress.at((wanted.len() - left) as u64);
+        progress((wanted.len() - left) as u64);
         if left == 0 {
             break;
         }

@@ -38,7 +38,7 @@ fn one() -> i32 {
 /// If the file is unreadable or invalid.
 pub fn read(path: &Path) -> Result<Assignments, Failure> {
     let name = path.display();
-    let text = crate::args::read_plan(path)
+    let text = crate::client::read_plan(path)
         .map_err(|error| Failure::new("FILE", format!("cannot read {name}")).because(error))?;
     parse(&text).map_err(|why| {
         Failure::new("FILE", format!("{name}: {why}"))

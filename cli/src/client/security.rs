@@ -187,9 +187,8 @@ pub(super) fn handshake_failure(address: &str, error: &rustls::Error) -> Failure
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::ConnectArgs;
-    use crate::client::Settings;
     use crate::client::profile::Profiles;
+    use crate::client::{SettingSources, Settings};
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;
     use kq::config::security::Mechanism;
@@ -209,7 +208,7 @@ mod tests {
             "sasl.login.retry.backoff.max.ms=0",
             url.as_str(),
         ];
-        let args = ConnectArgs { settings: settings.map(str::to_owned).into(), ..ConnectArgs::default() };
+        let args = SettingSources { settings: settings.map(str::to_owned).into(), ..SettingSources::default() };
         let settings = Settings::resolve(&args, None, &Profiles::default()).unwrap();
         assert_eq!(settings.warnings, Vec::<String>::new());
         let server = std::thread::spawn(move || {

@@ -14,7 +14,7 @@ use crate::client::moves::Reassignments;
 use crate::client::placement::Assignments;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use crate::time::now_ms;
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
@@ -261,9 +261,9 @@ pub fn remove_unused(kafka: &mut Kafka, topics: &[String], drain: &[i32]) -> Res
 }
 
 /// Like [`remove_unused`], for the throttle that an earlier command may have left. A failure is only a warning.
-pub fn remove_leftover(ui: &Ui, kafka: &mut Kafka, topics: &[String]) {
+pub fn remove_leftover(reporter: &dyn Reporter, kafka: &mut Kafka, topics: &[String]) {
     if let Err(failure) = remove_unused(kafka, topics, &[]) {
-        ui.warn(format!("a throttle may still be set: {}", failure.message));
+        reporter.warn(&format!("a throttle may still be set: {}", failure.message));
     }
 }
 

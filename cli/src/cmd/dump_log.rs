@@ -8,9 +8,7 @@ use crate::client::console::decoder::Decoder;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
-use crate::output::dump::index::{self, IndexOptions};
-use crate::output::dump::segment::{self, DumpOptions};
-use crate::output::dump::snapshot;
+use crate::output::dump::{DumpOptions, IndexOptions, print_file};
 use std::path::PathBuf;
 
 /// Print the contents of log segments, indexes and snapshots
@@ -108,19 +106,7 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
     let mut complaints: Vec<String> = Vec::new();
     let mut failures: Vec<Failure> = Vec::new();
     for path in &args.files {
-        ui.text(&format!("Dumping {}\n", path.display()))?;
-        let result = match path.extension().and_then(|extension| extension.to_str()) {
-            Some("log" | "checkpoint") => segment::dump(ui, path, &depth, &mut complaints),
-            Some("index") => index::dump_offsets(ui, path, &index_options, &mut complaints),
-            Some("timeindex") => index::dump_times(ui, path, &index_options, &mut complaints),
-            Some("snapshot") => snapshot::dump_producers(ui, path),
-            Some("txnindex") => snapshot::dump_transactions(ui, path),
-            _ => {
-                ui.note(format!("Ignoring unknown file {}", path.display()));
-                Ok(())
-            }
-        };
-        failures.extend(result.err());
+        failures.extend(print_file(ui, path, &depth, &index_options, &mut complaints).err());
     }
     ui.flush()?;
     complaints.iter().for_each(|complaint| eprintln!("{complaint}"));

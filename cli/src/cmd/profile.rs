@@ -196,7 +196,7 @@ fn print_resolved(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
         return ui.rows(RESOLVED, &[]);
     }
     let args = ConnectArgs { cluster: name, ..Default::default() };
-    let settings = Settings::resolve(&args, None, &Profiles::load()?)?;
+    let settings = Settings::resolve(&args.sources(), None, &Profiles::load()?)?;
     let row = |known: &kq::config::Setting| match settings.all.get(known.name) {
         Some(origin) => Resolved { name: known.name, value: origin.value.clone(), from: origin.from.clone() },
         None => Resolved { name: known.name, value: known.default.unwrap_or_default().into(), from: "default".into() },

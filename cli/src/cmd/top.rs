@@ -2,13 +2,13 @@
 //! works with any cluster. Broker metrics are added if kq can reach the hosts.
 
 use crate::args::{ConnectArgs, OutputArgs};
+use crate::client::activity::{Sample, Sampler};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::fleet::gauges::Gauges;
 use crate::fleet::host::{ConnectOptions, SshArgs};
 use crate::fleet::topology::Topology;
-use crate::output::top::gauges::Gauges;
-use crate::output::top::sample::{BROKERS, GROUPS, Sample, Sort, TOPICS};
-use crate::output::top::sampler::Sampler;
+use crate::output::top::sample::{BROKERS, GROUPS, Sort, TOPICS};
 use crate::output::top::screen;
 use crate::output::{Ui, section};
 use crate::time::parse_duration;
@@ -64,14 +64,19 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     args.ssh.resolve()?;
     let options = ConnectOptions { ssh: args.ssh, ..ConnectOptions::default() };
     let gauges = topology.map_or_else(Gauges::none, |topology| Gauges::start(&topology, interval, options));
-    let mut looker = Sampler::new(kafka, gauges);
+    let (mut sampler, readings) = (Sampler::new(kafka), gauges.clone());
+    let mut sample = move || -> Result<Sample, Failure> {
+        let mut sample = sampler.sample()?;
+        sample.brokers.iter_mut().for_each(|broker| broker.gauges = readings.get(broker.id));
+        Ok(sample)
+    };
     if !args.once {
-        return screen::run(looker, interval, args.sort);
+        return screen::run(sample, interval, args.sort);
     }
-    looker.sample()?;
+    sample()?;
     std::thread::sleep(interval);
-    looker.gauges.wait_for_first_readings();
-    let mut picture = looker.sample()?;
+    gauges.wait_for_first_readings();
+    let mut picture = sample()?;
     picture.sort(args.sort);
     show(ui, &picture)
 }

@@ -6,6 +6,7 @@ pub mod check;
 pub mod config_change;
 pub mod distribute;
 pub mod downgrade;
+pub mod gauges;
 pub mod host;
 pub mod logs;
 pub mod plan;

@@ -9,6 +9,8 @@ pub mod dump;
 pub mod logging;
 mod paint;
 mod progress;
+pub mod reassignment;
+pub mod stdout;
 mod text;
 pub mod top;
 
@@ -20,7 +22,8 @@ pub use text::{printable, printable_field, printable_lines};
 #[cfg(test)]
 pub use text::table as text_table;
 
-use crate::failure::{ALREADY_REPORTED, Failure};
+use crate::failure::{ALREADY_REPORTED, Failure, Kind};
+use crate::report::{ProgressFn, Reporter};
 use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -383,5 +386,54 @@ impl Ui {
 
     fn painted(&self, code: &str, text: &str) -> String {
         if self.colored(&io::stderr()) { format!("\x1b[{code}m{text}\x1b[0m") } else { text.into() }
+    }
+}
+
+impl Reporter for Ui {
+    fn note(&self, text: &str) {
+        Ui::note(self, text);
+    }
+
+    fn warn(&self, text: &str) {
+        Ui::warn(self, text);
+    }
+
+    fn error(&self, failure: &Failure) {
+        Ui::error(self, failure);
+    }
+
+    fn progress(&self, what: &str, total: u64) -> ProgressFn {
+        let bar = Ui::progress(self, what, total);
+        Box::new(move |done| bar.at(done))
+    }
+
+    fn transfer(&self, what: &str, total: u64) -> ProgressFn {
+        let bar = Ui::transfer(self, what, total);
+        Box::new(move |done| bar.at(done))
+    }
+}
+
+impl Failure {
+    /// Prints each host's failure with its cause and hint, and returns a summary. `of` is the total number of hosts.
+    /// The JSON envelope lists the failures in `error.hosts`.
+    ///
+    /// # Errors
+    /// `failures` is not empty.
+    pub fn of_hosts(ui: &Ui, mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
+        ui.host_failures.lock().unwrap_or_else(PoisonError::into_inner).extend(failures.iter().map(Failure::to_json));
+        if failures.len() == 1 && of == 1 {
+            return Err(failures.remove(0));
+        }
+        failures.iter().for_each(|failure| ui.error(failure));
+        // The most severe kind sets the exit code.
+        let severity = |kind| match kind {
+            Kind::Unreachable => 2,
+            Kind::Remote => 1,
+            _ => 0,
+        };
+        let Some(worst) = failures.iter().rev().max_by_key(|failure| severity(failure.kind)) else { return Ok(()) };
+        let names = failures.iter().filter_map(|failure| failure.host.as_deref()).collect::<Vec<_>>().join(", ");
+        let message = format!("{} of {of} hosts failed: {names}", failures.len());
+        Err(Failure { kind: worst.kind, ..Failure::new(&worst.code, message) })
     }
 }

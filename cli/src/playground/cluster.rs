@@ -4,7 +4,7 @@ use super::daemon::Daemon;
 use super::dir::PlaygroundDir;
 use super::state::{BrokerEntry, StateDir};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -98,13 +98,18 @@ impl<'a> LocalCluster<'a> {
 
     /// Runs until Ctrl-C, handling `kq playground restart` requests and broker exits. If the playground's only broker
     /// exits, that is an error.
-    pub fn watch(&mut self, ui: &Ui, post: Option<&StateDir>, stop: &AtomicBool) -> Result<(), Failure> {
+    pub fn watch(
+        &mut self,
+        reporter: &dyn Reporter,
+        post: Option<&StateDir>,
+        stop: &AtomicBool,
+    ) -> Result<(), Failure> {
         self.publish_state(post);
         while !stop.load(Ordering::Relaxed) {
             for index in 0..self.brokers.len() {
-                self.check_exited(index, ui, post)?;
+                self.check_exited(index, reporter, post)?;
                 if post.is_some_and(|post| post.take_restart_request(self.brokers[index].id)) {
-                    self.restart(index, ui, stop);
+                    self.restart(index, reporter, stop);
                     self.publish_state(post);
                 }
             }
@@ -113,7 +118,7 @@ impl<'a> LocalCluster<'a> {
         Ok(())
     }
 
-    fn check_exited(&mut self, index: usize, ui: &Ui, post: Option<&StateDir>) -> Result<(), Failure> {
+    fn check_exited(&mut self, index: usize, reporter: &dyn Reporter, post: Option<&StateDir>) -> Result<(), Failure> {
         let alone = self.brokers.len() == 1;
         let member = &mut self.brokers[index];
         let Some(daemon) = &mut member.daemon else { return Ok(()) };
@@ -123,21 +128,21 @@ impl<'a> LocalCluster<'a> {
         }
         let id = member.id;
         member.daemon = None;
-        ui.note(format!("broker {id} exited: {status}; start it again with `kq playground restart {id}`"));
+        reporter.note(&format!("broker {id} exited: {status}; start it again with `kq playground restart {id}`"));
         self.publish_state(post);
         Ok(())
     }
 
-    fn restart(&mut self, index: usize, ui: &Ui, stop: &AtomicBool) {
+    fn restart(&mut self, index: usize, reporter: &dyn Reporter, stop: &AtomicBool) {
         let outcome = self.try_restart(index, stop);
         let member = &mut self.brokers[index];
         member.restarts += 1;
         member.awaiting_quorum = matches!(outcome, Ok(false));
         member.restart_error = outcome.as_ref().err().map(ToString::to_string);
         match outcome {
-            Ok(true) => ui.note(format!("broker {} is ready on {}", member.id, member.address)),
-            Ok(false) => ui.note(format!("broker {} is running and waiting for a quorum", member.id)),
-            Err(failure) => ui.warn(format!("broker {}: {failure}", member.id)),
+            Ok(true) => reporter.note(&format!("broker {} is ready on {}", member.id, member.address)),
+            Ok(false) => reporter.note(&format!("broker {} is running and waiting for a quorum", member.id)),
+            Err(failure) => reporter.warn(&format!("broker {}: {failure}", member.id)),
         }
     }
 

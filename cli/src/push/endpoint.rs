@@ -4,8 +4,8 @@
 
 use super::message::Message;
 use crate::failure::Failure;
-use crate::output::Ui;
 use crate::password;
+use crate::report::Reporter;
 use crate::time::now_ms;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -143,7 +143,7 @@ impl Endpoint {
 ///
 /// # Errors
 /// The file cannot be read, or a header is invalid or reserved.
-pub fn extra_headers(ui: &Ui, flags: &[Secret], file: Option<&Path>) -> Result<HeaderMap, Failure> {
+pub fn extra_headers(reporter: &dyn Reporter, flags: &[Secret], file: Option<&Path>) -> Result<HeaderMap, Failure> {
     let mut headers = HeaderMap::new();
     for flag in flags {
         add_header(&mut headers, flag.expose()).map_err(|why| Failure::usage(format!("--header: {why}")))?;
@@ -152,7 +152,7 @@ pub fn extra_headers(ui: &Ui, flags: &[Secret], file: Option<&Path>) -> Result<H
         let text = kqd::input::read_text(path, HEADER_FILE_BYTES_MAX, Legacy::Refuse)
             .map_err(|error| Failure::usage(format!("--header-file: cannot read {}", path.display())).because(error))?;
         if text.trim().is_empty() {
-            ui.warn(format!("--header-file: {} is empty", path.display()));
+            reporter.warn(&format!("--header-file: {} is empty", path.display()));
         }
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             add_header(&mut headers, line)
@@ -182,7 +182,11 @@ fn add_header(headers: &mut HeaderMap, line: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// The key is missing, empty or not such a line.
-pub fn signing_key(ui: &Ui, file: Option<&Path>, variable: Option<&str>) -> Result<Option<hmac::Key>, Failure> {
+pub fn signing_key(
+    reporter: &dyn Reporter,
+    file: Option<&Path>,
+    variable: Option<&str>,
+) -> Result<Option<hmac::Key>, Failure> {
     let secret = match (file, variable) {
         (Some(path), _) => kqd::input::read_secret(path)
             .map_err(|error| Failure::usage(format!("--hmac-file: cannot use {}", path.display())).because(error))?,
@@ -197,7 +201,7 @@ pub fn signing_key(ui: &Ui, file: Option<&Path>, variable: Option<&str>) -> Resu
         }
         (None, None) => return Ok(None),
     };
-    password::warn_about_spaces(ui, "the HMAC key", &secret);
+    password::warn_about_spaces(reporter, "the HMAC key", &secret);
     Ok(Some(hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes())))
 }
 

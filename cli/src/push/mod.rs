@@ -15,7 +15,7 @@ pub use scheduler::Limits;
 
 use crate::client::share::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use endpoint::{Outcome, Response};
 use message::Message;
 use scheduler::{Request, Scheduler};
@@ -33,7 +33,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// # Errors
 /// The consumer fails, or a thread cannot be started.
 pub fn run(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     consumer: &ShareConsumer,
     group: ShareGroup,
     endpoint: &Endpoint,
@@ -42,8 +42,17 @@ pub fn run(
     stop: &AtomicBool,
 ) -> Result<(), Failure> {
     let scheduler = Scheduler::new(limits, Instant::now());
-    let mut pusher =
-        Pusher { ui, consumer, group, topic, scheduler, accepted: 0, rejected: 0, warned_at: None, is_paused: false };
+    let mut pusher = Pusher {
+        reporter,
+        consumer,
+        group,
+        topic,
+        scheduler,
+        accepted: 0,
+        rejected: 0,
+        warned_at: None,
+        is_paused: false,
+    };
     let is_batch = limits.batch.is_some();
     let (sender, responses) = channel::<(Request, Response, Instant)>();
     let result = std::thread::scope(|scope| -> Result<(), Failure> {
@@ -64,21 +73,21 @@ pub fn run(
             }
             let timeout = pusher.scheduler.next_start(now).map_or(POLL_TIMEOUT, |at| (at - now).min(POLL_TIMEOUT));
             consumer.allow_whole_batches(pusher.scheduler.is_receiver_working());
-            consumer.poll(ui, pusher.scheduler.wanted(), timeout, &mut |record| {
+            consumer.poll(reporter, pusher.scheduler.wanted(), timeout, &mut |record| {
                 pusher.add(&record, is_batch);
                 Ok(())
             })?;
         }
         // Acquire no more. Records that were not sent are released when the consumer closes.
-        consumer.poll(ui, 0, Duration::ZERO, &mut |_| Ok(()))
+        consumer.poll(reporter, 0, Duration::ZERO, &mut |_| Ok(()))
     });
     responses.try_iter().for_each(|(request, response, at)| pusher.finish(request, &response, at));
-    ui.note(format!("Delivered {} records and rejected {}", pusher.accepted, pusher.rejected));
+    reporter.note(&format!("Delivered {} records and rejected {}", pusher.accepted, pusher.rejected));
     result
 }
 
 struct Pusher<'a> {
-    ui: &'a Ui,
+    reporter: &'a dyn Reporter,
     consumer: &'a ShareConsumer,
     group: ShareGroup,
     topic: &'a str,
@@ -93,7 +102,7 @@ struct Pusher<'a> {
 impl Pusher<'_> {
     fn add(&mut self, record: &ShareRecord<'_>, is_batch: bool) {
         if self.group.is_last_delivery(record.delivery_count) == Some(true) {
-            self.ui.warn(format!(
+            self.reporter.warn(&format!(
                 "{}{} is in its last delivery attempt; Apache Kafka drops such a record if kq push stops too early",
                 self.topic, record.id
             ));
@@ -113,7 +122,7 @@ impl Pusher<'_> {
             AcknowledgeType::Accept => {
                 self.accepted += ids.len();
                 if std::mem::take(&mut self.is_paused) {
-                    self.ui.note("Delivery has resumed");
+                    self.reporter.note("Delivery has resumed");
                 }
                 return;
             }
@@ -128,7 +137,7 @@ impl Pusher<'_> {
                 self.group.describe_release(delivery_count, &why)
             }
         };
-        self.ui.warn(format!("{}{first} {action}", self.topic));
+        self.reporter.warn(&format!("{}{first} {action}", self.topic));
     }
 
     fn report_retry(&mut self, record: RecordId, response: &Response, now: Instant) {
@@ -143,7 +152,7 @@ impl Pusher<'_> {
         if (is_paused && !self.is_paused) || self.warned_at.is_none_or(|at| now >= at + WARNING_INTERVAL) {
             self.warned_at = Some(now);
             self.is_paused |= is_paused;
-            self.ui.warn(message);
+            self.reporter.warn(&message);
         } else {
             tracing::debug!("{message}");
         }

@@ -50,7 +50,7 @@ impl ClientOptions {
         connect.command_config = connect.command_config.or_else(|| old_config.map(Path::to_path_buf));
         let properties: Vec<(&str, &str)> =
             self.command_property.iter().chain(overrides).map(String::as_str).map(name_and_value).collect();
-        let settings = Settings::resolve_with(&connect, &properties, None, &Profiles::default())?;
+        let settings = Settings::resolve_with(&connect.sources(), &properties, None, &Profiles::default())?;
         for warning in &settings.warnings {
             if !SCRIPT_SETTINGS.into_iter().any(|name| warning.contains(name)) {
                 ui.warn(warning);

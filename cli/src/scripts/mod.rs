@@ -41,15 +41,20 @@ const SCRIPTS: [(&str, Main); 11] = [
     ("xsync", xsync::main),
 ];
 
-/// The names of the links in a release's `bin` directory.
-pub fn names() -> impl Iterator<Item = &'static str> {
-    SCRIPTS.into_iter().map(|(name, _)| name)
-}
-
 /// Runs the script that the first word names, if any. The `.sh` is optional, because some packages of Kafka omit it.
 pub fn dispatch(words: &[OsString]) -> Option<ExitCode> {
     let started_as = Path::new(words.first()?).file_name()?.to_str()?;
     let (_, main) =
         SCRIPTS.into_iter().find(|(name, _)| *name == started_as || name.strip_suffix(".sh") == Some(started_as))?;
     Some(ExitCode::from(main(words)))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fleet::release::links::SCRIPT_NAMES;
+
+    #[test]
+    fn a_release_links_every_script() {
+        assert_eq!(super::SCRIPTS.map(|(name, _)| name), SCRIPT_NAMES);
+    }
 }

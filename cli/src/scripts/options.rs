@@ -108,7 +108,7 @@ impl ClusterOptions {
     /// # Errors
     /// As for [`ClusterOptions::connect_args`], or a client setting is invalid.
     pub fn client(&self) -> Result<Kafka, Failure> {
-        let settings = Settings::resolve(&self.connect_args()?, None, &Profiles::default())?;
+        let settings = Settings::resolve(&self.connect_args()?.sources(), None, &Profiles::default())?;
         settings.warnings.iter().for_each(|warning| eprintln!("WARN {}", printable(warning)));
         Ok(Kafka::new(settings))
     }

@@ -1,7 +1,7 @@
 //! Reader and formatter properties, from a file and from flags.
 
 use super::escape::unescape;
-use crate::args::key_value;
+use crate::client::key_value;
 use crate::failure::Failure;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -5,7 +5,7 @@ use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::{Point, Range};
 use crate::client::{FETCH_VERSION_MAX, Kafka, Link};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::client::{Response, Retry, Verdict, verdict};
 use kq::error::ErrorCode;
@@ -169,11 +169,11 @@ impl Fetcher {
     pub fn poll(
         &mut self,
         kafka: &mut Kafka,
-        ui: &Ui,
+        reporter: &dyn Reporter,
         show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
     ) -> Result<Next, Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
-        self.send(kafka, ui)?;
+        self.send(kafka, reporter)?;
         let mut answers: Vec<Response<Fetch>> = Vec::new();
         let is_throttled = |link: &Link| !link.throttle_time().is_zero();
         let are_all_throttled = self.in_flight.iter().filter_map(|leader| self.links.get(leader)).all(is_throttled);
@@ -189,7 +189,7 @@ impl Fetcher {
                 Ok(answer) => answers.push(answer),
                 Err(failure) => {
                     self.links.remove(&leader);
-                    self.recover(kafka, ui, failure)?;
+                    self.recover(kafka, reporter, failure)?;
                 }
             }
         }
@@ -206,7 +206,7 @@ impl Fetcher {
                     let code = ErrorCode::from_code(partition.error_code);
                     let bytes = partition.records.as_ref().map_or(&[][..], |records| records.bytes());
                     if !code.is_none() {
-                        self.partition_failed(kafka, ui, &place, code)?;
+                        self.partition_failed(kafka, reporter, &place, code)?;
                         continue;
                     }
                     // Any successful response, even an empty one, resets the retry state.
@@ -229,7 +229,7 @@ impl Fetcher {
             }
         }
         // Prefetch, so that the broker works while these records are printed.
-        self.send(kafka, ui)?;
+        self.send(kafka, reporter)?;
         for batch in &found {
             let (a, t, p) = batch.at;
             let partition = &responses[a].responses[t].partitions[p];
@@ -254,7 +254,7 @@ impl Fetcher {
                 if !self.limits.skip_unreadable {
                     return Err(failure.hint("use --skip-message-on-error to skip such batches"));
                 }
-                ui.warn(format!("{failure} skipped: {}", failure.causes.join(": ")));
+                reporter.warn(&format!("{failure} skipped: {}", failure.causes.join(": ")));
                 Ok(())
             };
             let next = deliver_records(batch, reading.end, bytes, &aborted, &mut counted, &mut unreadable);
@@ -271,7 +271,7 @@ impl Fetcher {
     }
 
     /// Sends a Fetch request to each leader that has none in flight.
-    fn send(&mut self, kafka: &mut Kafka, ui: &Ui) -> Result<(), Failure> {
+    fn send(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         let mut by_leader: BTreeMap<i32, Vec<(&TopicPartition, &FetchState)>> = BTreeMap::new();
         let mut leaderless = None;
         for (place, reading) in self.states.iter().filter(|(_, reading)| !reading.is_done()) {
@@ -320,7 +320,7 @@ impl Fetcher {
         }
         for (leader, failure) in broken {
             self.links.remove(&leader);
-            self.recover(kafka, ui, failure)?;
+            self.recover(kafka, reporter, failure)?;
         }
         match leaderless {
             // Keep reading the other partitions in the meantime.
@@ -331,7 +331,7 @@ impl Fetcher {
                 }
                 Ok(())
             }
-            Some((place, code)) => self.partition_failed(kafka, ui, &place, code),
+            Some((place, code)) => self.partition_failed(kafka, reporter, &place, code),
             None => Ok(()),
         }
     }
@@ -339,24 +339,24 @@ impl Fetcher {
     fn partition_failed(
         &mut self,
         kafka: &mut Kafka,
-        ui: &Ui,
+        reporter: &dyn Reporter,
         place: &TopicPartition,
         code: ErrorCode,
     ) -> Result<(), Failure> {
         let what = format!("{}-{}", place.0, place.1);
         if code == ErrorCode::OffsetOutOfRange {
-            return self.reset(kafka, ui, place);
+            return self.reset(kafka, reporter, place);
         }
         let failure = Failure::from_error_code(code, what, None);
         match verdict(code) {
             Verdict::Done => Ok(()),
             Verdict::Fail => Err(failure),
-            Verdict::Again | Verdict::Elsewhere => self.recover(kafka, ui, failure),
+            Verdict::Again | Verdict::Elsewhere => self.recover(kafka, reporter, failure),
         }
     }
 
     /// Handles an out-of-range offset (after retention or DeleteRecords).
-    fn reset(&mut self, kafka: &mut Kafka, ui: &Ui, place: &TopicPartition) -> Result<(), Failure> {
+    fn reset(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter, place: &TopicPartition) -> Result<(), Failure> {
         let Some(reading) = self.states.get_mut(place) else { return Ok(()) };
         let point = match self.limits.out_of_range {
             OutOfRange::Nearest => Point::At(reading.position),
@@ -368,11 +368,11 @@ impl Fetcher {
         };
         let found = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(std::slice::from_ref(place), point);
         let offsets = match found {
-            Err(failure) if self.limits.retry_forever => return self.recover(kafka, ui, failure),
+            Err(failure) if self.limits.retry_forever => return self.recover(kafka, reporter, failure),
             found => found?,
         };
         let position = offsets.get(place).copied().unwrap_or(0);
-        ui.warn(format!(
+        reporter.warn(&format!(
             "{}-{}: offset {} is out of range; continuing at {position}",
             place.0, place.1, reading.position
         ));
@@ -382,7 +382,7 @@ impl Fetcher {
     }
 
     /// Backs off and refreshes metadata before a retry. Returns `failure` once the retries time out.
-    fn recover(&mut self, kafka: &mut Kafka, ui: &Ui, failure: Failure) -> Result<(), Failure> {
+    fn recover(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter, failure: Failure) -> Result<(), Failure> {
         if failure.is_authentication() {
             return Err(failure);
         }
@@ -394,7 +394,7 @@ impl Fetcher {
         if self.limits.retry_forever {
             if self.warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
                 self.warned_at = Some(Instant::now());
-                ui.warn(format!("{failure}; retrying"));
+                reporter.warn(&format!("{failure}; retrying"));
             }
             // One attempt per poll, so that the caller can stop while the cluster is down.
             std::thread::sleep(RETRY_BACKOFF);

@@ -11,7 +11,7 @@ use crate::client::console::transient::is_transient;
 use crate::client::groups::{Committed, Offsets};
 use crate::client::{Kafka, Settings};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -111,7 +111,7 @@ impl GroupConsumer {
     pub fn poll(
         &mut self,
         kafka: &mut Kafka,
-        ui: &Ui,
+        reporter: &dyn Reporter,
         wanted: &mut TopicLookup<'_>,
         show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
     ) -> Result<Next, Failure> {
@@ -138,7 +138,7 @@ impl GroupConsumer {
         let Some(fetcher) = &mut self.fetcher else {
             return match self.join(kafka) {
                 Err(failure) if self.limits.retry_forever && is_transient(&failure) => {
-                    ui.warn(format!("{failure}; retrying"));
+                    reporter.warn(&format!("{failure}; retrying"));
                     std::thread::sleep(JOIN_BACKOFF);
                     Ok(Next::More)
                 }
@@ -146,7 +146,7 @@ impl GroupConsumer {
             };
         };
         if !fetcher.is_empty() {
-            return fetcher.poll(kafka, ui, show);
+            return fetcher.poll(kafka, reporter, show);
         }
         std::thread::sleep(IDLE_SLEEP);
         // With a bounded range, an empty assignment means that there is nothing left to read.

@@ -12,4 +12,3 @@ pub mod output;
 pub mod range;
 pub mod scan;
 pub mod standalone;
-pub mod stdout;

@@ -10,7 +10,7 @@ use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::Point;
 use crate::client::Kafka;
 use crate::failure::Failure;
-use crate::output::{Settings, Ui, Verbosity};
+use crate::report::Silent;
 use kq::record::Record;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -130,7 +130,6 @@ impl Scan<'_> {
         limits.min_bytes = 1;
         let mut states = self.resolve(kafka, limits.isolation_level)?;
         let ends = states.iter().map(|(key, state)| (key.1, state.unread.end)).collect();
-        let ui = Ui::new("scan", Settings { verbosity: Verbosity::Quiet, ..Settings::default() });
         let mut fetcher = Fetcher::at(BTreeMap::new(), None, limits);
         let (started, timeout) = (Instant::now(), kafka.settings().timeout);
         let mut width = i64::try_from(self.records_max.div_ceil(states.len().max(1))).unwrap_or(1).max(1);
@@ -154,7 +153,7 @@ impl Scan<'_> {
             };
             let mut is_cut = is_over(count, bytes);
             while !is_cut {
-                let next = fetcher.poll(kafka, &ui, &mut |fetched: Fetched<'_>| {
+                let next = fetcher.poll(kafka, &Silent, &mut |fetched: Fetched<'_>| {
                     count += 1;
                     bytes += fetched.record.size;
                     if (self.filter)(fetched.record) {

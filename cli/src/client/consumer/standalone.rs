@@ -6,7 +6,7 @@ use super::offset_resolver::TopicPartition;
 use super::range::{Point, Range};
 use crate::client::Kafka;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,7 @@ impl StandaloneConsumer {
     /// Fails if a leader cannot be reached or no partition has a leader.
     pub fn new(
         kafka: &mut Kafka,
-        ui: &Ui,
+        reporter: &dyn Reporter,
         places: &[TopicPartition],
         range: Range,
         limits: Limits,
@@ -54,7 +54,7 @@ impl StandaloneConsumer {
         let here = if goes_on { &led[..] } else { places };
         let absent: BTreeSet<TopicPartition> = absent.into_iter().filter(|_| goes_on).collect();
         for (topic, partition) in &absent {
-            ui.warn(format!("{topic}-{partition} has no leader; it will be read once it has one"));
+            reporter.warn(&format!("{topic}-{partition} has no leader; it will be read once it has one"));
         }
         let fetcher = Fetcher::new(kafka, here, range, limits)?;
         let metadata_age = Duration::from_millis(metadata_age).max(LEADERLESS_REFRESH_INTERVAL);
@@ -68,7 +68,7 @@ impl StandaloneConsumer {
     pub fn poll(
         &mut self,
         kafka: &mut Kafka,
-        ui: &Ui,
+        reporter: &dyn Reporter,
         places: &mut dyn FnMut(&mut Kafka) -> Result<Vec<TopicPartition>, Failure>,
         show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
     ) -> Result<Next, Failure> {
@@ -86,7 +86,7 @@ impl StandaloneConsumer {
                     .unwrap_or(self.refreshed_at);
             }
         }
-        self.fetcher.poll(kafka, ui, show)
+        self.fetcher.poll(kafka, reporter, show)
     }
 
     /// Starts reading partitions that have gained a leader. Those known from the start use the range's start position,

@@ -2,13 +2,11 @@
 
 pub mod config;
 pub mod csv;
-pub mod idle;
 pub mod json;
 pub mod message;
 pub mod partitioner;
 pub mod queue;
 pub mod sender;
 pub mod single;
-pub mod source;
 mod startup;
 pub mod transaction;

@@ -10,11 +10,9 @@ use super::partitioner;
 use super::queue::{Batch, LeaderConnection, PartitionQueue};
 use super::startup::{leaders, request_producer_id, wait_for_topic};
 use super::transaction::{self, Transaction};
-use crate::client::console::Template;
-use crate::client::console::template::{Field, Piece};
 use crate::client::{Kafka, PRODUCE_VERSION_MAX, transactions};
 use crate::failure::{Failure, Kind};
-use crate::output::Ui;
+use crate::report::Reporter;
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
@@ -24,17 +22,25 @@ use kq::record::builder::HeaderRef;
 use kq::wire::Records;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
-use std::io::Write;
 use std::time::{Duration, Instant};
 
 /// Maximum number of failures that are reported individually.
 const FAILURES_REPORTED_MAX: u64 = 10;
 
+/// A batch that the broker has acknowledged or, with acks=0, that has been sent.
+pub struct Acknowledgement {
+    pub partition: i32,
+    /// -1 if it is unknown.
+    pub base_offset: i64,
+    pub records: u64,
+    /// -1 unless the topic uses the log append time.
+    pub append_time_ms: i64,
+}
+
 /// Sends records to one topic.
 pub struct Sender {
     topic: String,
     config: ProducerConfig,
-    ack_format: Option<Template>,
     queues: Vec<PartitionQueue>,
     connections: BTreeMap<i32, LeaderConnection>,
     producer: Option<(i64, i16)>,
@@ -52,6 +58,8 @@ pub struct Sender {
     /// Number of records that failed permanently.
     pub failed: u64,
     failure_count: u64,
+    /// Collects the acknowledgements if the caller sets it to `Some`. The caller then drains it.
+    pub acknowledgements: Option<Vec<Acknowledgement>>,
 }
 
 impl Sender {
@@ -59,12 +67,7 @@ impl Sender {
     ///
     /// # Errors
     /// Fails if the topic does not exist or no broker is reachable.
-    pub fn new(
-        kafka: &mut Kafka,
-        topic: &str,
-        sending: ProducerConfig,
-        ack_format: Option<Template>,
-    ) -> Result<Sender, Failure> {
+    pub fn new(kafka: &mut Kafka, topic: &str, sending: ProducerConfig) -> Result<Sender, Failure> {
         let started = Instant::now();
         wait_for_topic(kafka, topic)?;
         let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions[..]).unwrap_or_default();
@@ -80,7 +83,6 @@ impl Sender {
         let mut sender = Sender {
             topic: topic.to_string(),
             config: sending,
-            ack_format,
             queues,
             connections: BTreeMap::new(),
             producer: transaction.as_ref().map(Transaction::producer),
@@ -94,6 +96,7 @@ impl Sender {
             produced: 0,
             failed: 0,
             failure_count: 0,
+            acknowledgements: None,
         };
         sender.update_leaders(kafka);
         sender.init_producer_id(kafka)?;
@@ -123,7 +126,7 @@ impl Sender {
     pub fn push(
         &mut self,
         kafka: &mut Kafka,
-        ui: &mut Ui,
+        reporter: &dyn Reporter,
         partition: Option<i32>,
         timestamp: i64,
         key: Option<&[u8]>,
@@ -132,7 +135,7 @@ impl Sender {
     ) -> Result<(), Failure> {
         if let Some(index) = partition.filter(|index| !self.has_partition(*index)) {
             let message = format!("topic {} has no partition {index}", self.topic);
-            self.fail_records(ui, 1, Failure::new(ErrorCode::UnknownTopicOrPartition.name(), message));
+            self.fail_records(reporter, 1, Failure::new(ErrorCode::UnknownTopicOrPartition.name(), message));
             return Ok(());
         }
         let at = match (partition.and_then(|index| self.queue_index(index)), key) {
@@ -144,7 +147,7 @@ impl Sender {
         if size > self.config.request_bytes_max {
             let max = self.config.request_bytes_max;
             self.fail_records(
-                ui,
+                reporter,
                 1,
                 Failure::new("MESSAGE_TOO_LARGE", format!("a record of {size} bytes exceeds the limit of {max}"))
                     .hint("increase the limit with -X max.request.size=N; the broker's message.max.bytes also applies"),
@@ -153,7 +156,7 @@ impl Sender {
         }
         if self.queues[at].open.as_ref().is_some_and(|(builder, _)| builder.size() + size > self.config.batch_bytes) {
             self.seal(at);
-            self.pump(kafka, ui)?;
+            self.pump(kafka, reporter)?;
         }
         let sending = &self.config;
         let (builder, _) = self.queues[at].open.get_or_insert_with(|| {
@@ -164,7 +167,7 @@ impl Sender {
         self.open_bytes += size;
         if self.open_bytes > self.config.memory_bytes {
             self.seal_all();
-            self.pump(kafka, ui)?;
+            self.pump(kafka, reporter)?;
         }
         Ok(())
     }
@@ -173,7 +176,7 @@ impl Sender {
     ///
     /// # Errors
     /// Same as [`Sender::push`].
-    pub fn send_lingered(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+    pub fn send_lingered(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         let linger = self.config.linger;
         let old: Vec<usize> = (0..self.queues.len())
             .filter(|&at| self.queues[at].open.as_ref().is_some_and(|(_, opened)| opened.elapsed() >= linger))
@@ -182,7 +185,7 @@ impl Sender {
             return Ok(());
         }
         old.into_iter().for_each(|at| self.seal(at));
-        self.pump(kafka, ui)
+        self.pump(kafka, reporter)
     }
 
     /// Whether no records are buffered or in flight.
@@ -196,26 +199,26 @@ impl Sender {
     ///
     /// # Errors
     /// Same as [`Sender::push`].
-    pub fn flush(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+    pub fn flush(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         while !self.is_idle() {
-            self.flush_some(kafka, ui)?;
+            self.flush_some(kafka, reporter)?;
         }
-        ui.flush()
+        Ok(())
     }
 
     /// Sends all batches that can be sent, and waits for one response.
     ///
     /// # Errors
     /// Same as [`Sender::push`].
-    pub fn flush_some(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+    pub fn flush_some(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         self.seal_all();
-        self.pump(kafka, ui)?;
+        self.pump(kafka, reporter)?;
         if let Some(&leader) =
             self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
         {
-            self.receive(kafka, ui, leader)?;
+            self.receive(kafka, reporter, leader)?;
         }
-        ui.flush()
+        Ok(())
     }
 
     /// Checks that the transaction, if there is one, can still be committed.
@@ -232,11 +235,11 @@ impl Sender {
         Ok(())
     }
 
-    /// Discards the unsent records and returns the transaction, if there is one, so that the caller can end it.
-    pub fn into_transaction(mut self, kafka: &mut Kafka, ui: &mut Ui) -> Option<Transaction> {
+    /// Returns the transaction, if there is one, so that the caller can end it. The sender must send nothing more.
+    pub fn take_transaction(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Option<Transaction> {
         // On a broker without partition verification, a Produce that arrives after the abort marker would hang.
-        let _ = self.receive_all(kafka, ui);
-        self.transaction
+        let _ = self.receive_all(kafka, reporter);
+        self.transaction.take()
     }
 
     fn seal_all(&mut self) {
@@ -266,11 +269,11 @@ impl Sender {
     }
 
     /// Sends the sealed batches. Waits for responses only at the in-flight limit or after an error.
-    fn pump(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+    fn pump(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         loop {
             if self.needs_recovery() {
-                self.recover(kafka, ui)?;
+                self.recover(kafka, reporter)?;
             }
             self.check_transaction()?;
             if let Some(transaction) = &mut self.transaction {
@@ -295,12 +298,12 @@ impl Sender {
             }
             for (leader, queue_indexes) in by_leader {
                 if self.connections.get(&leader).is_some_and(|wire| wire.in_flight.len() >= self.config.in_flight_max) {
-                    self.receive(kafka, ui, leader)?;
-                } else if let Err(failure) = self.send(kafka, ui, leader, &queue_indexes) {
+                    self.receive(kafka, reporter, leader)?;
+                } else if let Err(failure) = self.send(kafka, leader, &queue_indexes) {
                     if failure.is_authentication() {
                         return Err(failure);
                     }
-                    self.handle_disconnect(ui, leader, failure);
+                    self.handle_disconnect(reporter, leader, failure);
                 }
                 // Stop early only for retries: a leaderless partition must not block the others.
                 if self.sequence_gap || !self.to_retry.is_empty() {
@@ -314,7 +317,7 @@ impl Sender {
         self.sequence_gap || self.leaderless || !self.to_retry.is_empty()
     }
 
-    fn send(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32, queue_indexes: &[usize]) -> Result<(), Failure> {
+    fn send(&mut self, kafka: &mut Kafka, leader: i32, queue_indexes: &[usize]) -> Result<(), Failure> {
         let mut batches: Vec<(usize, Batch)> = Vec::new();
         let mut bytes = 0;
         for &at in queue_indexes {
@@ -368,7 +371,7 @@ impl Sender {
         match sent.and_then(|()| wire.link.flush()) {
             Ok(()) if self.config.acks == 0 => {
                 for (at, batch) in batches {
-                    self.acknowledge(ui, at, &batch, -1, -1)?;
+                    self.acknowledge(at, &batch, -1, -1);
                 }
                 Ok(())
             }
@@ -384,17 +387,17 @@ impl Sender {
     }
 
     /// Waits for all in-flight requests.
-    fn receive_all(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+    fn receive_all(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         while let Some(&leader) =
             self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
         {
-            self.receive(kafka, ui, leader)?;
+            self.receive(kafka, reporter, leader)?;
         }
         Ok(())
     }
 
     /// Handles the response to the oldest in-flight request to `leader`.
-    fn receive(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32) -> Result<(), Failure> {
+    fn receive(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter, leader: i32) -> Result<(), Failure> {
         let deadline = Instant::now() + kafka.settings().request_timeout;
         let Some(wire) = self.connections.get_mut(&leader) else { return Ok(()) };
         if wire.in_flight.is_empty() {
@@ -403,7 +406,7 @@ impl Sender {
         let answer = match wire.link.receive::<Produce>(deadline) {
             Ok(answer) => answer,
             Err(failure) => {
-                self.handle_disconnect(ui, leader, failure);
+                self.handle_disconnect(reporter, leader, failure);
                 return Ok(());
             }
         };
@@ -424,44 +427,31 @@ impl Sender {
             let words = words.or(found.error_message.as_deref());
             match code {
                 ErrorCode::None | ErrorCode::DuplicateSequenceNumber => {
-                    self.acknowledge(ui, at, &batch, found.base_offset, found.log_append_time_ms)?;
+                    self.acknowledge(at, &batch, found.base_offset, found.log_append_time_ms);
                 }
-                code => self.handle_error(ui, at, batch, code, words),
+                code => self.handle_error(reporter, at, batch, code, words),
             }
         }
         Ok(())
     }
 
-    fn acknowledge(
-        &mut self,
-        ui: &mut Ui,
-        at: usize,
-        batch: &Batch,
-        base_offset: i64,
-        time: i64,
-    ) -> Result<(), Failure> {
-        let records = batch.records();
+    fn acknowledge(&mut self, at: usize, batch: &Batch, base_offset: i64, append_time_ms: i64) {
+        let (partition, records) = (self.queues[at].index, batch.records());
         self.produced += records;
-        let Some(template) = &self.ack_format else { return Ok(()) };
-        let mut out = Vec::new();
-        for index in 0..records as i64 {
-            let offset = if base_offset < 0 { -1 } else { base_offset + index };
-            for piece in &template.pieces {
-                let _ = match piece {
-                    Piece::Bytes(bytes) => out.write_all(bytes),
-                    Piece::Field(Field::Topic) => out.write_all(self.topic.as_bytes()),
-                    Piece::Field(Field::Partition) => write!(out, "{}", self.queues[at].index),
-                    Piece::Field(Field::Offset) => write!(out, "{offset}"),
-                    Piece::Field(Field::Timestamp) => write!(out, "{time}"),
-                    Piece::Field(_) => Ok(()),
-                };
-            }
+        if let Some(acknowledgements) = &mut self.acknowledgements {
+            acknowledgements.push(Acknowledgement { partition, base_offset, records, append_time_ms });
         }
-        ui.bytes(&out)
     }
 
     /// Splits, retries or fails a batch that the broker rejected.
-    fn handle_error(&mut self, ui: &mut Ui, at: usize, mut batch: Batch, code: ErrorCode, words: Option<&str>) {
+    fn handle_error(
+        &mut self,
+        reporter: &dyn Reporter,
+        at: usize,
+        mut batch: Batch,
+        code: ErrorCode,
+        words: Option<&str>,
+    ) {
         let what = format!("{}-{}: {} records", self.topic, self.queues[at].index, batch.records());
         let failure = match self.transaction {
             Some(_) => transactions::explain(code, what, words),
@@ -487,22 +477,22 @@ impl Sender {
             self.to_retry.push((at, batch));
         } else {
             self.sequence_gap |= self.producer.is_some();
-            self.fail_records(ui, batch.records(), failure);
+            self.fail_records(reporter, batch.records(), failure);
         }
     }
 
-    fn fail_records(&mut self, ui: &mut Ui, records: u64, failure: Failure) {
+    fn fail_records(&mut self, reporter: &dyn Reporter, records: u64, failure: Failure) {
         self.failed += records;
         self.failure_count += 1;
         match self.failure_count {
-            ..=FAILURES_REPORTED_MAX => ui.error(&failure),
-            n if n == FAILURES_REPORTED_MAX + 1 => ui.warn("further failures are counted but not printed"),
+            ..=FAILURES_REPORTED_MAX => reporter.error(&failure),
+            n if n == FAILURES_REPORTED_MAX + 1 => reporter.warn("further failures are counted but not printed"),
             _ => {}
         }
     }
 
     /// Handles a lost connection. The outcome of its in-flight batches is unknown, so they are retried unless expired.
-    fn handle_disconnect(&mut self, ui: &mut Ui, leader: i32, failure: Failure) {
+    fn handle_disconnect(&mut self, reporter: &dyn Reporter, leader: i32, failure: Failure) {
         let unanswered = self.connections.remove(&leader).into_iter().flat_map(|wire| wire.in_flight).flatten();
         self.to_retry.extend(unanswered);
         let is_interrupted = failure.kind == Kind::Interrupted;
@@ -516,12 +506,12 @@ impl Sender {
         }
         self.sequence_gap |= self.producer.is_some();
         let records = late.iter().map(|(_, batch)| batch.records()).sum();
-        self.fail_records(ui, records, failure);
+        self.fail_records(reporter, records, failure);
     }
 
     /// Waits for all in-flight requests, backs off, requeues the batches to retry in order, and refreshes metadata.
-    fn recover(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
-        self.receive_all(kafka, ui)?;
+    fn recover(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
+        self.receive_all(kafka, reporter)?;
         self.check_transaction()?;
         std::thread::sleep(self.config.backoff);
         for (at, batch) in std::mem::take(&mut self.to_retry) {
@@ -542,18 +532,21 @@ impl Sender {
                 let led = self.queues.iter().all(|queue| queue.has_leader);
                 (self.sequence_gap, self.leaderless) = (false, false);
                 if !led {
-                    self.expire(ui, Failure::from_error_code(ErrorCode::LeaderNotAvailable, self.topic.clone(), None));
+                    self.expire(
+                        reporter,
+                        Failure::from_error_code(ErrorCode::LeaderNotAvailable, self.topic.clone(), None),
+                    );
                 }
             }
             Err(failure) if failure.is_authentication() => return Err(failure),
-            Err(failure) => self.expire(ui, failure),
+            Err(failure) => self.expire(reporter, failure),
         }
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         Ok(())
     }
 
     /// Fails the batches that have exceeded the delivery timeout.
-    fn expire(&mut self, ui: &mut Ui, failure: Failure) {
+    fn expire(&mut self, reporter: &dyn Reporter, failure: Failure) {
         let timeout = self.config.delivery_timeout;
         let mut late = 0;
         for queue in &mut self.queues {
@@ -563,7 +556,7 @@ impl Sender {
         }
         if late > 0 {
             self.sequence_gap |= self.producer.is_some();
-            self.fail_records(ui, late, failure);
+            self.fail_records(reporter, late, failure);
         }
     }
 

@@ -7,7 +7,7 @@
 use crate::client::transactions::{NOT_COMMITTABLE, check, is_retriable};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use kq::api::add_partitions_to_txn::{AddPartitionsToTxn, AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use kq::api::end_txn::{EndTxn, EndTxnRequest};
 use kq::error::ErrorCode;
@@ -102,7 +102,7 @@ impl Transaction {
     ///
     /// # Errors
     /// The coordinator's refusal, or `COMMIT_UNKNOWN` if a request may have taken effect without a confirmation.
-    pub fn commit(&self, kafka: &mut Kafka, ui: &Ui) -> Result<(), Failure> {
+    pub fn commit(&self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         if self.partitions.is_empty() {
             return Ok(());
         }
@@ -119,7 +119,7 @@ impl Transaction {
         });
         match committed {
             Ok(()) => {
-                self.wait_for_markers(kafka, ui, true);
+                self.wait_for_markers(kafka, reporter, true);
                 Ok(())
             }
             Err(failure) if in_doubt => {
@@ -130,36 +130,39 @@ impl Transaction {
                 ))
             }
             Err(failure) => {
-                ui.note(format!("transaction {} failed: no records were committed", self.id));
+                reporter.note(&format!("transaction {} failed: no records were committed", self.id));
                 Err(failure)
             }
         }
     }
 
     /// Aborts and reports the result. A failure is only a warning, because nothing can commit the transaction.
-    pub fn abort(&self, kafka: &mut Kafka, ui: &Ui) {
+    pub fn abort(&self, kafka: &mut Kafka, reporter: &dyn Reporter) {
         if !self.partitions.is_empty() {
             kafka.reset_deadline();
             match kafka.call_transaction_coordinator(&self.id, |kafka, node| self.end(kafka, node, false)) {
-                Ok(()) => self.wait_for_markers(kafka, ui, false),
+                Ok(()) => self.wait_for_markers(kafka, reporter, false),
                 Err(failure) if is_retriable(&failure) => {
-                    ui.warn(format!("{failure}; the coordinator will abort it at its timeout"));
+                    reporter.warn(&format!("{failure}; the coordinator will abort it at its timeout"));
                 }
                 // The coordinator has already aborted the transaction, or never opened it.
                 Err(failure) => tracing::debug!("{}", failure.message),
             }
         }
-        ui.note(format!("transaction {} aborted: no records were committed", self.id));
+        reporter.note(&format!("transaction {} aborted: no records were committed", self.id));
     }
 
     /// Repeats EndTxn, which gets CONCURRENT_TRANSACTIONS until all markers are written.
-    fn wait_for_markers(&self, kafka: &mut Kafka, ui: &Ui, committed: bool) {
+    fn wait_for_markers(&self, kafka: &mut Kafka, reporter: &dyn Reporter, committed: bool) {
         kafka.reset_deadline();
         let result = kafka.with_timeout(MARKER_WAIT, |kafka| {
             kafka.call_transaction_coordinator(&self.id, |kafka, node| self.end(kafka, node, committed))
         });
         if result.as_ref().is_err_and(is_retriable) {
-            ui.warn(format!("read_committed consumers wait until the markers of transaction {} are written", self.id));
+            reporter.warn(&format!(
+                "read_committed consumers wait until the markers of transaction {} are written",
+                self.id
+            ));
         }
     }
 

@@ -4,7 +4,6 @@
 //! They renew the locks of unacknowledged records (KIP-1222), so the caller may block for any time. Records are
 //! acquired only on demand, in record-limit mode (KIP-1206) unless the caller allows whole batches.
 
-pub mod console;
 mod group;
 mod locks;
 mod membership;
@@ -20,7 +19,7 @@ pub use start::prepare_group;
 
 use super::Settings;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use locks::OffsetRange;
 use membership::Membership;
 use state::Shared;
@@ -87,7 +86,7 @@ impl ShareConsumer {
     /// The failure of `visit`, or one that retrying cannot fix, such as a missing ACL.
     pub fn poll(
         &self,
-        ui: &Ui,
+        reporter: &dyn Reporter,
         wanted: usize,
         timeout: Duration,
         visit: &mut dyn FnMut(ShareRecord<'_>) -> Result<(), Failure>,
@@ -103,9 +102,9 @@ impl ShareConsumer {
         state.wanted = state.wanted.saturating_sub(state.acquired_offsets());
         let acquired = std::mem::take(&mut state.acquired);
         drop(state);
-        self.report(ui)?;
+        self.report(reporter)?;
         for partition in &acquired {
-            let skipped = partition.read(&self.shared.topic, visit, &mut |warning| ui.warn(warning))?;
+            let skipped = partition.read(&self.shared.topic, visit, &mut |warning| reporter.warn(&warning))?;
             self.acknowledge_ranges(&mut skipped.into_iter().map(|range| (partition.id, range)));
         }
         Ok(())
@@ -140,9 +139,9 @@ impl ShareConsumer {
     ///
     /// # Errors
     /// The last acknowledgements failed, or the consumer had failed before.
-    pub fn close(mut self, ui: &Ui) -> Result<(), Failure> {
+    pub fn close(mut self, reporter: &dyn Reporter) -> Result<(), Failure> {
         self.stop_threads();
-        self.report(ui)
+        self.report(reporter)
     }
 
     fn acknowledge_ranges(&self, ranges: &mut dyn Iterator<Item = (locks::AcquisitionId, OffsetRange)>) {
@@ -155,12 +154,12 @@ impl ShareConsumer {
         self.shared.changed.notify_all();
     }
 
-    /// Prints the warnings of the background threads, and returns their failure.
-    fn report(&self, ui: &Ui) -> Result<(), Failure> {
+    /// Reports the warnings of the background threads, and returns their failure.
+    fn report(&self, reporter: &dyn Reporter) -> Result<(), Failure> {
         let mut state = self.shared.lock();
         let (warnings, failure) = (std::mem::take(&mut state.warnings), state.failure.clone());
         drop(state);
-        warnings.iter().for_each(|warning| ui.warn(warning));
+        warnings.iter().for_each(|warning| reporter.warn(warning));
         failure.map_or(Ok(()), Err)
     }
 

@@ -3,7 +3,7 @@
 use crate::client::config_resources::{Bootstrap, ConfigChanges, Resource, ResourceKind};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 
 const RESET: &str = "share.auto.offset.reset";
 const EARLIEST: &str = "earliest";
@@ -15,17 +15,23 @@ const REPLACED: [(&str, &str); 2] = [("auto.offset.reset", RESET), ("isolation.l
 ///
 /// # Errors
 /// With `from_beginning`: the group is configured to start elsewhere, or its config cannot be read or changed.
-pub fn prepare_group(kafka: &mut Kafka, ui: &Ui, group: &str, from_beginning: bool) -> Result<(), Failure> {
+pub fn prepare_group(
+    kafka: &mut Kafka,
+    reporter: &dyn Reporter,
+    group: &str,
+    from_beginning: bool,
+) -> Result<(), Failure> {
     for (setting, config) in REPLACED {
         if let Some(value) = kafka.settings().get(setting) {
-            ui.warn(format!("share groups ignore {setting}; use `kq config set group {group} {config}={value}`"));
+            reporter
+                .warn(&format!("share groups ignore {setting}; use `kq config set group {group} {config}={value}`"));
         }
     }
-    if from_beginning { start_from_beginning(kafka, ui, group) } else { Ok(()) }
+    if from_beginning { start_from_beginning(kafka, reporter, group) } else { Ok(()) }
 }
 
 /// Makes `group` start at the earliest record of each partition that it has not read yet.
-fn start_from_beginning(kafka: &mut Kafka, ui: &Ui, group: &str) -> Result<(), Failure> {
+fn start_from_beginning(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str) -> Result<(), Failure> {
     let resource = Resource { kind: ResourceKind::Group, name: group };
     let hint = format!("omit --from-beginning, or run `kq config set group {group} {RESET}={EARLIEST}` first");
     let explain = |mut failure: Failure| {
@@ -44,6 +50,8 @@ fn start_from_beginning(kafka: &mut Kafka, ui: &Ui, group: &str) -> Result<(), F
     }
     let changes = ConfigChanges { set: [(RESET.to_owned(), EARLIEST.to_owned())].into(), delete: Vec::new() };
     kafka.alter_resource(Bootstrap::Brokers, resource, &changes).map_err(explain)?;
-    ui.note(format!("Set {RESET}={EARLIEST} for group {group}; it applies to partitions that the group has not read"));
+    reporter.note(&format!(
+        "Set {RESET}={EARLIEST} for group {group}; it applies to partitions that the group has not read"
+    ));
     Ok(())
 }

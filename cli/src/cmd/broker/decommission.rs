@@ -7,11 +7,12 @@ use crate::client::decommission::{
 use crate::client::moves::Results;
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::Assignments;
-use crate::client::reassignment::{COLUMNS, Row, format_partitions};
+use crate::client::reassignment::{Row, format_partitions};
 use crate::client::{Kafka, quorum, throttle};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
+use crate::output::reassignment::COLUMNS;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]

@@ -4,6 +4,7 @@
 //! count to stderr on exit. With --queue, it is a member of a share group instead.
 
 mod args;
+mod queue;
 
 pub use args::ConsumerArgs;
 
@@ -14,15 +15,15 @@ use crate::client::consumer::limits::Limits;
 use crate::client::consumer::offset_resolver::TopicPartition;
 use crate::client::consumer::output::OutputRecord;
 use crate::client::consumer::standalone::StandaloneConsumer;
-use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
-use crate::client::share::console::{QueueOptions, consume};
 use crate::client::share::{Attempts, ShareConsumer, ShareGroup, prepare_group};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};
 use crate::signal::stop_flag;
 use args::Isolation;
 use kq::client::{Verdict, verdict};
+use queue::{QueueOptions, consume};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

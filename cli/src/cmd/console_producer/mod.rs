@@ -12,19 +12,18 @@ pub use args::ProducerArgs;
 
 use crate::client::Kafka;
 use crate::client::console::escape::unescape;
-use crate::client::console::template::Piece;
-use crate::client::producer::idle::flush_until_input;
+use crate::client::console::template::{Field, Piece};
 use crate::client::producer::message::{LineReader, Message};
 use crate::client::producer::sender::Sender;
-use crate::client::producer::source::{Delimiter, Source};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::input::records::{Delimiter, Source};
 use crate::output::{Ui, no_reader};
 use crate::signal::stop_flag;
 use crate::time::now_ms;
 use args::InputFormat;
 use std::borrow::Cow;
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -78,7 +77,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.connect(), args.max_block_ms.map(Duration::from_millis))?;
     let sending = args.producer_config(kafka.settings())?;
     let (linger, is_transactional) = (sending.linger, sending.transaction.is_some());
-    let mut sender = Sender::new(&mut kafka, &args.topic, sending, args.ack_format.clone())?;
+    let mut sender = Sender::new(&mut kafka, &args.topic, sending)?;
+    sender.acknowledgements = args.ack_format.is_some().then(Vec::new);
     if let Some(partition) = args.partition.filter(|&partition| !sender.has_partition(partition)) {
         return Err(Failure::usage(format!("--partition {partition}: topic {} has no such partition", args.topic)));
     }
@@ -86,10 +86,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let mut job = Job { args, reader, linger, taken: 0, number: 0, started: Instant::now(), interrupted };
     let taken = job.run(ui, &mut kafka, &mut source, &mut sender);
     if is_transactional {
-        return end_transaction(ui, &mut kafka, sender, taken, &job.interrupted);
+        return end_transaction(ui, &mut kafka, args, sender, taken, &job.interrupted);
     }
     // Records accepted before an error are still sent.
-    let flushed = sender.flush(&mut kafka, ui);
+    let flushed = flush(ui, &mut kafka, args, &mut sender);
     ui.flush()?;
     ui.note(format!("{} produced, {} failed", sender.produced, sender.failed));
     taken?;
@@ -103,20 +103,61 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     }
 }
 
+/// Sends all buffered records and prints their acknowledgements as they arrive.
+fn flush(ui: &mut Ui, kafka: &mut Kafka, args: &ProducerArgs, sender: &mut Sender) -> Result<(), Failure> {
+    print_acknowledgements(ui, args, sender)?;
+    while !sender.is_idle() {
+        flush_some(ui, kafka, args, sender)?;
+    }
+    ui.flush()
+}
+
+/// Like [`flush`], but waits for only one response.
+fn flush_some(ui: &mut Ui, kafka: &mut Kafka, args: &ProducerArgs, sender: &mut Sender) -> Result<(), Failure> {
+    let flushed = sender.flush_some(kafka, ui);
+    flushed.and(print_acknowledgements(ui, args, sender))?;
+    ui.flush()
+}
+
+/// Prints `--ack-format` for each record that has been acknowledged since the last call.
+fn print_acknowledgements(ui: &mut Ui, args: &ProducerArgs, sender: &mut Sender) -> Result<(), Failure> {
+    let (Some(template), Some(batches)) = (&args.ack_format, &mut sender.acknowledgements) else { return Ok(()) };
+    let mut out = Vec::new();
+    for batch in batches.drain(..) {
+        for index in 0..batch.records as i64 {
+            let offset = if batch.base_offset < 0 { -1 } else { batch.base_offset + index };
+            for piece in &template.pieces {
+                let _ = match piece {
+                    Piece::Bytes(bytes) => out.write_all(bytes),
+                    Piece::Field(Field::Topic) => out.write_all(args.topic.as_bytes()),
+                    Piece::Field(Field::Partition) => write!(out, "{}", batch.partition),
+                    Piece::Field(Field::Offset) => write!(out, "{offset}"),
+                    Piece::Field(Field::Timestamp) => write!(out, "{}", batch.append_time_ms),
+                    Piece::Field(_) => Ok(()),
+                };
+            }
+        }
+    }
+    ui.bytes(&out)
+}
+
 /// Commits if all of the input was read and written, and aborts otherwise.
 fn end_transaction(
     ui: &mut Ui,
     kafka: &mut Kafka,
+    args: &ProducerArgs,
     mut sender: Sender,
     mut result: Result<(), Failure>,
     interrupted: &AtomicBool,
 ) -> Result<(), Failure> {
     while result.is_ok() && !sender.is_idle() && !interrupted.load(Ordering::Relaxed) {
-        result = sender.flush_some(kafka, ui);
+        result = flush_some(ui, kafka, args, &mut sender);
     }
     let result = result.and_then(|()| sender.check_transaction()).and_then(|()| ui.flush());
     let produced = sender.produced;
-    let Some(transaction) = sender.into_transaction(kafka, ui) else { return result };
+    let Some(transaction) = sender.take_transaction(kafka, ui) else { return result };
+    // Acknowledgements remain only if the transaction is about to be aborted, whose cause is the error to report.
+    let _ = print_acknowledgements(ui, args, &mut sender);
     // Ctrl-C also ends the process that writes to a pipe, so the end of the input alone does not mean success.
     if result.is_ok() && !interrupted.load(Ordering::Relaxed) {
         transaction.commit(kafka, ui)?;
@@ -162,9 +203,12 @@ impl Job<'_> {
                 }
             }
             sender.send_lingered(kafka, ui)?;
+            print_acknowledgements(ui, self.args, sender)?;
             progress.iter().for_each(|progress| progress.at(source.read_bytes));
             if !source.is_ready(Some(Duration::ZERO)) {
-                flush_until_input(sender, kafka, ui, source, self.linger, &self.interrupted)?;
+                source.flush_until_input(sender, self.linger, &self.interrupted, |sender| {
+                    flush_some(ui, kafka, self.args, sender)
+                })?;
                 sender.check_transaction()?;
                 if prompts && !source.is_ready(Some(Duration::ZERO)) {
                     eprint!("> ");
@@ -213,9 +257,10 @@ impl Job<'_> {
             self.pace(ui, kafka, sender)?;
             let timestamp = timestamp.unwrap_or_else(now_ms);
             sender.push(kafka, ui, partition, timestamp, key, value, &headers)?;
+            print_acknowledgements(ui, self.args, sender)?;
             self.taken += 1;
             if self.args.sync {
-                sender.flush(kafka, ui)?;
+                flush(ui, kafka, self.args, sender)?;
             }
             sender.check_transaction()?;
             if self.interrupted.load(Ordering::Relaxed) {
@@ -236,7 +281,7 @@ impl Job<'_> {
                 break;
             }
             if left > self.linger && !flushed {
-                sender.flush(kafka, ui)?;
+                flush(ui, kafka, self.args, sender)?;
                 flushed = true;
                 continue;
             }

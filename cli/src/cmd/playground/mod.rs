@@ -143,7 +143,7 @@ fn serve(
 
 fn make_topic(address: &str, topic: &str) -> Result<(), Failure> {
     let connect = crate::args::ConnectArgs { bootstrap_server: Some(address.to_string()), ..Default::default() };
-    let mut kafka = Kafka::new(Settings::resolve(&connect, None, &Profiles::default())?);
+    let mut kafka = Kafka::new(Settings::resolve(&connect.sources(), None, &Profiles::default())?);
     kafka.ensure_topic(topic, 3, None)
 }
 

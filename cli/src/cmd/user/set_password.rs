@@ -8,7 +8,7 @@ use crate::client::{Kafka, To};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
-use crate::password;
+use crate::{input, password};
 use kq::config::security::{Mechanism, Secret};
 use kq::meta::SCRAM_MECHANISMS;
 use kq::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
@@ -155,8 +155,8 @@ impl CredentialArgs {
             Some(path) => password::from_file(path),
             None if self.generate => password::generate(),
             // A terminal would echo the password.
-            None if self.password_stdin && !std::io::stdin().is_terminal() => password::from_stdin(),
-            None if ui.can_prompt() => password::prompt(&self.name),
+            None if self.password_stdin && !std::io::stdin().is_terminal() => input::password::from_stdin(),
+            None if ui.can_prompt() => input::password::prompt(&self.name),
             None => Err(Failure::usage("cannot prompt for a password without a terminal")
                 .hint("use --password-stdin with a pipe, --password-file or --generate")),
         }

@@ -2,7 +2,7 @@
 
 use super::home::cannot;
 use crate::failure::{Failure, Kind};
-use crate::output::Ui;
+use crate::report::Reporter;
 use reqwest::StatusCode;
 use reqwest::blocking::{Client, Response};
 use reqwest::header::{CONTENT_RANGE, RANGE, RETRY_AFTER};
@@ -63,12 +63,12 @@ pub fn text(url: &str) -> Result<String, Failure> {
 ///
 /// # Errors
 /// As for [`text`], after several consecutive attempts without progress. The partial file is kept for the next call.
-pub fn file(url: &str, path: &Path, ui: &Ui, is_complete: impl Fn() -> bool) -> Result<(), Failure> {
+pub fn file(url: &str, path: &Path, reporter: &dyn Reporter, is_complete: impl Fn() -> bool) -> Result<(), Failure> {
     let client = client(url)?;
     let size = || fs::metadata(path).map_or(0, |meta| meta.len());
     let (mut fruitless, mut furthest) = (0, size());
     loop {
-        let result = fetch_range(&client, url, path, size(), ui);
+        let result = fetch_range(&client, url, path, size(), reporter);
         let now = size();
         fruitless = if now > furthest { 0 } else { fruitless + 1 };
         furthest = furthest.max(now);
@@ -95,7 +95,13 @@ fn back_off(failures: u32) {
 }
 
 /// Appends the body of one response. Returns the length of the whole file, if the server gives it.
-fn fetch_range(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<Option<u64>, Failure> {
+fn fetch_range(
+    client: &Client,
+    url: &str,
+    path: &Path,
+    from: u64,
+    reporter: &dyn Reporter,
+) -> Result<Option<u64>, Failure> {
     let mut request = client.get(url);
     if from > 0 {
         request = request.header(RANGE, format!("bytes={from}-"));
@@ -116,10 +122,10 @@ fn fetch_range(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> R
     let mut at = if goes_on { from } else { 0 };
     let mut file = OpenOptions::new().create(true).append(true).open(path).map_err(|e| cannot("write", path, &e))?;
     file.set_len(at).map_err(|error| cannot("write", path, &error))?;
-    let progress = ui.transfer("Downloading the release", total.unwrap_or(0));
+    let progress = reporter.transfer("Downloading the release", total.unwrap_or(0));
     let mut buffer = vec![0; 256 << 10];
     loop {
-        progress.at(at);
+        progress(at);
         let read = response.read(&mut buffer).map_err(|error| failed(url, &error))?;
         if read == 0 {
             return Ok(total);
@@ -207,7 +213,7 @@ mod tests {
             "206 Partial\r\nContent-Range: bytes 4-5/6\r\nContent-Length: 2\r\n\r\nef",
         ]);
         let target = tempfile::NamedTempFile::new().unwrap();
-        file(&url, target.path(), &Ui::new("test", Default::default()), || false).unwrap();
+        file(&url, target.path(), &crate::report::Silent, || false).unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"abcdef");
     }
 }

@@ -17,9 +17,33 @@ pub const TARGET: &str = "kq";
 /// Maximum size of the list in bytes.
 const BYTES_MAX: u64 = 1 << 20;
 
+/// The scripts that this kq runs when it is started under their names.
+pub const SCRIPT_NAMES: &[&str] = &[
+    "kafka-acls.sh",
+    "kafka-broker-api-versions.sh",
+    "kafka-configs.sh",
+    "kafka-console-consumer.sh",
+    "kafka-console-producer.sh",
+    "kafka-consumer-groups.sh",
+    "kafka-consumer-perf-test.sh",
+    "kafka-delete-records.sh",
+    "kafka-dump-log.sh",
+    "kafka-get-offsets.sh",
+    "kafka-leader-election.sh",
+    "kafka-log-dirs.sh",
+    "kafka-metadata-quorum.sh",
+    "kafka-producer-perf-test.sh",
+    "kafka-reassign-partitions.sh",
+    "kafka-server-start.sh",
+    "kafka-server-stop.sh",
+    "kafka-storage.sh",
+    "kafka-topics.sh",
+    "xsync",
+];
+
 /// The links of this kq's release.
 pub fn own_paths() -> Vec<String> {
-    crate::scripts::names().map(|name| format!("bin/{name}")).collect()
+    SCRIPT_NAMES.iter().map(|name| format!("bin/{name}")).collect()
 }
 
 /// The contents of `LINKS` for this kq's release.

@@ -6,7 +6,7 @@ use super::manifest::Sum;
 use super::pack::write_atomically;
 use super::{Home, Version, download, target};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -104,7 +104,7 @@ impl Mirror {
     ///
     /// # Errors
     /// The archive cannot be fetched or does not match the listed checksum.
-    pub fn fetch(&self, offer: &Offer, home: &Home, ui: &Ui) -> Result<Fetched, Failure> {
+    pub fn fetch(&self, offer: &Offer, home: &Home, reporter: &dyn Reporter) -> Result<Fetched, Failure> {
         let fetched = match self {
             Mirror::Directory(dir) => Fetched { path: dir.join(&offer.file), temporary: false },
             Mirror::Web(url) => {
@@ -112,7 +112,7 @@ impl Mirror {
                 fs::create_dir_all(&dir).map_err(|error| cannot("make", &dir, &error))?;
                 // The file name includes the checksum, so that parts of different archives are never combined.
                 let path = dir.join(format!("{}.{}.partial", offer.file, &offer.sum[..16]));
-                download::file(&format!("{url}/{}", offer.file), &path, ui, || {
+                download::file(&format!("{url}/{}", offer.file), &path, reporter, || {
                     sum_of(&path).is_ok_and(|sum| sum == offer.sum)
                 })?;
                 Fetched { path, temporary: true }

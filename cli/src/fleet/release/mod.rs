@@ -16,7 +16,7 @@ mod download;
 mod features;
 mod home;
 pub mod keys;
-mod links;
+pub mod links;
 pub mod manifest;
 mod mirror;
 mod pack;

@@ -1,27 +1,71 @@
-//! Decodes and prints the files of a log directory.
+//! Prints the files of a log directory in the format of Kafka's `kafka-dump-log.sh`.
 
-pub mod index;
-pub mod metadata;
-pub mod segment;
-mod share_state;
-pub mod snapshot;
-mod transaction_state;
+mod segment;
+mod snapshot;
 
+pub use segment::DumpOptions;
+
+use super::Ui;
 use crate::failure::Failure;
+use crate::log_files::index::{Index, IndexKind};
 use std::path::Path;
 
-/// Maximum size of an index or producer snapshot file.
-const SIDE_FILE_BYTES_MAX: u64 = 256 << 20;
-
-/// Parses the base offset from a file name.
-fn base_offset(path: &Path) -> Result<i64, Failure> {
-    let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-    stem.split('-').next().unwrap_or_default().parse().map_err(|_| {
-        Failure::usage(format!("{}: the file name does not start with an offset", path.display()))
-            .hint("log files have names like 00000000000000000000.log")
-    })
+/// Options for printing and verifying an index.
+pub struct IndexOptions {
+    /// Run only the broker's startup sanity check.
+    pub sanity_check: bool,
+    /// Check the entries against the log without printing them.
+    pub verify_only: bool,
+    /// Maximum size in bytes of a batch that an entry may point to.
+    pub max_message_size: usize,
 }
 
-fn unreadable(path: &Path, error: &dyn std::fmt::Display) -> Failure {
-    Failure::new("UNREADABLE", format!("{}: cannot be read", path.display())).because(error)
+/// Prints a file, whose extension determines its type. Adds its mismatches and invalid batches to `complaints`.
+///
+/// # Errors
+/// The file cannot be read, or writing to stdout fails.
+pub fn print_file(
+    ui: &mut Ui,
+    path: &Path,
+    options: &DumpOptions,
+    index_options: &IndexOptions,
+    complaints: &mut Vec<String>,
+) -> Result<(), Failure> {
+    ui.text(&format!("Dumping {}\n", path.display()))?;
+    match path.extension().and_then(|extension| extension.to_str()) {
+        Some("log" | "checkpoint") => segment::dump(ui, path, options, complaints),
+        Some("index") => print_index(ui, path, IndexKind::Offset, index_options, complaints),
+        Some("timeindex") => print_index(ui, path, IndexKind::Time, index_options, complaints),
+        Some("snapshot") => snapshot::dump_producers(ui, path),
+        Some("txnindex") => snapshot::dump_transactions(ui, path),
+        _ => {
+            ui.note(format!("Ignoring unknown file {}", path.display()));
+            Ok(())
+        }
+    }
+}
+
+fn print_index(
+    ui: &mut Ui,
+    path: &Path,
+    kind: IndexKind,
+    options: &IndexOptions,
+    complaints: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let index = Index::read(path, kind)?;
+    if options.sanity_check {
+        index.sanity_check()?;
+        return ui.text(&format!("{} passed sanity check.\n", path.display()));
+    }
+    if index.file_bytes == 0 {
+        return ui.text(&format!("{} is empty.\n", path.display()));
+    }
+    complaints.extend(index.verify(options.max_message_size)?);
+    if options.verify_only {
+        return Ok(());
+    }
+    index.entries.iter().try_for_each(|(key, value)| match kind {
+        IndexKind::Offset => ui.text(&format!("offset: {key} position: {value}\n")),
+        IndexKind::Time => ui.text(&format!("timestamp: {key} offset: {value}\n")),
+    })
 }

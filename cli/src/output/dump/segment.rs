@@ -1,19 +1,15 @@
 //! Prints the batches and records of `.log` and `.checkpoint` files.
 
-use super::{base_offset, metadata, share_state, transaction_state, unreadable};
 use crate::client::console::decoder::Decoder;
 use crate::failure::Failure;
+use crate::log_files::segment::{Batches, control_fields, is_in_metadata_log};
+use crate::log_files::{BATCH_BYTES_MAX, base_offset, metadata, share_state, transaction_state};
 use crate::output::text::escape_json;
 use crate::output::{Ui, printable};
-use kq::meta::METADATA_TOPIC;
-use kq::record::batch::{HEADER_BYTES, add_sequence};
+use kq::record::batch::add_sequence;
 use kq::record::{BatchHeader, Record, check, decode};
-use std::fs::File;
-use std::io::{BufReader, IsTerminal, Read, Write};
+use std::io::{IsTerminal, Write};
 use std::path::Path;
-
-/// Maximum decompressed size of a batch.
-const BATCH_BYTES_MAX: usize = 1 << 30;
 
 /// Options for printing a log segment.
 pub struct DumpOptions {
@@ -33,53 +29,6 @@ pub struct DumpOptions {
     pub share_state: bool,
     /// Maximum number of bytes to read from each file.
     pub max_bytes: u64,
-}
-
-/// Reads the complete batches of a file in sequence.
-pub struct Batches {
-    reader: BufReader<File>,
-    /// File position of the next batch.
-    pub position: u64,
-    end: u64,
-}
-
-impl Batches {
-    /// Opens `path` to read at most `max_bytes` from its start.
-    pub fn open(path: &Path, max_bytes: u64) -> Result<Batches, Failure> {
-        let file = File::open(path).map_err(|error| unreadable(path, &error))?;
-        let size = file.metadata().map_err(|error| unreadable(path, &error))?.len();
-        Ok(Batches { reader: BufReader::with_capacity(1 << 20, file), position: 0, end: size.min(max_bytes) })
-    }
-
-    /// The next complete batch, or `None` at the end of the file or at invalid data.
-    pub fn next(&mut self) -> Option<(u64, BatchHeader, Vec<u8>)> {
-        let left = self.end - self.position;
-        if left < HEADER_BYTES as u64 {
-            return None;
-        }
-        let mut bytes = vec![0; HEADER_BYTES];
-        self.reader.read_exact(&mut bytes).ok()?;
-        let header = BatchHeader::peek(&bytes).ok()?;
-        let size = header.size();
-        if size as u64 > left {
-            return None;
-        }
-        bytes.resize(size, 0);
-        self.reader.read_exact(&mut bytes[HEADER_BYTES..]).ok()?;
-        let at = self.position;
-        self.position += size as u64;
-        Some((at, header, bytes))
-    }
-
-    /// Number of bytes after the last batch that was read.
-    pub fn left(&self) -> u64 {
-        self.end - self.position
-    }
-}
-
-fn is_in_metadata_log(path: &Path) -> bool {
-    let Ok(path) = path.canonicalize() else { return false };
-    path.parent().is_some_and(|dir| dir.ends_with(format!("{METADATA_TOPIC}-0")))
 }
 
 /// Prints a log file.
@@ -202,9 +151,11 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &DumpOptions, ou
         gap = " ";
     }
     if depth.transactions && !batch.is_control() {
-        put(out, format_args!("{gap}{}", transaction_state::to_text(record.offset, record.key, record.value)));
+        let text = transaction_state::to_text(record.offset, record.key, record.value);
+        put(out, format_args!("{gap}{}", escape_json(&text)));
     } else if depth.share_state && !batch.is_control() {
-        put(out, format_args!("{gap}{}", share_state::to_text(record.offset, record.key, record.value)));
+        let text = share_state::to_text(record.offset, record.key, record.value);
+        put(out, format_args!("{gap}{}", escape_json(&text)));
     } else if depth.contents && !batch.is_control() {
         // The metadata decoder includes a Raft journal record's key in its own output.
         if let Some(key) = record.key.filter(|_| !depth.cluster) {
@@ -230,11 +181,9 @@ fn content(decoder: Decoder, bytes: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a control record. The key holds its version and type, which determine the value's format.
+/// Writes a control record.
 fn control(record: &Record<'_>, out: &mut Vec<u8>) {
-    let kind = record.key.and_then(|key| key.get(2..4)).map(|kind| i16::from_be_bytes([kind[0], kind[1]]));
-    let epoch = record.value.and_then(|value| value.get(2..6)).and_then(|epoch| epoch.try_into().ok());
-    match (kind, epoch.map(i32::from_be_bytes)) {
+    match control_fields(record) {
         (Some(kind @ 0..=1), Some(epoch)) => {
             let name = if kind == 0 { "ABORT" } else { "COMMIT" };
             put(out, format_args!(" endTxnMarker: {name} coordinatorEpoch: {epoch}"));
@@ -251,5 +200,35 @@ fn control(record: &Record<'_>, out: &mut Vec<u8>) {
             put(out, format_args!(" controlType: {name}({kind})"));
         }
         (None, _) => put(out, format_args!(" controlType: UNKNOWN(-1)")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kq::record::{Builder, Codec};
+
+    #[test]
+    fn decoded_names_stay_text() {
+        let key: &[u8] = &[0, 0, 0, 2, b't', 0x7f];
+        let mut builder = Builder::new(Codec::None, None);
+        builder.push(0, Some(key), None, &[]);
+        let batch = builder.finish();
+        let decoded = decode(&batch, BATCH_BYTES_MAX).unwrap();
+        let options = DumpOptions {
+            records: true,
+            contents: true,
+            metadata: false,
+            key: Decoder::Bytes,
+            value: Decoder::Bytes,
+            cluster: false,
+            transactions: true,
+            share_state: false,
+            max_bytes: u64::MAX,
+        };
+        let mut out = Vec::new();
+        record_line(&BatchHeader::peek(&batch).unwrap(), &decoded.iter().next().unwrap().unwrap(), &options, &mut out);
+        let expected = r#"| key: {"type":"0","data":{"transactionalId":"t\u007f"}} payload: <DELETE>"#;
+        assert_eq!(String::from_utf8_lossy(&out), expected);
     }
 }

@@ -1,21 +1,15 @@
 //! Prints `.snapshot` (producer state) and `.txnindex` (aborted transaction) files.
 
 use super::segment::optional_long;
-use super::{SIDE_FILE_BYTES_MAX, unreadable};
 use crate::failure::Failure;
+use crate::log_files::snapshot::{aborted_transactions, producers};
 use crate::output::Ui;
 use kq::record::batch::sub_sequence;
-use kq::record::producer::Producers;
-use kq::wire::{Reader, WireError};
 use std::path::Path;
-
-const TXN_ENTRY_BYTES: usize = 34;
 
 /// Prints a producer state snapshot.
 pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
-    let bytes = kqd::input::read_bytes(path, SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
-    let entries = Producers::decode_entries(&bytes).map_err(|error| unreadable(path, &error))?;
-    for p in &entries {
+    for p in producers(path)? {
         let txn = optional_long(p.txn_first_offset);
         let mut line =
             format!("producerId: {} producerEpoch: {} coordinatorEpoch: {} ", p.id, p.epoch, p.coordinator_epoch);
@@ -35,16 +29,9 @@ pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
 
 /// Prints an index of aborted transactions.
 pub fn dump_transactions(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
-    let bytes = kqd::input::read_bytes(path, SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
-    for entry in bytes.chunks_exact(TXN_ENTRY_BYTES) {
-        ui.text(&transaction(entry).map_err(|error| unreadable(path, &error))?)?;
+    for t in aborted_transactions(path)? {
+        ui.text(&format!("version: {} producerId: {} firstOffset: {} ", t.version, t.producer_id, t.first_offset))?;
+        ui.text(&format!("lastOffset: {} lastStableOffset: {}\n", t.last_offset, t.last_stable_offset))?;
     }
     Ok(())
-}
-
-fn transaction(entry: &[u8]) -> Result<String, WireError> {
-    let mut r = Reader::new(entry);
-    let (version, producer, first, last, stable) = (r.i16()?, r.i64()?, r.i64()?, r.i64()?, r.i64()?);
-    let line = format!("version: {version} producerId: {producer} firstOffset: {first} ");
-    Ok(line + &format!("lastOffset: {last} lastStableOffset: {stable}\n"))
 }

@@ -1,6 +1,4 @@
-//! The live view of `kq top`.
+//! The tables and the live view of `kq top`.
 
-pub mod gauges;
 pub mod sample;
-pub mod sampler;
 pub mod screen;

@@ -1,5 +1,6 @@
-//! One sample of a cluster, with rates computed from earlier samples.
+//! The columns and sort orders of a sample.
 
+use crate::client::activity::{Broker, Group, Sample, Topic};
 use crate::output::Column;
 use serde_json::{Value, json};
 
@@ -31,45 +32,6 @@ impl Sort {
             Sort::Name => "name",
         }
     }
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct Sample {
-    pub brokers: Vec<Broker>,
-    pub topics: Vec<Topic>,
-    pub groups: Vec<Group>,
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct Broker {
-    pub id: i32,
-    pub host: String,
-    pub state: &'static str,
-    pub leaders: usize,
-    pub out_of_sync: usize,
-    pub bytes: Option<i64>,
-    /// Bytes in, bytes out and requests per second, then the connection count.
-    pub gauges: Option<[f64; 4]>,
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct Topic {
-    pub name: String,
-    pub partitions: usize,
-    pub out_of_sync: usize,
-    pub bytes: Option<i64>,
-    pub records_s: Option<f64>,
-    pub bytes_s: Option<f64>,
-    pub lag: i64,
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct Group {
-    pub name: String,
-    pub state: String,
-    pub members: usize,
-    pub lag: i64,
-    pub records_s: Option<f64>,
 }
 
 /// Rounds a rate to one decimal place.

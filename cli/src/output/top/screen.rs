@@ -1,7 +1,7 @@
 //! The live terminal view. A background thread samples the cluster, so that key presses are handled immediately.
 
-use super::sample::{BROKERS, GROUPS, Sample, Sort, TOPICS};
-use super::sampler::Sampler;
+use super::sample::{BROKERS, GROUPS, Sort, TOPICS};
+use crate::client::activity::Sample;
 use crate::failure::Failure;
 use crate::output::{Section, printable_field, section};
 use ratatui::Frame;
@@ -26,16 +26,20 @@ struct Screen {
     error: Option<String>,
 }
 
-pub fn run(mut looker: Sampler, interval: Duration, sort: Sort) -> Result<(), Failure> {
+pub fn run(
+    mut sample: impl FnMut() -> Result<Sample, Failure> + Send + 'static,
+    interval: Duration,
+    sort: Sort,
+) -> Result<(), Failure> {
     // Take the first sample before entering full-screen mode, so that a connection error is printed normally.
-    let picture = looker.sample()?;
+    let picture = sample()?;
     let (sender, pictures) = sync_channel(1);
     std::thread::spawn(move || {
         let mut pause = interval.min(Duration::from_millis(500));
         loop {
             std::thread::sleep(pause);
             pause = interval;
-            if sender.send(looker.sample()).is_err() {
+            if sender.send(sample()).is_err() {
                 return;
             }
         }
@@ -182,7 +186,7 @@ fn short(value: f64, step: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::top::sample::{Broker, Group, Topic};
+    use crate::client::activity::{Broker, Group, Topic};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
 

@@ -2,7 +2,7 @@
 
 use super::child::check_interrupt;
 use super::load::LoadTarget;
-use crate::args::ConnectArgs;
+use crate::client::SettingSources;
 use crate::client::offsets::{LATEST, select_partitions};
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, PRODUCE_VERSION_MAX, Settings, To};
@@ -42,7 +42,7 @@ pub struct ReadinessCheck<'a> {
 /// # Errors
 /// Does not fail for loopback addresses.
 pub fn client(address: impl ToString) -> Result<Kafka, Failure> {
-    let connect = ConnectArgs { bootstrap_server: Some(address.to_string()), ..Default::default() };
+    let connect = SettingSources { bootstrap_server: Some(address.to_string()), ..Default::default() };
     let settings = Settings::resolve(&connect, Some(STEP_TIMEOUT), &Profiles::default())?;
     Ok(Kafka::new(settings))
 }

@@ -8,12 +8,11 @@ use super::console_shared::{Signals, retry};
 use super::options::{FAILED, parse};
 use crate::client::Kafka;
 use crate::client::producer::config::ProducerConfig;
-use crate::client::producer::idle::flush_until_input;
 use crate::client::producer::message::{LineReader, Message};
 use crate::client::producer::sender::Sender;
-use crate::client::producer::source::{Delimiter, Source};
 use crate::cmd::console_producer::args::ProducerArgs;
 use crate::failure::Failure;
+use crate::input::records::{Delimiter, Source};
 use crate::output::{Settings as UiSettings, Ui};
 use crate::time::now_ms;
 use options::Options;
@@ -99,7 +98,9 @@ impl Producer<'_> {
         while !source.is_done() && !self.signals.received() {
             if let Some(sender) = &mut self.sender {
                 sender.send_lingered(&mut self.kafka, ui)?;
-                flush_until_input(sender, &mut self.kafka, ui, &source, self.config.linger, &self.signals.stop)?;
+                source.flush_until_input(sender, self.config.linger, &self.signals.stop, |sender| {
+                    sender.flush_some(&mut self.kafka, ui)
+                })?;
             }
             if !source.is_ready(Some(INPUT_WAIT_MAX)) {
                 continue;
@@ -139,7 +140,7 @@ impl Producer<'_> {
         retry(ui, &self.signals, deadline, || {
             self.kafka.reset_deadline();
             self.kafka.with_timeout(self.max_block.min(MAX_BLOCK_DEFAULT), |kafka| {
-                Sender::new(kafka, &self.options.topic, self.config.clone(), None)
+                Sender::new(kafka, &self.options.topic, self.config.clone())
             })
         })
     }

@@ -1,6 +1,6 @@
 //! Lays out a rate's history as an SVG area chart.
 
-use super::counters::Rate;
+use crate::client::throughput::Rate;
 use serde::Serialize;
 use std::time::Instant;
 

@@ -1,7 +1,6 @@
 //! The overview page: health, throughput, brokers and the partition map.
 
 mod chart;
-mod counters;
 mod map;
 mod monitor;
 
@@ -11,9 +10,9 @@ use super::request::Request;
 use super::route::{Reply, Route};
 use crate::client::Kafka;
 use crate::client::health::Health;
+use crate::client::throughput::Rate;
 use crate::failure::Failure;
 use chart::Chart;
-use counters::Rate;
 use minijinja::{Value, context};
 use monitor::Snapshot;
 

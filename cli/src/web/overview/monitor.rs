@@ -1,9 +1,9 @@
 //! Samples the cluster in the background, so that the overview renders at once and its charts have a history.
 
-use super::counters::{Counters, Rate, Rates};
 use crate::client::Kafka;
 use crate::client::brokers::{self, Row};
 use crate::client::health::{Health, fetch_health_and_brokers};
+use crate::client::throughput::{Meter, Rate, Rates, Reading};
 use crate::failure::Failure;
 use crate::web::clients::{Clients, is_broker_lost};
 use kq::client::Cluster;
@@ -19,8 +19,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(8);
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(15);
 /// The length of the charts. Sampling also stops once the overview has not been viewed for this long.
 const HISTORY_MAX: Duration = Duration::from_secs(300);
-/// Time for one broker's counters, so that a frozen broker does not hide the others.
-const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
+/// An average over a longer time, as after a pause in sampling, is not a current rate.
+const INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// The state of the cluster at one time.
 pub struct Snapshot {
@@ -49,7 +49,7 @@ pub struct Monitor {
 
 #[derive(Default)]
 struct Sampler {
-    counters: BTreeMap<NodeId, Counters>,
+    meter: Meter,
     history: Vec<(Instant, Rate)>,
 }
 
@@ -105,26 +105,11 @@ impl Sampler {
                 (Err(failure), brokers::rows(kafka)?)
             }
         };
-        let before = std::mem::take(&mut self.counters);
-        let mut rates = Rates::default();
-        let mut unresponsive = Vec::new();
-        for id in brokers.iter().filter(|row| !row.fenced).map(|row| row.broker.id) {
-            kafka.set_deadline(Instant::now() + BROKER_TIMEOUT);
-            match Counters::read(kafka, id) {
-                Ok(now) => {
-                    if let Some(before) = before.get(&id) {
-                        rates.add_broker(id, before, &now);
-                    }
-                    self.counters.insert(id, now);
-                }
-                Err(failure) if is_broker_lost(&failure) => unresponsive.push(id),
-                Err(failure) => tracing::debug!("cannot read the offsets of broker {id}: {failure}"),
-            }
-        }
+        let Reading { rates, broker_sizes: sizes, failures, .. } = self.meter.read(kafka, &brokers, INTERVAL_MAX);
+        let unresponsive = failures.iter().filter(|(_, failure)| is_broker_lost(failure)).map(|(id, _)| *id).collect();
         let at = Instant::now();
         self.history.retain(|(earlier, _)| at.duration_since(*earlier) < HISTORY_MAX);
         self.history.push((at, rates.total));
-        let sizes = self.counters.iter().filter_map(|(id, counters)| Some((*id, counters.size?))).collect();
         let (cluster, history) = (kafka.cluster.clone(), self.history.clone());
         Ok(Snapshot { at, health, cluster, brokers, unresponsive, sizes, rates, history })
     }

@@ -7,7 +7,7 @@ use crate::client::consumer::offset_resolver::OffsetResolver;
 use crate::client::consumer::range::Point;
 use crate::client::offsets::TopicPartition;
 use crate::failure::Failure;
-use crate::output::{Settings, Ui, Verbosity};
+use crate::report::Silent;
 use kq::record::Record;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,8 +19,6 @@ const READ_UNCOMMITTED: i8 = 0;
 
 pub struct Reader {
     fetcher: Fetcher,
-    /// Discards the fetcher's warnings.
-    ui: Ui,
 }
 
 impl Reader {
@@ -31,8 +29,7 @@ impl Reader {
             isolation_level: READ_UNCOMMITTED,
             ..Limits::from_settings(kafka.settings(), None)?
         };
-        let ui = Ui::new("redrive", Settings { verbosity: Verbosity::Quiet, ..Settings::default() });
-        Ok(Reader { fetcher: Fetcher::at(BTreeMap::new(), None, limits), ui })
+        Ok(Reader { fetcher: Fetcher::at(BTreeMap::new(), None, limits) })
     }
 
     /// Visits the records that the log still has in `offsets`, which must not go beyond its end.
@@ -46,7 +43,7 @@ impl Reader {
         self.fetcher.seek([(partition.clone(), offsets.start)].into(), [(partition.clone(), offsets.end)].into());
         let mut active_at = Instant::now();
         loop {
-            let next = self.fetcher.poll(kafka, &self.ui, &mut |fetched: Fetched<'_>| {
+            let next = self.fetcher.poll(kafka, &Silent, &mut |fetched: Fetched<'_>| {
                 visit(fetched.record);
                 active_at = Instant::now();
                 Ok(Next::More)

@@ -1,7 +1,7 @@
 //! Writes formatted records to standard output.
 
+use super::written;
 use crate::failure::Failure;
-use crate::output::no_reader;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::Write;
 
@@ -12,14 +12,9 @@ pub const OUT_BYTES: usize = 64 << 10;
 /// command quietly.
 pub fn write_out(out: &mut Vec<u8>) -> Result<(), Failure> {
     let mut stdout = std::io::stdout().lock();
-    match stdout.write_all(out).and_then(|()| stdout.flush()) {
-        Ok(()) => {
-            out.clear();
-            Ok(())
-        }
-        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Err(no_reader()),
-        Err(error) => Err(Failure::new("STDOUT", "cannot write to standard output").because(error)),
-    }
+    written(stdout.write_all(out).and_then(|()| stdout.flush()))?;
+    out.clear();
+    Ok(())
 }
 
 /// Whether the read end of stdout is closed (`kq … | head`). This detects it while there are no records to write.

@@ -1,5 +1,6 @@
 //! Derives throughput from the growth of the leaders' end offsets and log sizes. Any Kafka cluster reports both.
 
+use crate::client::brokers::Row;
 use crate::client::offsets::LATEST;
 use crate::client::{Kafka, To, brokers};
 use crate::failure::Failure;
@@ -7,10 +8,10 @@ use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsReques
 use kq::types::NodeId;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-/// An average over a longer time, as after a pause in sampling, is not a current rate.
-const INTERVAL_SECONDS_MAX: f64 = 60.0;
+/// Time for one broker's counters, so that a frozen broker does not hide the others.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Per second. A value is unknown until it has been read twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
@@ -33,6 +34,50 @@ pub struct Rates {
     pub topics: BTreeMap<String, Rate>,
 }
 
+/// The result of [`Meter::read`].
+#[derive(Default)]
+pub struct Reading {
+    pub rates: Rates,
+    /// Bytes in each broker's replicas, unless the user may not describe log directories.
+    pub broker_sizes: BTreeMap<NodeId, i64>,
+    /// Bytes in all replicas of each topic.
+    pub topic_sizes: BTreeMap<String, i64>,
+    /// The brokers that could not be read.
+    pub failures: Vec<(NodeId, Failure)>,
+}
+
+/// Keeps each broker's counters from one reading to the next.
+#[derive(Default)]
+pub struct Meter {
+    counters: BTreeMap<NodeId, Counters>,
+}
+
+impl Meter {
+    /// Reads the brokers that are not fenced, each with its own deadline. A broker has rates if its previous reading
+    /// is at most `interval_max` old.
+    pub fn read(&mut self, kafka: &mut Kafka, brokers: &[Row], interval_max: Duration) -> Reading {
+        let before = std::mem::take(&mut self.counters);
+        let mut reading = Reading::default();
+        for id in brokers.iter().filter(|row| !row.fenced).map(|row| row.broker.id) {
+            kafka.set_deadline(Instant::now() + BROKER_TIMEOUT);
+            match Counters::read(kafka, id, &mut reading.topic_sizes) {
+                Ok(now) => {
+                    if let Some(before) = before.get(&id).filter(|before| now.at - before.at <= interval_max) {
+                        reading.rates.add_broker(id, before, &now);
+                    }
+                    reading.broker_sizes.extend(now.size.map(|size| (id, size)));
+                    self.counters.insert(id, now);
+                }
+                Err(failure) => {
+                    tracing::debug!("cannot read the offsets of broker {id}: {failure}");
+                    reading.failures.push((id, failure));
+                }
+            }
+        }
+        reading
+    }
+}
+
 /// The counters of one topic's partitions that a broker leads, by partition index.
 #[derive(Default)]
 struct TopicCounters {
@@ -41,19 +86,17 @@ struct TopicCounters {
 }
 
 /// One reading of the partitions that a broker leads.
-pub struct Counters {
+struct Counters {
     at: Instant,
     topics: BTreeMap<String, TopicCounters>,
-    /// Bytes in all of the broker's replicas, unless the user may not describe log directories.
-    pub size: Option<i64>,
+    /// Bytes in all of the broker's replicas.
+    size: Option<i64>,
 }
 
 impl Counters {
     /// Reads the counters without retries: a partition whose leader has changed is left out of this reading.
-    ///
-    /// # Errors
-    /// If the broker does not answer ListOffsets.
-    pub fn read(kafka: &mut Kafka, id: NodeId) -> Result<Counters, Failure> {
+    /// Adds the sizes of all of the broker's replicas to `topic_sizes`.
+    fn read(kafka: &mut Kafka, id: NodeId, topic_sizes: &mut BTreeMap<String, i64>) -> Result<Counters, Failure> {
         let mut wanted = Vec::new();
         for topic in kafka.cluster.topics.values() {
             let led = topic.partitions.iter().filter(|partition| partition.leader == Some(id));
@@ -77,6 +120,8 @@ impl Counters {
         }
         let dirs = brokers::log_dirs(kafka, id).unwrap_or_default();
         for (topic, index, size) in dirs.iter().flat_map(|dir| &dir.parts) {
+            let total = topic_sizes.entry(topic.clone()).or_default();
+            *total = total.saturating_add(*size);
             if let Some(counters) = topics.get_mut(topic)
                 && counters.end_offsets.contains_key(index)
             {
@@ -92,11 +137,8 @@ impl Counters {
 
 impl Rates {
     /// Adds the growth between two readings of one broker.
-    pub fn add_broker(&mut self, id: NodeId, before: &Counters, now: &Counters) {
+    fn add_broker(&mut self, id: NodeId, before: &Counters, now: &Counters) {
         let seconds = now.at.duration_since(before.at).as_secs_f64().max(0.001);
-        if seconds > INTERVAL_SECONDS_MAX {
-            return;
-        }
         let has_sizes = before.size.is_some() && now.size.is_some();
         let mut broker = Rate { records: Some(0.0), bytes: has_sizes.then_some(0.0) };
         for (name, counters) in &now.topics {
@@ -114,7 +156,7 @@ impl Rates {
 }
 
 /// Sums the growth of the partitions in both readings. A log that shrank, as after retention, counts as zero.
-fn growth(before: &BTreeMap<i32, i64>, now: &BTreeMap<i32, i64>) -> f64 {
+pub(super) fn growth<K: Ord>(before: &BTreeMap<K, i64>, now: &BTreeMap<K, i64>) -> f64 {
     let grown = now.iter().filter_map(|(index, value)| Some(value.saturating_sub(*before.get(index)?).max(0)));
     grown.fold(0, i64::saturating_add) as f64
 }
@@ -122,7 +164,6 @@ fn growth(before: &BTreeMap<i32, i64>, now: &BTreeMap<i32, i64>) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn new_leaderships_and_shrinking_logs_are_not_throughput() {

@@ -1,7 +1,6 @@
 //! Decodes `__share_group_state` records to the JSON that Kafka's `--share-group-state-decoder` prints.
 
 use super::transaction_state::split_prefix;
-use crate::output::text::escape_json;
 use kq::share::state::record::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue, StateBatch};
 use kq::wire::Message;
 use serde_json::{Value, json};
@@ -13,7 +12,7 @@ pub fn to_text(offset: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> String 
         Ok((kind, _)) => Ok(format!("key: Unknown record type {kind} at offset {offset}, skipping.")),
         Err(error) => Err(error),
     };
-    escape_json(&text.unwrap_or_else(|error| format!("key: Error at offset {offset}, skipping. {error}")))
+    text.unwrap_or_else(|error| format!("key: Error at offset {offset}, skipping. {error}"))
 }
 
 fn decode(kind: i16, key: &[u8], value: Option<&[u8]>) -> Result<String, String> {

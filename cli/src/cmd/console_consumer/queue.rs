@@ -1,9 +1,9 @@
 //! `kq console-consumer --queue`: prints the records of a share group, or runs a command for each.
 
-use super::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
 use crate::client::consumer::output::Output;
-use crate::client::consumer::stdout::{OUT_BYTES, is_stdout_closed, write_out};
+use crate::client::share::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
 use crate::failure::Failure;
+use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};
 use std::io::{self, Write};
 use std::process::{Command, ExitStatus, Stdio};

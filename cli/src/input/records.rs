@@ -1,6 +1,8 @@
 //! Reads standard input or a file, splits it into records, and reports whether more input is available.
 
-use super::message::find;
+use crate::client::producer::csv;
+use crate::client::producer::message::find;
+use crate::client::producer::sender::Sender;
 use crate::failure::Failure;
 use csv_core::ReadFieldResult;
 use kq::config::text::{Utf16, strip_bom};
@@ -10,6 +12,7 @@ use std::io::{ErrorKind, Read};
 use std::ops::Range;
 use std::os::fd::AsFd;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Minimum buffer space for each read.
@@ -94,9 +97,30 @@ impl Source {
         })
     }
 
+    /// Flushes the sender with `flush_some` if no input arrives within `linger`. It stops when input arrives, so that
+    /// an undeliverable batch does not block new records.
+    ///
+    /// # Errors
+    /// The failure of `flush_some`.
+    pub fn flush_until_input(
+        &self,
+        sender: &mut Sender,
+        linger: Duration,
+        interrupted: &AtomicBool,
+        mut flush_some: impl FnMut(&mut Sender) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        if sender.is_idle() || self.is_ready(Some(linger)) {
+            return Ok(());
+        }
+        while !sender.is_idle() && !self.is_ready(Some(Duration::ZERO)) && !interrupted.load(Ordering::Relaxed) {
+            flush_some(sender)?;
+        }
+        Ok(())
+    }
+
     /// Switches to splitting the remaining input into CSV rows.
     pub fn use_csv_rows(&mut self, delimiter: u8) {
-        self.delimiter = Delimiter::CsvRow(Box::new(super::csv::parser(delimiter)));
+        self.delimiter = Delimiter::CsvRow(Box::new(csv::parser(delimiter)));
     }
 
     /// The input size, if it is a regular file.
@@ -268,7 +292,7 @@ mod tests {
         assert_eq!(records("a\r\nb\n\nc", Delimiter::Line), ["a", "b", "", "c"]);
         assert_eq!(records("", Delimiter::Line), [""; 0]);
         assert_eq!(records("a;;b;c;;", Delimiter::Bytes(b";;".to_vec())), ["a", "b;c"]);
-        let rows = || Delimiter::CsvRow(Box::new(super::super::csv::parser(b',')));
+        let rows = || Delimiter::CsvRow(Box::new(csv::parser(b',')));
         assert_eq!(records("a,\"b\nc\"\r\n\r\nd,e\rf", rows()), ["a,\"b\nc\"", "d,e", "f"]);
         assert_eq!(records("5\" disk\ntwo\nthree\n", rows()), ["5\" disk", "two", "three"]);
     }
