@@ -3,13 +3,13 @@
 use crate::client::Kafka;
 use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::client::offsets::TopicPartition;
-use crate::client::placement::{Assignments, Load, spread};
+use crate::client::placement::{Assignments, spread};
 use crate::client::reassignment;
 use crate::client::reassignment::Row;
 use crate::client::reassignment_file;
 use crate::client::throttle;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -61,14 +61,18 @@ pub struct Ongoing {
 }
 
 /// Plans the request and applies it if `yes` is set. Returns `None` if it selects no partitions.
-pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Result<Option<MoveOutcome>, Failure> {
+pub fn execute(
+    reporter: &dyn Reporter,
+    kafka: &mut Kafka,
+    request: &MoveRequest<'_>,
+) -> Result<Option<MoveOutcome>, Failure> {
     let moves = kafka.moves()?;
     let (before, wanted) =
         if request.cancel { cancel_targets(request, &moves) } else { targets(kafka, request, &moves)? };
     if wanted.is_empty() {
         if request.cancel && request.yes {
             // A cancelled or interrupted command may have left a throttle.
-            throttle::remove_leftover(ui, kafka, request.names);
+            throttle::remove_leftover(reporter, kafka, request.names);
         }
         return Ok(None);
     }
@@ -96,11 +100,11 @@ pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Res
     topics.dedup();
     if let Some(rate) = rate {
         let kept = throttle::set_for_move(kafka, rate, &origins, &moving)
-            .inspect_err(|_| throttle::remove_leftover(ui, kafka, &topics))?;
-        kept.into_iter().for_each(|id| ui.warn(throttle::kept_rate_warning(id)));
+            .inspect_err(|_| throttle::remove_leftover(reporter, kafka, &topics))?;
+        kept.into_iter().for_each(|id| reporter.warn(&throttle::kept_rate_warning(id)));
     } else if request.yes && request.throttle.is_some() {
         // An interrupted command may have left its throttle after all reassignments completed.
-        throttle::remove_leftover(ui, kafka, &topics);
+        throttle::remove_leftover(reporter, kafka, &topics);
     }
     if request.yes && !changed.is_empty() {
         let orders = changed.iter().map(|(place, to)| (place.clone(), (!request.cancel).then(|| to.clone())));
@@ -112,18 +116,18 @@ pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Res
         };
         results = kafka.reassign(&orders.collect(), factor).inspect_err(|_| {
             if rate.is_some() {
-                throttle::remove_leftover(ui, kafka, &topics);
+                throttle::remove_leftover(reporter, kafka, &topics);
             }
         })?;
         // Until the reassignments had started, another command could remove their throttle as unused.
         if let Some(rate) = rate
             && let Err(failure) = throttle::set_for_move(kafka, rate, &origins, &moving)
         {
-            ui.warn(format!("cannot check that the throttle is set: {}", failure.message));
+            reporter.warn(&format!("cannot check that the throttle is set: {}", failure.message));
         }
     }
     if request.cancel && request.yes {
-        throttle::remove_leftover(ui, kafka, &topics);
+        throttle::remove_leftover(reporter, kafka, &topics);
     }
     let refused = |place: &TopicPartition| matches!(results.get(place), Some(Err(_)));
     let mut awaited = wanted.clone();
@@ -132,7 +136,7 @@ pub fn execute(ui: &mut Ui, kafka: &mut Kafka, request: &MoveRequest<'_>) -> Res
     let mut arrived = BTreeMap::new();
     if request.yes && request.wait && !awaited.is_empty() {
         let deadline = request.timeout.map(|timeout| Instant::now() + timeout);
-        match reassignment::wait(ui, kafka, &awaited, deadline) {
+        match reassignment::wait(reporter, kafka, &awaited, deadline) {
             Ok(words) => arrived = words,
             Err(failure) => late = Some(failure),
         }
@@ -212,7 +216,7 @@ fn targets(
     } else {
         let mut goes = now.clone();
         goes.extend(moves.iter().filter(|(place, _)| now.contains_key(*place)).map(|(p, m)| (p.clone(), m.target())));
-        spread_all(kafka, request, &names, &goes)?
+        spread_all(kafka, request, &goes)?
     };
     if let Some((place, _)) = wanted.iter().find(|(place, _)| !now.contains_key(*place)) {
         return Err(Failure::usage(format!("topic {} has no partition {}", place.0, place.1)));
@@ -229,30 +233,16 @@ fn broker_unavailable(id: i32) -> Failure {
     Failure::usage(format!("broker {id} does not exist or is down")).hint("see `kq broker list`")
 }
 
-fn spread_all(
-    kafka: &Kafka,
-    request: &MoveRequest<'_>,
-    names: &[String],
-    goes: &Assignments,
-) -> Result<Assignments, Failure> {
+fn spread_all(kafka: &Kafka, request: &MoveRequest<'_>, goes: &Assignments) -> Result<Assignments, Failure> {
     let sites = reassignment::live_brokers(kafka);
     let chosen: Vec<_> = sites.iter().filter(|site| request.brokers.contains(&site.id)).cloned().collect();
     if let Some(id) = request.brokers.iter().find(|id| !chosen.iter().any(|site| site.id == **id)) {
         return Err(broker_unavailable(*id));
     }
-    let (mut wanted, mut load) = (Assignments::new(), Load::default());
-    for name in names {
-        let mine =
-            goes.range((name.clone(), 0)..=(name.clone(), i32::MAX)).map(|(place, to)| (place.clone(), to.clone()));
-        let spread = spread(&mine.collect(), &chosen, &mut load).map_err(|most| {
-            let (has, many) = (chosen.len(), if chosen.len() == 1 { "broker" } else { "brokers" });
-            Failure::usage(format!(
-                "topic {name} has a partition with {most} replicas, which do not fit on {has} {many}"
-            ))
-        })?;
-        wanted.extend(spread);
-    }
-    Ok(wanted)
+    spread(goes, &chosen).map_err(|(name, most)| {
+        let (has, many) = (chosen.len(), if chosen.len() == 1 { "broker" } else { "brokers" });
+        Failure::usage(format!("topic {name} has a partition with {most} replicas, which do not fit on {has} {many}"))
+    })
 }
 
 /// Returns the reassignments in progress for these topics, or for all topics if the list is empty.

@@ -2,10 +2,10 @@
 
 use crate::args::CommonArgs;
 use crate::client::Kafka;
-use crate::client::reassignment::COLUMNS;
 use crate::client::topic_admin::reassign::{MoveOutcome, MoveRequest, Ongoing, PartitionAssignment, execute, ongoing};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::output::reassignment::COLUMNS;
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::path::PathBuf;

@@ -15,6 +15,24 @@ pub fn balance(layout: &mut Layout<'_>) {
     }
 }
 
+/// Evens out the leaders as far as reordering can. Among brokers that differ by one leader, the one with the fewest
+/// `others`, its leaders outside the layout, gets the extra one.
+pub fn reorder(layout: &mut Layout<'_>, others: &[i64]) {
+    Flow::new(layout, Unit::Leader).even_out(layout);
+    let mut changed = true;
+    while std::mem::take(&mut changed) {
+        for partition in 0..layout.partitions.len() {
+            let from = layout.replicas(partition)[0];
+            let is_better = |to: &usize| layout.leaders[*to] < layout.leaders[from] && others[*to] < others[from];
+            let best = layout.replicas(partition).iter().copied().filter(is_better).min_by_key(|to| others[*to]);
+            if let Some(to) = best {
+                layout.transfer(partition, from, to);
+                changed = true;
+            }
+        }
+    }
+}
+
 fn is_even(layout: &Layout<'_>) -> bool {
     let share = layout.leader_share();
     layout.leaders[..layout.brokers].iter().all(|count| (share..=share + 1).contains(count))

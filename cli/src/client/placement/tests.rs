@@ -1,8 +1,7 @@
 //! Checks the planner's guarantees on generated clusters, and compares it with an exhaustive search on small ones.
 
 use super::layout::Layout;
-use super::{Sizes, balance, balance_replicas};
-use crate::client::placement::{Assignments, CandidateBroker};
+use super::{Assignments, CandidateBroker, Sizes, balance, balance_replicas, drain, spread};
 use kq::meta::splitmix;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,6 +101,18 @@ impl Case {
 
     fn balanced(&self) -> Case {
         self.with(self.plan())
+    }
+
+    fn spread(&self) -> Case {
+        self.with(spread(&self.current, &self.brokers).unwrap())
+    }
+
+    /// Returns the new replicas of the partitions on broker 0, or the topics that cannot leave it.
+    fn drain_first(&self) -> Result<Vec<Vec<i32>>, Vec<String>> {
+        match drain(&self.current, 0, &self.brokers) {
+            Ok(plan) => Ok(plan.into_values().collect()),
+            Err(stuck) => Err(stuck.into_iter().map(|partition| partition.0).collect()),
+        }
     }
 
     /// Sums a weight of each replica, given its topic, size and position, for each broker.
@@ -307,4 +318,55 @@ fn a_hundred_thousand_partitions_are_balanced_with_the_fewest_moves() {
     assert_eq!(before.moves_to(&after), before.moves_lower_bound());
     let bytes = after.bytes();
     assert!(range(&bytes) < bytes[0] / 20, "{bytes:?}");
+}
+
+#[test]
+fn a_broker_is_drained_in_place() {
+    let case = Case::of(&[(&[0, 1], 0), (&[2, 0], 0), (&[1, 2], 0), (&[0, 2], 0)], &[None; 4]);
+    assert_eq!(case.drain_first(), Ok(vec![vec![3, 1], vec![2, 3], vec![1, 2]]));
+    let racks = [Some(0), Some(1), Some(1), Some(0)];
+    assert_eq!(Case::of(&[(&[0, 1], 0)], &racks).drain_first(), Ok(vec![vec![3, 1]]));
+    let with_offline_broker = Case::of(&[(&[9, 0], 0), (&[9], 0)], &[None; 2]);
+    assert_eq!(with_offline_broker.drain_first(), Ok(vec![vec![9, 1]]));
+    assert_eq!(Case::of(&[(&[0, 1, 2], 0), (&[0, 1], 0)], &[None; 3]).drain_first(), Err(vec!["t00".to_owned()]));
+}
+
+#[test]
+fn generated_topics_are_spread_evenly_with_the_fewest_moves() {
+    for seed in 0..400 {
+        let shape = Shape { racks: seed & 1 != 0, mixed_factors: false, sizes: false, limits: (5, 1, 6) };
+        let before = Case::generate(seed, shape);
+        let after = before.spread();
+        let factors = |case: &Case| case.current.values().map(|ids| ids.len() as u64).sum::<u64>();
+        assert_eq!(after.replicas().iter().sum::<u64>(), factors(&before), "seed {seed}: a drained broker is used");
+        assert_eq!(after.spread().current, after.current, "seed {seed}: the second plan is not empty");
+        if !shape.racks {
+            assert_eq!((squares(&after.replicas()), before.moves_to(&after)), before.optimum(), "seed {seed}");
+            assert!(range(&after.leaders()) <= 1, "seed {seed}: leaders {:?}", after.leaders());
+        }
+    }
+}
+
+#[test]
+fn spreading_gives_only_moved_replicas_a_better_rack() {
+    let before = Case::of(&[(&[0, 1], 0), (&[8, 9], 0)], &[Some(0), Some(0), Some(1), Some(1)]);
+    let plan: Vec<Vec<i32>> = before.spread().current.into_values().collect();
+    assert!(plan[0] == [0, 1] && before.is_valid(&plan[1]), "{plan:?}");
+}
+
+#[test]
+fn small_topics_are_not_all_spread_to_the_first_broker() {
+    let (single, triple): (&[i32], &[i32]) = (&[9], &[7, 8, 9]);
+    assert_eq!(Case::of(&[(single, 0); 6], &[None; 3]).spread().replicas(), [2; 3]);
+    assert_eq!(Case::of(&[(triple, 0); 6], &[None; 3]).spread().leaders(), [2; 3]);
+    let too_few = Case::of(&[(single, 0), (triple, 0)], &[None; 2]);
+    assert_eq!(spread(&too_few.current, &too_few.brokers), Err(("t01".to_owned(), 3)));
+}
+
+#[test]
+fn a_topic_of_a_hundred_thousand_partitions_is_spread_with_the_fewest_moves() {
+    let before = Case::round_robin(&[(100_000, 2)], 3, 4);
+    let after = before.spread();
+    assert_eq!((after.replicas(), after.leaders()), (vec![50_000; 4], vec![25_000; 4]));
+    assert_eq!(before.moves_to(&after), 50_000);
 }

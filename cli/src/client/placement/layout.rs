@@ -2,9 +2,8 @@
 //!
 //! Brokers and partitions are identified by index. The drained brokers come last.
 
-use super::Sizes;
+use super::{Assignments, CandidateBroker, Sizes};
 use crate::client::offsets::TopicPartition;
-use crate::client::placement::{Assignments, CandidateBroker};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +17,7 @@ const SIZE_BYTES_MAX: u64 = 1 << 50;
 const FIBONACCI_HASH: u64 = 0x9e37_79b9_7f4a_7c15;
 
 pub struct Partition<'a> {
-    name: &'a TopicPartition,
+    pub name: &'a TopicPartition,
     pub topic: usize,
     /// Size of one replica, in bytes.
     pub size: i128,
@@ -73,7 +72,7 @@ impl<'a> Layout<'a> {
         let mut indexes: BTreeMap<i32, usize> = ids.iter().copied().zip(0..).collect();
         let mut topics: BTreeMap<&str, usize> = BTreeMap::new();
         let mut shuffled = Vec::new();
-        for (position, (name, replica_ids)) in current.iter().enumerate() {
+        for (position, (name, replica_ids)) in current.iter().filter(|entry| !entry.1.is_empty()).enumerate() {
             let mut replicas = Vec::new();
             for id in replica_ids {
                 replicas.push(*indexes.entry(*id).or_insert_with(|| {
@@ -169,6 +168,16 @@ impl<'a> Layout<'a> {
         self.partitions[partition].topic * self.ids.len() + broker
     }
 
+    pub fn index_of(&self, id: i32) -> Option<usize> {
+        self.ids.iter().position(|other| *other == id)
+    }
+
+    /// Returns the brokers that are not drained and have no replica of a partition.
+    pub fn free_brokers(&self, partition: usize) -> impl Iterator<Item = usize> {
+        let replicas = self.replicas(partition);
+        (0..self.brokers).filter(move |broker| !replicas.contains(broker))
+    }
+
     pub fn replicas(&self, partition: usize) -> &[usize] {
         &self.partitions[partition].replicas
     }
@@ -208,9 +217,15 @@ impl<'a> Layout<'a> {
         (0..replicas.len()).filter(is_first).count()
     }
 
+    /// Returns the number of replicas in the rack of `broker`, without the one on `except`.
+    pub fn replicas_in_rack(&self, partition: usize, except: usize, broker: usize) -> usize {
+        let replicas = self.replicas(partition).iter();
+        replicas.filter(|other| **other != except && self.racks[**other] == self.racks[broker]).count()
+    }
+
     /// Whether a replica other than the one on `except` is in the rack of `broker`.
     pub fn shares_rack(&self, partition: usize, except: usize, broker: usize) -> bool {
-        self.replicas(partition).iter().any(|other| *other != except && self.racks[*other] == self.racks[broker])
+        self.replicas_in_rack(partition, except, broker) > 0
     }
 
     /// Whether the replica on `from` can move to `to` without reducing the racks that the partition spans.
