@@ -1,23 +1,58 @@
-//! Describes and alters the configs of topics, brokers and groups.
+//! Describes and alters the configs of topics, brokers, loggers, groups and client metrics, through the brokers' or the
+//! controllers' listeners (KIP-919).
 
 use super::{Kafka, To};
 use crate::failure::Failure;
-use crate::output::Ui;
-use crate::time::now_ms;
+use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::describe_configs::{
     DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-    DescribeConfigsSynonym,
 };
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
 };
-use kq::client::Retry;
+use kq::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
+use kq::client::Broker;
+use kq::config::setting::list;
 use kq::config::{Use, group_config, table, topic};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
+use std::collections::BTreeMap;
+use std::fmt;
 
-/// Maximum wait for a change to become visible.
-const PROPAGATION_WAIT_MS_MAX: i64 = 1_000;
+/// Maximum resources in one DescribeConfigs request.
+const RESOURCES_PER_REQUEST_MAX: usize = 500;
+/// DescribeCluster's endpoint type for controllers.
+const CONTROLLER_ENDPOINTS: i8 = 2;
+
+/// The listeners that the bootstrap addresses belong to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Bootstrap {
+    Brokers,
+    Controllers,
+}
+
+/// A resource type. The discriminant is its wire value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ResourceKind {
+    Topic = 2,
+    Broker = 4,
+    BrokerLogger = 8,
+    ClientMetrics = 16,
+    Group = 32,
+}
+
+impl ResourceKind {
+    /// The singular name that Kafka's tools print.
+    pub fn noun(self) -> &'static str {
+        match self {
+            ResourceKind::Topic => "topic",
+            ResourceKind::Broker => "broker",
+            ResourceKind::BrokerLogger => "broker-logger",
+            ResourceKind::ClientMetrics => "client-metric",
+            ResourceKind::Group => "group",
+        }
+    }
+}
 
 /// A config resource.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -30,52 +65,66 @@ pub enum Entity {
     Cluster,
     /// A group by id (KIP-848).
     Group(String),
+    /// The log levels of a node.
+    BrokerLogger(NodeId),
+    /// A client metrics subscription by name (KIP-714).
+    ClientMetrics(String),
 }
 
 impl Entity {
-    fn resource(&self) -> (i8, String) {
+    /// Returns the entity that Kafka's tools call `name`. A broker without an id stands for the cluster.
+    pub fn new(kind: ResourceKind, name: &str) -> Entity {
+        match kind {
+            ResourceKind::Topic => Entity::Topic(name.to_owned()),
+            ResourceKind::Broker => name.parse().map_or(Entity::Cluster, Entity::Broker),
+            ResourceKind::BrokerLogger => Entity::BrokerLogger(name.parse().unwrap_or(-1)),
+            ResourceKind::ClientMetrics => Entity::ClientMetrics(name.to_owned()),
+            ResourceKind::Group => Entity::Group(name.to_owned()),
+        }
+    }
+
+    fn resource(&self) -> (ResourceKind, String) {
         match self {
-            Entity::Topic(name) => (2, name.clone()),
-            Entity::Broker(id) => (4, id.to_string()),
-            Entity::Cluster => (4, String::new()),
-            Entity::Group(name) => (32, name.clone()),
+            Entity::Topic(name) => (ResourceKind::Topic, name.clone()),
+            Entity::Broker(id) => (ResourceKind::Broker, id.to_string()),
+            Entity::Cluster => (ResourceKind::Broker, String::new()),
+            Entity::Group(name) => (ResourceKind::Group, name.clone()),
+            Entity::BrokerLogger(id) => (ResourceKind::BrokerLogger, id.to_string()),
+            Entity::ClientMetrics(name) => (ResourceKind::ClientMetrics, name.clone()),
         }
     }
 
     /// The config source of a value that is set on this entity itself.
-    fn source(&self) -> Source {
+    pub fn source(&self) -> Source {
         Source(match self {
             Entity::Topic(_) => 1,
             Entity::Broker(_) => 2,
             Entity::Cluster => 3,
+            Entity::BrokerLogger(_) => 6,
+            Entity::ClientMetrics(_) => 7,
             Entity::Group(_) => 8,
         })
     }
 
-    /// Returns the request's destination. Only a broker itself knows its own settings.
-    fn to(&self, change: Direction) -> To {
-        match (self, change) {
-            (Entity::Broker(id), _) => To::Broker(*id),
-            (_, Direction::Read) => To::Any,
-            (_, Direction::Write) => To::Controller,
+    /// The node that the entity belongs to, if it belongs to a single one. Only that node knows its settings.
+    fn node(&self) -> Option<NodeId> {
+        match self {
+            Entity::Broker(id) | Entity::BrokerLogger(id) => Some(*id),
+            _ => None,
         }
+    }
+
+    /// The node that can describe this entity.
+    pub fn described_by(&self, bootstrap: Bootstrap) -> To {
+        let any = if bootstrap == Bootstrap::Brokers { To::Any } else { To::Controller };
+        self.node().map_or(any, To::Broker)
     }
 }
 
-#[derive(Clone, Copy)]
-enum Direction {
-    Read,
-    Write,
-}
-
-impl std::fmt::Display for Entity {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Entity::Topic(name) => write!(f, "topic {name}"),
-            Entity::Broker(id) => write!(f, "broker {id}"),
-            Entity::Cluster => f.write_str("cluster"),
-            Entity::Group(name) => write!(f, "group {name}"),
-        }
+impl fmt::Display for Entity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kind, name) = self.resource();
+        if *self == Entity::Cluster { f.write_str("cluster") } else { write!(f, "{} {name}", kind.noun()) }
     }
 }
 
@@ -96,6 +145,45 @@ pub struct Setting {
     pub inherited: Option<String>,
     /// The documentation, if the broker reports it.
     pub about: Option<String>,
+    /// All values that could apply, in order of precedence.
+    pub synonyms: Vec<Synonym>,
+}
+
+/// A value that could apply to a setting, and its origin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Synonym {
+    pub name: String,
+    /// `None` if the setting is sensitive or unset.
+    pub value: Option<String>,
+    pub source: Source,
+}
+
+impl Setting {
+    fn new(entity: &Entity, config: &DescribeConfigsResourceResult<'_>) -> Setting {
+        let synonyms = config.synonyms.iter().map(|synonym| Synonym {
+            name: synonym.name.to_string(),
+            value: synonym.value.as_deref().map(str::to_owned),
+            source: Source(synonym.source),
+        });
+        let synonyms: Vec<Synonym> = synonyms.collect();
+        let default = synonyms.iter().find(|synonym| synonym.source == Source::DEFAULT);
+        // Broker synonyms with another name may use another unit, such as log.retention.hours for log.retention.ms.
+        let is_broker = matches!(entity, Entity::Broker(_) | Entity::Cluster);
+        let inherited = synonyms
+            .iter()
+            .find(|synonym| synonym.source != entity.source() && (!is_broker || synonym.name == config.name));
+        Setting {
+            name: config.name.to_string(),
+            value: config.value.as_deref().map(str::to_owned),
+            source: Source(config.config_source),
+            read_only: config.read_only,
+            sensitive: config.is_sensitive,
+            default: default.and_then(|synonym| synonym.value.clone()),
+            inherited: inherited.and_then(|synonym| synonym.value.clone()),
+            about: config.documentation.as_deref().filter(|text| !text.is_empty()).map(str::to_owned),
+            synonyms,
+        }
+    }
 }
 
 /// Kafka's `ConfigSource`: the origin of a value.
@@ -122,15 +210,6 @@ impl Source {
     }
 }
 
-/// Returns the value of the highest-precedence synonym that matches the predicate.
-fn synonym(
-    config: &DescribeConfigsResourceResult<'_>,
-    holds: &dyn Fn(&DescribeConfigsSynonym<'_>) -> bool,
-) -> Option<String> {
-    let found = config.synonyms.iter().find(|synonym| holds(synonym))?;
-    found.value.as_ref().map(|value| value.to_string())
-}
-
 /// An IncrementalAlterConfigs operation (KIP-339).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
@@ -144,7 +223,60 @@ pub enum Change {
     Subtract = 3,
 }
 
+/// An operation, the name of a setting, and a value.
+pub type Alteration = (Change, String, Option<String>);
+
+/// Changes to the configs of one entity, as Kafka's tools take them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConfigChanges {
+    pub set: BTreeMap<String, String>,
+    pub delete: Vec<String>,
+}
+
+impl ConfigChanges {
+    pub fn alterations(&self) -> Vec<Alteration> {
+        let deleted = self.delete.iter().map(|name| (Change::Unset, name.clone(), Some(String::new())));
+        deleted.chain(self.set.iter().map(|(name, value)| (Change::Set, name.clone(), Some(value.clone())))).collect()
+    }
+}
+
 impl Kafka {
+    /// Refreshes the nodes and the controller. With [`Bootstrap::Controllers`], the controllers take the place of the
+    /// brokers in the cached metadata.
+    ///
+    /// # Errors
+    /// Those of [`Kafka::call`], or the listener is of the other type.
+    pub fn refresh_nodes(&mut self, bootstrap: Bootstrap) -> Result<(), Failure> {
+        if bootstrap == Bootstrap::Brokers {
+            return self.refresh::<&str>(&[]);
+        }
+        let request = DescribeClusterRequest { endpoint_type: CONTROLLER_ENDPOINTS, ..Default::default() };
+        let answer = self.call::<DescribeCluster>(To::Any, &request)?;
+        let response = answer.read()?;
+        check(response.error_code, "cannot list the controllers", response.error_message.as_deref())?;
+        self.cluster.controller = Some(response.controller_id).filter(|id| *id >= 0);
+        self.cluster.brokers.clear();
+        for node in &response.brokers {
+            let (id, port) = (node.broker_id, u16::try_from(node.port).unwrap_or(0));
+            self.cluster.brokers.insert(id, Broker { id, host: node.host.to_string(), port, rack: None });
+        }
+        Ok(())
+    }
+
+    /// Returns the names of the resources of one type that have configs (KIP-1142).
+    ///
+    /// # Errors
+    /// Those of [`Kafka::call`], or the broker's error.
+    pub fn list_resources(&mut self, kind: ResourceKind) -> Result<Vec<String>, Failure> {
+        let request = ListConfigResourcesRequest { resource_types: vec![kind as i8] };
+        let answer = self.call::<ListConfigResources>(To::Any, &request)?;
+        let response = answer.read()?;
+        check(response.error_code, "cannot list config resources", None)?;
+        // Version 0 ignores the filter and lists client metrics.
+        let resources = response.config_resources.iter().filter(|resource| resource.resource_type == kind as i8);
+        Ok(resources.map(|resource| resource.resource_name.to_string()).collect())
+    }
+
     /// Returns each entity's settings sorted by name, or that entity's error.
     ///
     /// # Errors
@@ -154,74 +286,60 @@ impl Kafka {
         entities: &[Entity],
         documented: Documented,
     ) -> Result<Vec<Result<Vec<Setting>, Failure>>, Failure> {
-        if entities.iter().any(|entity| matches!(entity, Entity::Broker(_))) && self.cluster.brokers.is_empty() {
+        if entities.iter().any(|entity| entity.node().is_some()) && self.cluster.brokers.is_empty() {
             self.refresh::<&str>(&[])?;
         }
-        // Each broker must be described by itself. Other entities are batched.
-        let mut all = Vec::new();
-        let mut rest = entities;
-        while let Some(first) = rest.first() {
-            let same = rest.iter().take_while(|entity| entity.to(Direction::Read) == first.to(Direction::Read));
-            let (now, later) = rest.split_at(same.take(500).count());
-            all.extend(self.describe_at(first.to(Direction::Read), now, documented)?);
-            rest = later;
+        let mut all: Vec<Result<Vec<Setting>, Failure>> = Vec::new();
+        for batch in entities.chunk_by(|a, b| a.node() == b.node()) {
+            all.extend(self.describe_configs_at(batch[0].described_by(Bootstrap::Brokers), batch, documented)?);
+        }
+        for settings in all.iter_mut().flatten() {
+            settings.sort_by(|a, b| a.name.cmp(&b.name));
         }
         Ok(all)
     }
 
-    fn describe_at(
+    /// Like [`Kafka::describe_configs`], but asks one node and keeps its order of the settings.
+    ///
+    /// # Errors
+    /// Those of [`Kafka::call`].
+    pub fn describe_configs_at(
         &mut self,
         to: To,
         entities: &[Entity],
         documented: Documented,
     ) -> Result<Vec<Result<Vec<Setting>, Failure>>, Failure> {
         let resource = |entity: &Entity| {
-            let (resource_type, name) = entity.resource();
-            DescribeConfigsResource { resource_type, resource_name: name.into(), configuration_keys: None }
+            let (kind, name) = entity.resource();
+            DescribeConfigsResource { resource_type: kind as i8, resource_name: name.into(), configuration_keys: None }
         };
-        let request = DescribeConfigsRequest {
-            resources: entities.iter().map(resource).collect(),
-            include_synonyms: true,
-            include_documentation: documented == Documented::Yes,
-        };
-        let answer = self.call::<DescribeConfigs>(to, &request)?;
-        let response = answer.read()?;
-        let one = |entity: &Entity| {
-            let (resource_type, name) = entity.resource();
-            let result = response.results.iter().find(|r| r.resource_type == resource_type && r.resource_name == name);
-            let Some(result) = result else {
-                return Err(Failure::new("BAD_ANSWER", format!("{entity}: missing from the broker's response")));
+        let mut all = Vec::new();
+        for batch in entities.chunks(RESOURCES_PER_REQUEST_MAX) {
+            let request = DescribeConfigsRequest {
+                resources: batch.iter().map(resource).collect(),
+                include_synonyms: true,
+                include_documentation: documented == Documented::Yes,
             };
-            let code = ErrorCode::from_code(result.error_code);
-            if !code.is_none() {
-                return Err(Failure::from_error_code(code, entity, result.error_message.as_deref()));
-            }
-            let mut settings: Vec<Setting> = result
-                .configs
-                .iter()
-                .map(|config| Setting {
-                    name: config.name.to_string(),
-                    value: config.value.as_ref().map(|value| value.to_string()),
-                    source: Source(config.config_source),
-                    read_only: config.read_only,
-                    sensitive: config.is_sensitive,
-                    default: synonym(config, &|one| Source(one.source) == Source::DEFAULT),
-                    // Broker synonyms with another name may use another unit, such as log.retention.hours for
-                    // log.retention.ms.
-                    inherited: synonym(config, &|one| {
-                        Source(one.source) != entity.source() && (resource_type != 4 || one.name == config.name)
-                    }),
-                    about: config.documentation.as_ref().filter(|text| !text.is_empty()).map(|text| text.to_string()),
-                })
-                .collect();
-            settings.sort_by(|a, b| a.name.cmp(&b.name));
-            Ok(settings)
-        };
-        Ok(entities.iter().map(one).collect())
+            let answer = self.call::<DescribeConfigs>(to, &request)?;
+            let response = answer.read()?;
+            all.extend(batch.iter().map(|entity| -> Result<Vec<Setting>, Failure> {
+                let (kind, name) = entity.resource();
+                let result = response.results.iter().find(|r| r.resource_type == kind as i8 && r.resource_name == name);
+                let result = result.ok_or_else(|| missing_from_response(entity))?;
+                check(result.error_code, entity, result.error_message.as_deref())?;
+                Ok(result.configs.iter().map(|config| Setting::new(entity, config)).collect())
+            }));
+        }
+        Ok(all)
     }
 
-    /// Warns about each of these settings that the cluster accepts but ignores. This is only known for kqd.
-    pub fn warn_ineffective<'a>(&mut self, ui: &Ui, entity: &Entity, names: impl IntoIterator<Item = &'a str>) {
+    /// Returns a warning for each of these settings that the cluster accepts but ignores. This is only known for kqd.
+    pub fn ineffective_settings<'a>(
+        &mut self,
+        entity: &Entity,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Vec<String> {
+        let mut warnings = Vec::new();
         for name in names {
             let usage = match entity {
                 Entity::Topic(_) => topic::find(name).map(|setting| setting.usage),
@@ -230,13 +348,15 @@ impl Kafka {
                     table::KnownName::Setting(setting) => setting.usage,
                     table::KnownName::Prefix(why) => Use::Accepted(why),
                 }),
+                Entity::BrokerLogger(_) | Entity::ClientMetrics(_) => None,
             };
             if let Some(Use::Accepted(why)) = usage
                 && self.is_kqd()
             {
-                ui.warn(format!("{name} has no effect: {why}"));
+                warnings.push(format!("{name} has no effect: {why}"));
             }
         }
+        warnings
     }
 
     /// Rejects setting names that kqd does not know. Like Kafka, which allows them for plugins, kqd would store them
@@ -261,68 +381,92 @@ impl Kafka {
         self.link(To::Any).is_ok_and(|link| link.is_kqd())
     }
 
-    /// Changes settings of one entity.
+    /// Changes settings of one entity, and waits briefly until the brokers show the change.
     ///
     /// # Errors
     /// If no broker is reachable, or the broker rejects the change.
     pub fn alter_configs(
         &mut self,
         entity: &Entity,
-        changes: &[(Change, String, Option<String>)],
+        changes: &[Alteration],
         validate_only: ValidateOnly,
     ) -> Result<(), Failure> {
-        self.refresh::<&str>(&[])?;
-        let (resource_type, name) = entity.resource();
-        let request = IncrementalAlterConfigsRequest {
-            resources: vec![AlterConfigsResource {
-                resource_type,
-                resource_name: name.into(),
-                configs: changes
-                    .iter()
-                    .map(|(change, name, value)| AlterableConfig {
-                        name: name.as_str().into(),
-                        config_operation: *change as i8,
-                        value: value.as_deref().map(Into::into),
-                    })
-                    .collect(),
-            }],
-            validate_only: validate_only == ValidateOnly::Yes,
-        };
-        let answer = self.call::<IncrementalAlterConfigs>(entity.to(Direction::Write), &request)?;
-        let response = answer.read()?;
-        for result in &response.responses {
-            let code = ErrorCode::from_code(result.error_code);
-            if !code.is_none() {
-                return Err(Failure::from_error_code(code, entity, result.error_message.as_deref()));
-            }
-        }
-        if validate_only == ValidateOnly::No { self.await_config_change(entity, changes) } else { Ok(()) }
+        self.alter_configs_through(Bootstrap::Brokers, entity, changes, validate_only)
     }
 
-    /// Waits until DescribeConfigs shows the changes, which propagate asynchronously. The wait is bounded, because a
-    /// broker may normalize a value so that it never matches.
-    fn await_config_change(
+    /// Like [`Kafka::alter_configs`], through either type of listener.
+    ///
+    /// # Errors
+    /// See [`Kafka::alter_configs`].
+    pub fn alter_configs_through(
         &mut self,
+        bootstrap: Bootstrap,
         entity: &Entity,
-        changes: &[(Change, String, Option<String>)],
+        changes: &[Alteration],
+        validate_only: ValidateOnly,
     ) -> Result<(), Failure> {
-        let mut retry = Retry::until(now_ms().saturating_add(PROPAGATION_WAIT_MS_MAX));
+        let (kind, name) = entity.resource();
+        let configs = changes.iter().map(|(change, name, value)| AlterableConfig {
+            name: name.as_str().into(),
+            config_operation: *change as i8,
+            value: value.as_deref().map(Into::into),
+        });
+        let resource =
+            AlterConfigsResource { resource_type: kind as i8, resource_name: name.into(), configs: configs.collect() };
+        let validate_only = validate_only == ValidateOnly::Yes;
+        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
+        // A broker validates a change to its own configs and forwards it. A standby controller does not forward.
+        let is_logger = kind == ResourceKind::BrokerLogger;
+        let node = entity.node().filter(|_| is_logger || bootstrap == Bootstrap::Brokers);
+        let mut retry = self.retry();
         loop {
-            let settings = self.describe_configs(std::slice::from_ref(entity), Documented::No)?.remove(0)?;
-            let value = |name: &str| settings.iter().find(|s| s.name == name).and_then(|s| s.value.as_deref());
-            let has = |list: Option<&str>, item: Option<&str>| {
-                list.is_some_and(|list| list.split(',').any(|part| Some(part.trim()) == item))
-            };
-            let seen = changes.iter().all(|(change, name, wanted)| match change {
-                Change::Set => value(name).is_none_or(|value| Some(value) == wanted.as_deref()),
-                Change::Append => has(value(name), wanted.as_deref()),
-                Change::Subtract => !has(value(name), wanted.as_deref()),
-                Change::Unset => true,
-            });
-            if seen || !self.pause(&mut retry) {
-                return Ok(());
+            self.refresh_nodes(bootstrap)?;
+            let answer = self.call::<IncrementalAlterConfigs>(node.map_or(To::Controller, To::Broker), &request)?;
+            let response = answer.read()?;
+            let result = response.responses.first().ok_or_else(|| missing_from_response(entity))?;
+            if result.error_code != ErrorCode::NotController.code() || !self.pause(&mut retry) {
+                check(result.error_code, entity, result.error_message.as_deref())?;
+                break;
             }
         }
+        // Log levels are not metadata: the node has already applied them.
+        if !validate_only && !is_logger {
+            let nodes = self.cluster.brokers.keys().copied();
+            let nodes: Vec<NodeId> = nodes.filter(|id| entity.node().is_none_or(|owner| owner == *id)).collect();
+            self.await_propagation(&nodes, |kafka, id| {
+                let entities = std::slice::from_ref(entity);
+                let settings = kafka.describe_configs_at(To::Broker(id), entities, Documented::No)?.remove(0)?;
+                Ok(changes.iter().all(|change| is_shown(change, &settings, entity.source())))
+            });
+        }
+        Ok(())
+    }
+}
+
+/// Whether the settings show a change at `source`. Brokers normalize case and spaces, and hide sensitive values.
+fn is_shown((change, name, wanted): &Alteration, settings: &[Setting], source: Source) -> bool {
+    let setting = settings.iter().find(|setting| setting.name == *name);
+    let is_own = setting.is_some_and(|setting| setting.source == source);
+    let normalized = |value: &str| value.replace(' ', "").to_lowercase();
+    let shown = setting.and_then(|setting| setting.value.as_deref()).map(normalized);
+    let wanted = normalized(wanted.as_deref().unwrap_or_default());
+    let is_listed = |item: &str| shown.as_deref().is_some_and(|shown| list(shown).any(|other| other == item));
+    match change {
+        Change::Set => is_own && shown.as_ref().is_none_or(|shown| *shown == wanted),
+        Change::Unset => !is_own,
+        Change::Append => list(&wanted).all(is_listed),
+        Change::Subtract => !list(&wanted).any(is_listed),
+    }
+}
+
+fn missing_from_response(entity: &Entity) -> Failure {
+    Failure::new("BAD_ANSWER", format!("{entity}: missing from the broker's response"))
+}
+
+pub(super) fn check(code: i16, subject: impl fmt::Display, message: Option<&str>) -> Result<(), Failure> {
+    match ErrorCode::from_code(code) {
+        ErrorCode::None => Ok(()),
+        code => Err(Failure::from_error_code(code, subject, message)),
     }
 }
 

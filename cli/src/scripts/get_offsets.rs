@@ -4,7 +4,7 @@ use super::admin::{self, print};
 use super::java_library::split;
 use super::options::{self, ClusterOptions};
 use super::topic_filter::TopicFilter;
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::client::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, TopicPartition};
 use crate::failure::{Failure, explain};
 use crate::output::Ui;

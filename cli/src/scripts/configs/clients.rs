@@ -2,7 +2,7 @@
 
 use super::Session;
 use crate::client::To;
-use crate::client::config_resources::ConfigChanges;
+use crate::client::configs::ConfigChanges;
 use crate::client::quotas::{Entity, Matching, limit_of};
 use crate::client::users::Credential;
 use crate::failure::Failure;

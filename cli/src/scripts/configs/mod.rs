@@ -4,12 +4,11 @@
 mod arguments;
 mod clients;
 
-use super::admin::{self, name_and_value, print};
+use super::admin::{self, print};
 use super::java_library::{DEFAULT_CAPACITY, sort_as_hash_map};
 use super::options;
 use crate::client::Kafka;
-use crate::client::config_resources::{Bootstrap, ConfigChanges, ConfigEntry, Resource, ResourceKind};
-use crate::client::configs::Entity;
+use crate::client::configs::{Bootstrap, ConfigChanges, Documented, Entity, ResourceKind, Setting, ValidateOnly};
 use crate::failure::Failure;
 use crate::output::Ui;
 use arguments::{Options, Target};
@@ -34,9 +33,9 @@ pub fn main(words: &[OsString]) -> u8 {
             (Target::Resource(kind, name), _) => (kind, name),
         };
         match (changes, name) {
-            (Some(changes), name) => session.alter(Resource { kind, name: name.unwrap_or_default() }, &changes),
-            (None, Some(name)) if options.all => session.describe(Resource { kind, name }, Shown::All),
-            (None, Some(name)) => session.describe_if_exists(Resource { kind, name }),
+            (Some(changes), name) => session.alter(kind, name.unwrap_or_default(), &changes),
+            (None, Some(name)) if options.all => session.describe(kind, name, Shown::All),
+            (None, Some(name)) => session.describe_if_exists(kind, name),
             (None, None) => session.describe_each(kind, if options.all { Shown::All } else { Shown::Dynamic }),
         }
     })
@@ -57,21 +56,15 @@ struct Session<'a> {
 }
 
 impl Session<'_> {
-    fn alter(&mut self, resource: Resource<'_>, changes: &ConfigChanges) -> Result<(), Failure> {
-        self.kafka.alter_resource(self.bootstrap, resource, changes)?;
-        // The warning depends only on the type of the entity.
-        let entity = match resource.kind {
-            ResourceKind::Topic => Some(Entity::Topic(resource.name.to_owned())),
-            ResourceKind::Group => Some(Entity::Group(resource.name.to_owned())),
-            ResourceKind::Broker => Some(Entity::Cluster),
-            ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => None,
-        };
-        if let Some(entity) = entity {
-            self.kafka.warn_ineffective(self.ui, &entity, changes.set.keys().map(String::as_str));
+    fn alter(&mut self, kind: ResourceKind, name: &str, changes: &ConfigChanges) -> Result<(), Failure> {
+        let (entity, noun) = (Entity::new(kind, name), kind.noun());
+        self.kafka.alter_configs_through(self.bootstrap, &entity, &changes.alterations(), ValidateOnly::No)?;
+        for warning in self.kafka.ineffective_settings(&entity, changes.set.keys().map(String::as_str)) {
+            self.ui.warn(warning);
         }
-        let line = match resource.name {
-            "" => format!("Completed updating default config for {}s in the cluster.", resource.kind.noun()),
-            _ => format!("Completed updating config for {resource}."),
+        let line = match name {
+            "" => format!("Completed updating default config for {noun}s in the cluster."),
+            _ => format!("Completed updating config for {noun} {name}."),
         };
         print(self.ui, &line)
     }
@@ -79,34 +72,35 @@ impl Session<'_> {
     fn describe_each(&mut self, kind: ResourceKind, shown: Shown) -> Result<(), Failure> {
         for name in &self.names(kind)? {
             self.kafka.reset_deadline();
-            self.describe(Resource { kind, name }, shown)?;
+            self.describe(kind, name, shown)?;
         }
         Ok(())
     }
 
     /// A missing resource is not a failure, as in Kafka.
-    fn describe_if_exists(&mut self, resource: Resource<'_>) -> Result<(), Failure> {
-        let Resource { kind, name } = resource;
+    fn describe_if_exists(&mut self, kind: ResourceKind, name: &str) -> Result<(), Failure> {
         if kind == ResourceKind::Topic {
             check_topic_name(name).map_err(|error| Failure::usage(error.message))?;
         }
         if self.names(kind)?.iter().any(|existing| existing == name) {
-            return self.describe(resource, Shown::Dynamic);
+            return self.describe(kind, name, Shown::Dynamic);
         }
         print(self.ui, &format!("The {} '{name}' doesn't exist and doesn't have dynamic config.", kind.noun()))
     }
 
-    fn describe(&mut self, resource: Resource<'_>, shown: Shown) -> Result<(), Failure> {
-        let heading = match (resource.name, shown) {
-            ("", _) => format!("Default configs for {}s in the cluster are:", resource.kind.noun()),
-            (_, Shown::All) => format!("All configs for {resource} are:"),
-            (_, Shown::Dynamic) => format!("Dynamic configs for {resource} are:"),
+    fn describe(&mut self, kind: ResourceKind, name: &str, shown: Shown) -> Result<(), Failure> {
+        let (entity, noun) = (Entity::new(kind, name), kind.noun());
+        let heading = match (name, shown) {
+            ("", _) => format!("Default configs for {noun}s in the cluster are:"),
+            (_, Shown::All) => format!("All configs for {noun} {name} are:"),
+            (_, Shown::Dynamic) => format!("Dynamic configs for {noun} {name} are:"),
         };
         print(self.ui, &heading)?;
-        let mut entries = self.kafka.describe_resources(resource.described_by(self.bootstrap), &[resource])?.concat();
-        entries.retain(|entry| shown == Shown::All || entry.effective.source == resource.source());
-        entries.sort_by(|a, b| a.effective.name.cmp(&b.effective.name));
-        entries.iter().try_for_each(|entry| print(self.ui, &entry_line(entry)))
+        let (to, source) = (entity.described_by(self.bootstrap), entity.source());
+        let mut settings = self.kafka.describe_configs_at(to, &[entity], Documented::No)?.remove(0)?;
+        settings.retain(|setting| shown == Shown::All || setting.source == source);
+        settings.sort_by(|a, b| a.name.cmp(&b.name));
+        settings.iter().try_for_each(|setting| print(self.ui, &setting_line(setting)))
     }
 
     /// Returns the names of all resources of one type, in the order in which they are described.
@@ -137,9 +131,16 @@ impl Session<'_> {
     }
 }
 
-fn entry_line(entry: &ConfigEntry) -> String {
+fn setting_line(setting: &Setting) -> String {
+    let synonyms = setting.synonyms.iter();
     let synonyms =
-        entry.synonyms.iter().map(|synonym| format!("{}:{}", synonym.source.name(), name_and_value(synonym)));
+        synonyms.map(|one| format!("{}:{}", one.source.name(), name_and_value(&one.name, one.value.as_deref())));
     let synonyms = synonyms.collect::<Vec<_>>().join(", ");
-    format!("  {} sensitive={} synonyms={{{synonyms}}}", name_and_value(&entry.effective), entry.is_sensitive)
+    let effective = name_and_value(&setting.name, setting.value.as_deref());
+    format!("  {effective} sensitive={} synonyms={{{synonyms}}}", setting.sensitive)
+}
+
+/// Formats a config as `name=value`. A hidden or unset value is `null`.
+pub(super) fn name_and_value(name: &str, value: Option<&str>) -> String {
+    format!("{name}={}", value.unwrap_or("null"))
 }

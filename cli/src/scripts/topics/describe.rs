@@ -1,14 +1,14 @@
 //! `kafka-topics.sh --describe`: one line per topic and one per partition, with tab-separated fields.
 
 use super::{Options, names, required_topics, values};
-use crate::client::config_resources::{Bootstrap, ConfigEntry, Resource, ResourceKind};
-use crate::client::configs::Source;
+use crate::client::configs::{Bootstrap, Documented, Entity, Setting, Source};
 use crate::client::eligible::Eligible;
 use crate::client::moves::{Reassignment, is_under_replicated};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::output::Ui;
-use crate::scripts::admin::{self, name_and_value, print_fields};
+use crate::scripts::admin::{self, print_fields};
+use crate::scripts::configs::name_and_value;
 use crate::scripts::java_library::{DEFAULT_CAPACITY, sort_as_hash_map};
 use kq::client::{Partition, Topic};
 use kq::error::ErrorCode;
@@ -25,9 +25,9 @@ pub(super) fn run(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(
     let eligible = if id.is_some() { BTreeMap::new() } else { kafka.eligible(&names(&topics))? };
     let capacity = topics.len();
     sort_as_hash_map(&mut topics, capacity, |topic| topic.name.as_str());
-    let resources: Vec<Resource<'_>> =
-        topics.iter().map(|topic| Resource { kind: ResourceKind::Topic, name: &topic.name }).collect();
-    let configs = kafka.describe_resources(To::Any, &resources)?;
+    let entities: Vec<Entity> = names(&topics).into_iter().map(Entity::Topic).collect();
+    let configs = kafka.describe_configs_at(To::Any, &entities, Documented::No)?;
+    let configs = configs.into_iter().collect::<Result<Vec<_>, _>>()?;
     let reassignments = kafka.moves()?;
     let has_partition_filter = options.under_replicated_partitions
         || options.unavailable_partitions
@@ -36,8 +36,8 @@ pub(super) fn run(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(
 
     for (topic, mut entries) in topics.iter().zip(configs) {
         let min_isr = min_isr(&entries);
-        sort_as_hash_map(&mut entries, DEFAULT_CAPACITY, |entry| entry.effective.name.as_str());
-        entries.retain(|entry| entry.effective.source != Source::DEFAULT);
+        sort_as_hash_map(&mut entries, DEFAULT_CAPACITY, |entry| entry.name.as_str());
+        entries.retain(|entry| entry.source != Source::DEFAULT);
         let shows_topic = if options.topics_with_overrides { !entries.is_empty() } else { !has_partition_filter };
         if shows_topic {
             print_fields(ui, &topic_fields(topic, &entries, reassignments.get(&(topic.name.clone(), 0))))?;
@@ -74,21 +74,21 @@ fn topic_with_id(ui: &Ui, kafka: &mut Kafka, options: &Options, id: TopicId) -> 
     }
 }
 
-fn min_isr(entries: &[ConfigEntry]) -> usize {
-    let entry = entries.iter().find(|entry| entry.effective.name == "min.insync.replicas");
-    entry.and_then(|entry| entry.effective.value.as_deref()?.parse().ok()).unwrap_or(1)
+fn min_isr(entries: &[Setting]) -> usize {
+    let entry = entries.iter().find(|entry| entry.name == "min.insync.replicas");
+    entry.and_then(|entry| entry.value.as_deref()?.parse().ok()).unwrap_or(1)
 }
 
 /// `reassignment` is that of the first partition, which determines the replication factor.
-fn topic_fields(topic: &Topic, overrides: &[ConfigEntry], reassignment: Option<&Reassignment>) -> Vec<String> {
+fn topic_fields(topic: &Topic, overrides: &[Setting], reassignment: Option<&Reassignment>) -> Vec<String> {
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
     let factor = reassignment.map_or(replicas, |reassignment| reassignment.origin().len());
-    let configs = overrides.iter().map(|entry| name_and_value(&entry.effective)).collect::<Vec<_>>().join(",");
+    let configs = overrides.iter().map(|entry| name_and_value(&entry.name, entry.value.as_deref()));
     let count = topic.partitions.len();
     let mut fields = vec![format!("Topic: {}", topic.name)];
     fields.extend((!topic.id.is_zero()).then(|| format!("TopicId: {}", topic.id)));
     fields.extend([format!("PartitionCount: {count}"), format!("ReplicationFactor: {factor}")]);
-    fields.push(format!("Configs: {configs}"));
+    fields.push(format!("Configs: {}", configs.collect::<Vec<_>>().join(",")));
     fields
 }
 

@@ -7,8 +7,7 @@ use super::admin::{self, print};
 use super::options::{self, ClusterOptions};
 use super::topic_filter::TopicFilter;
 use crate::client::Kafka;
-use crate::client::config_resources::{Bootstrap, ConfigChanges, Resource, ResourceKind};
-use crate::client::configs::Entity;
+use crate::client::configs::{Bootstrap, ConfigChanges, Entity, ValidateOnly};
 use crate::failure::{Failure, explain};
 use crate::output::Ui;
 use clap::{ArgGroup, Parser};
@@ -17,6 +16,7 @@ use kq::api::create_topics::{CreatableReplicaAssignment, CreatableTopic, Creatab
 use kq::client::Topic;
 use kq::error::ErrorCode;
 use kq::meta::Refusal;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 const COLLISION_WARNING: &str = "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore \
@@ -203,7 +203,7 @@ fn create(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failu
         Some(error) => return Err(rejected(error)),
         None => {}
     }
-    kafka.warn_ineffective(ui, &Entity::Topic(name.to_owned()), configs.keys().map(String::as_str));
+    warn_ineffective(ui, kafka, &configs);
     kafka.await_partition_counts(&[name.to_owned()], |count| count > 0);
     print(ui, &format!("Created topic {name}."))
 }
@@ -217,11 +217,10 @@ fn alter(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failur
     if changes != ConfigChanges::default() {
         for topic in &topics {
             kafka.reset_deadline();
-            let resource = Resource { kind: ResourceKind::Topic, name: &topic.name };
-            kafka.alter_resource(Bootstrap::Brokers, resource, &changes)?;
+            kafka.alter_configs(&Entity::Topic(topic.name.clone()), &changes.alterations(), ValidateOnly::No)?;
             print(ui, &format!("Updated config for topic {}.", topic.name))?;
         }
-        kafka.warn_ineffective(ui, &Entity::Topic(String::new()), changes.set.keys().map(String::as_str));
+        warn_ineffective(ui, kafka, &changes.set);
     }
     let Some(count) = partitions else { return Ok(()) };
     let mut increases = Vec::new();
@@ -232,12 +231,18 @@ fn alter(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failur
         let assignments = if assignment.is_empty() { None } else { Some(added.collect()) };
         increases.push(CreatePartitionsTopic { name: topic.name.as_str().into(), count, assignments });
     }
-    if let Some(error) = kafka.create_partitions(&increases)? {
+    if let Some(error) = kafka.create_partitions(&increases, false)? {
         return Err(rejected(error));
     }
     let expected = usize::try_from(count).unwrap_or(0);
     kafka.await_partition_counts(&names(&topics), |count| count >= expected);
     Ok(())
+}
+
+fn warn_ineffective(ui: &Ui, kafka: &mut Kafka, configs: &BTreeMap<String, String>) {
+    for warning in kafka.ineffective_settings(&Entity::Topic(String::new()), configs.keys().map(String::as_str)) {
+        ui.warn(warning);
+    }
 }
 
 fn delete(ui: &Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failure> {

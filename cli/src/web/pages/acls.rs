@@ -3,7 +3,7 @@
 use super::matches_search;
 use crate::client::acls::exactly;
 use crate::client::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::web::paging::paginate;

@@ -1,7 +1,7 @@
 //! Lists, creates and deletes SCRAM users, and changes their passwords.
 
 use super::matches_search;
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::client::users::{Credential, unknown_user};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
