@@ -1,16 +1,18 @@
 //! Changes a topic's settings and partition count.
 
-use crate::client::configs::{Change, Entity, ValidateOnly};
+use super::controller::{TopicResult, change_topics, first_error};
+use crate::client::configs::{Alteration, Entity, ValidateOnly};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
-use kq::error::ErrorCode;
+use kq::meta::Refusal;
+use std::collections::BTreeSet;
 
 /// Applies the config changes, then raises the partition count to `partitions` or by `add_partitions`.
 pub fn alter(
     kafka: &mut Kafka,
     name: &str,
-    changes: &[(Change, String, Option<String>)],
+    changes: &[Alteration],
     partitions: Option<i32>,
     add_partitions: Option<i32>,
     dry_run: bool,
@@ -22,17 +24,9 @@ pub fn alter(
     let now = kafka.cluster.topics.get(name).map_or(0, |topic| topic.partitions.len());
     let now = i32::try_from(now).unwrap_or(i32::MAX);
     let Some(count) = partitions.or(add_partitions.map(|add| now.saturating_add(add))) else { return Ok(()) };
-    let request = CreatePartitionsRequest {
-        topics: vec![CreatePartitionsTopic { name: name.into(), count, assignments: None }],
-        timeout_ms: kafka.timeout_ms(),
-        validate_only: dry_run,
-    };
-    let answer = kafka.call::<CreatePartitions>(To::Controller, &request)?;
-    for result in &answer.read()?.results {
-        let code = ErrorCode::from_code(result.error_code);
-        if !code.is_none() {
-            return Err(Failure::from_error_code(code, format!("topic {name}"), result.error_message.as_deref()));
-        }
+    let increase = CreatePartitionsTopic { name: name.into(), count, assignments: None };
+    if let Some(error) = kafka.create_partitions(&[increase], dry_run)? {
+        return Err(Failure::from_error_code(error.code, format!("topic {name}"), Some(error.message.as_str())));
     }
     // Wait until the new partitions appear in the metadata.
     let mut retry = kafka.retry();
@@ -44,4 +38,28 @@ pub fn alter(
         kafka.refresh(&[name])?;
     }
     kafka.require_topics(&[name])
+}
+
+impl Kafka {
+    /// Adds partitions to topics. Returns the controller's first error, if there is one.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn create_partitions(
+        &mut self,
+        topics: &[CreatePartitionsTopic<'_>],
+        validate_only: bool,
+    ) -> Result<Option<Refusal>, Failure> {
+        let names = topics.iter().map(|topic| topic.name.to_string()).collect();
+        let results = change_topics(self, names, |kafka, pending| {
+            let pending: BTreeSet<&str> = pending.iter().map(String::as_str).collect();
+            let topics = topics.iter().filter(|topic| pending.contains(&*topic.name)).cloned().collect();
+            let request = CreatePartitionsRequest { topics, timeout_ms: kafka.timeout_ms(), validate_only };
+            let answer = kafka.call::<CreatePartitions>(To::Controller, &request)?;
+            let response = answer.read()?;
+            let results = response.results.iter();
+            Ok(results.map(|r| TopicResult::new(&r.name, r.error_code, r.error_message.as_deref(), ())).collect())
+        })?;
+        Ok(first_error(results))
+    }
 }

@@ -1,13 +1,15 @@
-//! Creates topics, and retries while the controller changes.
+//! Creates topics.
 
+use super::controller::{TopicResult, change_topics, first_error};
 use super::select::sort_as_named;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
 };
-use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
+use kq::meta::Refusal;
+use kq::types::TopicId;
 
 /// Topics to create, all with the same layout and settings.
 pub struct NewTopics<'a> {
@@ -33,8 +35,8 @@ pub struct Row {
 /// Creates the topics. Returns the rows in the order of their names, and the failures.
 pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<Failure>), Failure> {
     let (assignments, configs) = (new.assignments, new.configs);
-    let topic = |name: &'_ String| CreatableTopic {
-        name: name.clone().into(),
+    let template = CreatableTopic {
+        name: "".into(),
         num_partitions: new.partitions.filter(|_| assignments.is_empty()).unwrap_or(-1),
         replication_factor: new.replication_factor.filter(|_| assignments.is_empty()).unwrap_or(-1),
         assignments: assignments.to_vec(),
@@ -43,48 +45,88 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
             .map(|(name, value)| CreatableTopicConfig { name: (*name).into(), value: Some((*value).into()) })
             .collect(),
     };
-    kafka.refresh::<&str>(&[])?;
-    let mut retry = kafka.retry();
-    loop {
-        let request = CreateTopicsRequest {
-            topics: new.names.iter().map(topic).collect(),
-            timeout_ms: kafka.timeout_ms(),
-            validate_only: new.dry_run,
-        };
-        let answer = kafka.call::<CreateTopics>(To::Controller, &request)?;
-        let response = answer.read()?;
-        let moved = |code: i16| verdict(ErrorCode::from_code(code)) == Verdict::Elsewhere;
-        if response.topics.iter().any(|topic| moved(topic.error_code)) && kafka.pause(&mut retry) {
-            kafka.refresh::<&str>(&[])?;
-            continue;
-        }
-        let (mut rows, mut failures) = (Vec::new(), Vec::new());
-        for topic in &response.topics {
-            let code = ErrorCode::from_code(topic.error_code);
-            let fine = code == ErrorCode::TopicAlreadyExists && new.if_not_exists;
-            let result = match code {
-                ErrorCode::None if new.dry_run => "valid",
-                ErrorCode::None => "created",
-                ErrorCode::TopicAlreadyExists if fine => "exists",
-                code => code.name(),
-            };
-            if !code.is_none() && !fine {
-                let mut failure =
-                    Failure::from_error_code(code, format!("topic {}", topic.name), topic.error_message.as_deref());
+    let (mut rows, mut failures) = (Vec::new(), Vec::new());
+    for topic in create_topics(kafka, new.names.to_vec(), &template, new.dry_run)? {
+        let TopicResult { name, code, message, details: (id, partitions, replication_factor) } = topic;
+        let result = match code {
+            ErrorCode::None if new.dry_run => "valid",
+            ErrorCode::None => "created",
+            ErrorCode::TopicAlreadyExists if new.if_not_exists => "exists",
+            code => {
+                let mut failure = Failure::from_error_code(code, format!("topic {name}"), Some(message.as_str()));
                 if code == ErrorCode::TopicAlreadyExists {
                     failure = failure.hint("add --if-not-exists to ignore existing topics");
                 }
                 failures.push(failure);
+                code.name()
             }
-            rows.push(Row {
-                topic: topic.name.to_string(),
-                id: Some(topic.topic_id.to_text()).filter(|_| !topic.topic_id.is_zero()),
-                partitions: Some(topic.num_partitions).filter(|&n| n >= 0),
-                replication_factor: Some(topic.replication_factor).filter(|&n| n >= 0),
-                result: result.to_string(),
-            });
+        };
+        rows.push(Row {
+            topic: name,
+            id: Some(id.to_text()).filter(|_| !id.is_zero()),
+            partitions: Some(partitions).filter(|&n| n >= 0),
+            replication_factor: Some(replication_factor).filter(|&n| n >= 0),
+            result: result.to_string(),
+        });
+    }
+    sort_as_named(&mut rows, new.names, |row| &row.topic);
+    Ok((rows, failures))
+}
+
+/// A new topic's id, partition count and replication factor.
+type Created = (TopicId, i32, i16);
+
+/// Creates a topic like `template` under each name.
+fn create_topics(
+    kafka: &mut Kafka,
+    names: Vec<String>,
+    template: &CreatableTopic<'_>,
+    validate_only: bool,
+) -> Result<Vec<TopicResult<Created>>, Failure> {
+    change_topics(kafka, names, |kafka, pending| {
+        let topics = pending.iter().map(|name| CreatableTopic { name: name.clone().into(), ..template.clone() });
+        let request = CreateTopicsRequest { topics: topics.collect(), timeout_ms: kafka.timeout_ms(), validate_only };
+        let answer = kafka.call::<CreateTopics>(To::Controller, &request)?;
+        let response = answer.read()?;
+        let results = response.topics.iter().map(|topic| {
+            let created = (topic.topic_id, topic.num_partitions, topic.replication_factor);
+            TopicResult::new(&topic.name, topic.error_code, topic.error_message.as_deref(), created)
+        });
+        Ok(results.collect())
+    })
+}
+
+impl Kafka {
+    /// Creates a topic unless it exists. Without a replication factor, the broker's default applies. Use
+    /// [`Kafka::await_topics`] to wait until the topic is usable.
+    ///
+    /// # Errors
+    /// If the broker rejects the request or is unreachable.
+    pub fn ensure_topic(
+        &mut self,
+        name: &str,
+        partitions: i32,
+        replication_factor: Option<i16>,
+    ) -> Result<(), Failure> {
+        let topic = CreatableTopic {
+            name: name.into(),
+            num_partitions: partitions,
+            replication_factor: replication_factor.unwrap_or(-1),
+            ..Default::default()
+        };
+        match self.create_topic(&topic)? {
+            Some(error) if error.code != ErrorCode::TopicAlreadyExists => {
+                Err(Failure::from_error_code(error.code, format!("topic {name}"), Some(error.message.as_str())))
+            }
+            _ => Ok(()),
         }
-        sort_as_named(&mut rows, new.names, |row| &row.topic);
-        return Ok((rows, failures));
+    }
+
+    /// Creates a topic. Returns the controller's error, if there is one.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn create_topic(&mut self, topic: &CreatableTopic<'_>) -> Result<Option<Refusal>, Failure> {
+        create_topics(self, vec![topic.name.to_string()], topic, false).map(first_error)
     }
 }

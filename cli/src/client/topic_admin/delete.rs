@@ -1,13 +1,18 @@
-//! Deletes topics, and retries while the controller changes.
+//! Deletes topics.
+//!
+//! The first request has the topics' names, which brokers write to their audit logs. A repeated request has their ids,
+//! because another client may have created a topic with the same name since the first one took effect.
 
+use super::controller::{TopicResult, change_topics, first_error};
 use super::select::sort_as_named;
 use crate::client::configs::{Documented, Entity};
-use crate::client::{Kafka, To};
+use crate::client::{DISCONNECTED, Kafka, To};
 use crate::failure::Failure;
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
-use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
-use std::collections::BTreeSet;
+use kq::meta::Refusal;
+use kq::types::TopicId;
+use std::collections::BTreeMap;
 
 /// The result for one topic.
 pub struct Row {
@@ -15,59 +20,79 @@ pub struct Row {
     pub result: &'static str,
 }
 
-/// Deletes the topics. `existed` lists those that were in the metadata beforehand.
-pub fn delete(
-    kafka: &mut Kafka,
-    names: &[String],
-    existed: &[&String],
-    if_exists: bool,
-) -> Result<(Vec<Row>, Vec<Failure>), Failure> {
-    let mut retry = kafka.retry();
+/// Deletes the topics, whose metadata must be cached. Returns the rows in the order of their names, and the failures.
+pub fn delete(kafka: &mut Kafka, names: &[String], if_exists: bool) -> Result<(Vec<Row>, Vec<Failure>), Failure> {
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    let mut open = names.to_vec();
-    let existed: BTreeSet<&String> = existed.iter().copied().collect();
-    while !open.is_empty() {
-        let request = DeleteTopicsRequest {
-            topics: open
-                .iter()
-                .map(|name| DeleteTopicState { name: Some(name.as_str().into()), ..Default::default() })
-                .collect(),
-            topic_names: open.iter().map(|name| name.as_str().into()).collect(),
-            timeout_ms: kafka.timeout_ms(),
-        };
-        let answer = kafka.call::<DeleteTopics>(To::Controller, &request)?;
-        let response = answer.read()?;
-        let mut again = Vec::new();
-        for result in &response.responses {
-            let name = result.name.as_deref().unwrap_or_default().to_string();
-            let code = match ErrorCode::from_code(result.error_code) {
-                // If the controller fails over before responding, the retry finds the topic already deleted.
-                ErrorCode::UnknownTopicOrPartition if existed.contains(&name) => ErrorCode::None,
-                code => code,
-            };
-            let missing = code == ErrorCode::UnknownTopicOrPartition;
-            if !missing && verdict(code) == Verdict::Elsewhere && kafka.pause(&mut retry) {
-                again.push(name);
-                continue;
-            }
-            let fine = code.is_none() || (missing && if_exists);
-            if !fine {
+    for TopicResult { name, code, .. } in delete_all(kafka, names)? {
+        let result = match code {
+            ErrorCode::None => "deleted",
+            ErrorCode::UnknownTopicOrPartition if if_exists => "absent",
+            code => {
                 failures.push(delete_failure(code, &name));
+                code.name()
             }
-            let result = match code {
-                ErrorCode::None => "deleted",
-                _ if fine => "absent",
-                code => code.name(),
-            };
-            rows.push(Row { topic: name, result });
-        }
-        if !again.is_empty() {
-            kafka.refresh::<&str>(&[])?;
-        }
-        open = again;
+        };
+        rows.push(Row { topic: name, result });
     }
     sort_as_named(&mut rows, names, |row| &row.topic);
     Ok((rows, failures))
+}
+
+impl Kafka {
+    /// Deletes topics whose metadata is cached. Returns the controller's first error, if there is one.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn delete_topics(&mut self, names: &[String]) -> Result<Option<Refusal>, Failure> {
+        delete_all(self, names).map(first_error)
+    }
+}
+
+fn delete_all(kafka: &mut Kafka, names: &[String]) -> Result<Vec<TopicResult>, Failure> {
+    let mut is_repeat = false;
+    let mut results = change_topics(kafka, names.to_vec(), |kafka, pending| {
+        // Brokers before Kafka 2.8 have no topic ids, and a principal may delete a topic that it cannot describe.
+        let id = |name: &String| kafka.topic(name).ok().map(|topic| topic.id).filter(|id| !id.is_zero());
+        let ids: Option<Vec<TopicId>> = pending.iter().map(id).collect();
+        if !std::mem::replace(&mut is_repeat, true) || ids.is_none() {
+            // `Kafka::call` repeats a request only if the connection was open already.
+            kafka.drop_link(To::Controller);
+            match send(kafka, pending, None) {
+                Err(failure) if failure.code == DISCONNECTED && ids.is_some() => {}
+                result => return result,
+            }
+        }
+        send(kafka, pending, ids.as_deref())
+    })?;
+    // If the first response was lost, the repeated request finds the topic already deleted.
+    for result in &mut results {
+        let is_missing = matches!(result.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
+        if is_missing && kafka.topic(&result.name).is_ok() {
+            result.code = ErrorCode::None;
+        }
+    }
+    Ok(results)
+}
+
+/// Sends one request: with `ids`, which correspond to `names`, or else with the names.
+fn send(kafka: &mut Kafka, names: &[String], ids: Option<&[TopicId]>) -> Result<Vec<TopicResult>, Failure> {
+    let mut request = DeleteTopicsRequest { timeout_ms: kafka.timeout_ms(), ..Default::default() };
+    if let Some(ids) = ids {
+        request.topics.extend(ids.iter().map(|id| DeleteTopicState { name: None, topic_id: *id }));
+    } else {
+        for name in names {
+            request.topics.push(DeleteTopicState { name: Some(name.as_str().into()), ..Default::default() });
+            request.topic_names.push(name.as_str().into());
+        }
+    }
+    let names_by_id: BTreeMap<&TopicId, &String> = ids.unwrap_or_default().iter().zip(names).collect();
+    let answer = kafka.call::<DeleteTopics>(To::Controller, &request)?;
+    let response = answer.read()?;
+    let results = response.responses.iter().map(|result| {
+        let name = names_by_id.get(&result.topic_id).map(|name| name.as_str()).or(result.name.as_deref());
+        TopicResult::new(name.unwrap_or_default(), result.error_code, result.error_message.as_deref(), ())
+    });
+    Ok(results.collect())
 }
 
 /// Returns the failure for a topic that cannot be deleted.

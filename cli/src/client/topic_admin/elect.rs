@@ -4,7 +4,6 @@ use crate::client::Kafka;
 use crate::client::moves::Results;
 use crate::client::offsets::{TopicPartition, select_partitions};
 use crate::failure::Failure;
-use clap::ValueEnum;
 use kq::client::Partition;
 use kq::error::ErrorCode;
 use std::time::{Duration, Instant};
@@ -13,7 +12,7 @@ use std::time::{Duration, Instant};
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Election type.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Kind {
     /// Elect the first replica, if it is in sync
     #[default]

@@ -1,6 +1,7 @@
-//! Topic administration: the requests, planning and polling behind `kq topic`.
+//! Topic administration: the requests, planning and polling behind `kq topic`, `kafka-topics.sh` and the console.
 
 pub mod alter;
+mod controller;
 pub mod create;
 pub mod delete;
 pub mod describe;

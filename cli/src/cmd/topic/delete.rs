@@ -51,7 +51,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     kafka.refresh(&names)?;
-    let existed: Vec<&String> = names.iter().filter(|name| kafka.topic(name).is_ok()).collect();
     if args.change.dry_run {
         let row = |name: &String| Row {
             topic: name.clone(),
@@ -68,7 +67,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
     kafka.reset_deadline();
-    let (rows, failures) = delete(&mut kafka, &names, &existed, args.if_exists)?;
+    let (rows, failures) = delete(&mut kafka, &names, args.if_exists)?;
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, names.len())
 }

@@ -7,8 +7,23 @@ use crate::client::topic_admin::elect::{Kind, elect, leader_of, predict_failures
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
+use clap::builder::PossibleValue;
 use kq::error::ErrorCode;
 use serde_json::json;
+
+impl clap::ValueEnum for Kind {
+    fn value_variants<'a>() -> &'a [Kind] {
+        &[Kind::Preferred, Kind::Unclean]
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(match self {
+            Kind::Preferred => PossibleValue::new("preferred").help("Elect the first replica, if it is in sync"),
+            Kind::Unclean => PossibleValue::new("unclean")
+                .help("For partitions without a leader, elect any live replica. Records may be lost"),
+        })
+    }
+}
 
 /// Run a preferred leader election, or an unclean election for partitions without a leader
 #[derive(clap::Args, Debug)]

@@ -203,11 +203,8 @@ pub fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let names = std::slice::from_ref(&name);
     kafka.refresh(names)?;
     kafka.topic(&name)?;
-    Failure::of_many(topic_admin::delete::delete(kafka, names, &[&name], false)?.1, 1)?;
+    Failure::of_many(topic_admin::delete::delete(kafka, names, false)?.1, 1)?;
     // The deletion reaches the brokers asynchronously, and the next page should not list the topic.
-    kafka.with_timeout(DETAILS_TIMEOUT, |kafka| {
-        let mut retry = kafka.retry();
-        while kafka.refresh(names).is_ok() && kafka.topic(&name).is_ok() && kafka.pause(&mut retry) {}
-    });
+    kafka.await_partition_counts(names, |count| count == 0);
     Ok(Reply::redirect("topics", &[], &format!("Deleted topic {name}.")))
 }
