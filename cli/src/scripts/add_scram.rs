@@ -3,13 +3,14 @@
 use crate::password::random_bytes;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::security::Mechanism;
+use kq::config::security::{ScramEntry, ScramEntryError};
 use kq::meta::InitialCredential;
 use kq::security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
 use std::collections::BTreeMap;
 
 const FORM: &str =
     "expected MECHANISM=[name=NAME,password=PASSWORD], optionally with iterations, salt or saltedpassword";
+const INVALID_NAME: &str = "the name is missing or has a control character";
 
 /// Derives the stored keys of each value. The last value for a user and mechanism applies, as in Kafka.
 ///
@@ -25,25 +26,19 @@ pub fn parse_all(values: &[String]) -> Result<Vec<InitialCredential>, String> {
 }
 
 fn parse(value: &str) -> Result<InitialCredential, String> {
-    let (mechanism, list) = value.strip_suffix(']').and_then(|value| value.split_once("=[")).ok_or(FORM)?;
-    let mechanism = Mechanism::from_name(mechanism).filter(|mechanism| mechanism.is_scram());
-    let mechanism = mechanism.ok_or("the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512")?;
-    let mut fields = BTreeMap::new();
-    for field in list.trim_end_matches(',').split(',') {
-        let (key, text) = field.split_once('=').ok_or(FORM)?;
-        fields.insert(key, text.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')).unwrap_or(text));
-    }
-    let [name, password, iterations, salt, salted] =
-        ["name", "password", "iterations", "salt", "saltedpassword"].map(|key| fields.remove(key));
-    if !fields.is_empty() || [name, password, salt, salted].contains(&Some("")) {
+    let entry = ScramEntry::parse(value).map_err(|error| match error {
+        ScramEntryError::Mechanism => "the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512".to_owned(),
+        ScramEntryError::Name => INVALID_NAME.to_owned(),
+        ScramEntryError::Iterations => format!("iterations must be from {ITERATIONS_MIN} to {ITERATIONS_MAX}"),
+        _ => FORM.to_owned(),
+    })?;
+    let ScramEntry { mechanism, name, iterations, password, salt, salted_password: salted, .. } = entry;
+    if [password, salt, salted].contains(&Some("")) {
         return Err(FORM.to_owned());
     }
-    let name = name.filter(|name| !name.contains(char::is_control));
-    let user = name.ok_or("the name is missing or has a control character")?.to_owned();
-    let iterations = iterations
-        .map_or(Some(ITERATIONS_MIN), |count| count.parse::<i32>().ok())
-        .filter(|count| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(count))
-        .ok_or_else(|| format!("iterations must be from {ITERATIONS_MIN} to {ITERATIONS_MAX}"))?;
+    if name.contains(char::is_control) {
+        return Err(INVALID_NAME.to_owned());
+    }
     let decode = |text: &str| STANDARD.decode(text).map_err(|_| "salt and saltedpassword must be base64");
     let salt_bytes = match salt {
         Some(text) => decode(text)?,
@@ -55,12 +50,13 @@ fn parse(value: &str) -> Result<InitialCredential, String> {
         (None, _) => return Err("give a password, or a salt and a saltedpassword".to_owned()),
     };
     let credential = ScramCredential::from_salted_password(mechanism, salt_bytes, iterations, &salted);
-    Ok(InitialCredential { user, mechanism, credential })
+    Ok(InitialCredential { user: name.to_owned(), mechanism, credential })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kq::config::security::Mechanism;
 
     #[test]
     fn a_salted_password_gives_the_same_keys_as_the_password() {

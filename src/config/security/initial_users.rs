@@ -1,4 +1,5 @@
-//! Parses `sasl.scram.initial.users`: values of `kafka-storage format --add-scram`, separated by semicolons.
+//! Parses initial SCRAM users: a value of `kafka-storage.sh format --add-scram`, or `sasl.scram.initial.users`, which
+//! lists such values with semicolons between them.
 
 use super::{InitialUser, Mechanism, Secret};
 use crate::config::text::{find_invisible, is_typographic_quote};
@@ -7,6 +8,69 @@ use std::collections::BTreeMap;
 /// Kafka's limits for SCRAM. The minimum is also the default.
 const ITERATIONS_MIN: i32 = 4096;
 const ITERATIONS_MAX: i32 = 16384;
+
+/// The fields of `MECHANISM=[name=NAME,password=PASSWORD]`. It has no `Debug`, because they are secret.
+#[non_exhaustive]
+pub struct ScramEntry<'a> {
+    /// One of the SCRAM mechanisms.
+    pub mechanism: Mechanism,
+    /// The user name, which is not empty.
+    pub name: &'a str,
+    /// The iteration count, from 4096 to 16384.
+    pub iterations: i32,
+    /// The password.
+    pub password: Option<&'a str>,
+    /// The salt, in base64.
+    pub salt: Option<&'a str>,
+    /// The salted password, in base64.
+    pub salted_password: Option<&'a str>,
+}
+
+/// The reason why a [`ScramEntry`] is invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ScramEntryError {
+    /// The text does not have the form of an entry.
+    Malformed,
+    /// The mechanism is not one of SCRAM's.
+    Mechanism,
+    /// A field is unknown.
+    Field,
+    /// The name is missing or empty.
+    Name,
+    /// The iteration count is not a number within Kafka's limits.
+    Iterations,
+}
+
+impl<'a> ScramEntry<'a> {
+    /// Parses a text that is exactly one entry. Only its last bracket ends it, so a password can contain others.
+    ///
+    /// # Errors
+    /// The first fault found.
+    pub fn parse(text: &'a str) -> Result<ScramEntry<'a>, ScramEntryError> {
+        ScramEntry::parse_prefix(text, true).map(|(entry, _)| entry)
+    }
+
+    /// Returns the first entry, and the text after it.
+    fn parse_prefix(text: &'a str, is_whole: bool) -> Result<(ScramEntry<'a>, &'a str), ScramEntryError> {
+        let (mechanism, text) = text.split_once("=[").ok_or(ScramEntryError::Malformed)?;
+        let mechanism = Mechanism::from_name(mechanism.trim()).filter(|mechanism| mechanism.is_scram());
+        let mechanism = mechanism.ok_or(ScramEntryError::Mechanism)?;
+        let (mut fields, rest) = parse_fields(text, is_whole).ok_or(ScramEntryError::Malformed)?;
+        let [name, iterations, password, salt, salted_password] =
+            ["name", "iterations", "password", "salt", "saltedpassword"].map(|key| fields.remove(key));
+        if !fields.is_empty() {
+            return Err(ScramEntryError::Field);
+        }
+        let name = name.filter(|name| !name.is_empty()).ok_or(ScramEntryError::Name)?;
+        let iterations = iterations
+            .filter(|count| is_whole || !count.is_empty())
+            .map_or(Some(ITERATIONS_MIN), |count| count.trim().parse::<i32>().ok())
+            .filter(|count| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(count))
+            .ok_or(ScramEntryError::Iterations)?;
+        Ok((ScramEntry { mechanism, name, iterations, password, salt, salted_password }, rest))
+    }
+}
 
 /// Parses the setting. An error never quotes the text, because it contains passwords.
 pub(super) fn parse(text: &str) -> Result<Vec<InitialUser>, String> {
@@ -34,41 +98,39 @@ pub(super) fn parse(text: &str) -> Result<Vec<InitialUser>, String> {
 }
 
 fn parse_user(text: &str) -> Result<(InitialUser, &str), &'static str> {
-    const MALFORMED: &str = "does not have the form MECHANISM=[name=...,password=...]";
-    let (mechanism, text) = text.split_once("=[").ok_or(MALFORMED)?;
-    let mechanism = Mechanism::from_name(mechanism.trim()).filter(|mechanism| mechanism.is_scram());
-    let mechanism = mechanism.ok_or("has a mechanism other than SCRAM-SHA-256 and SCRAM-SHA-512")?;
-    let (mut fields, rest) = parse_fields(text).ok_or(MALFORMED)?;
-    let mut take = |field: &str| fields.remove(field).filter(|value| !value.is_empty());
-    let (name, password, iterations) = (take("name"), take("password"), take("iterations"));
-    if !fields.is_empty() {
-        return Err("has a field other than name, password and iterations");
-    }
-    let iterations = iterations.map_or(Some(ITERATIONS_MIN), |count| count.trim().parse::<i32>().ok());
-    let user = InitialUser {
-        mechanism,
-        name: name.ok_or("has no name")?.to_owned(),
-        password: Secret::new(password.ok_or("has no password")?),
-        iterations: iterations
-            .filter(|count| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(count))
-            .ok_or("has an iteration count outside 4096 to 16384")?,
+    const OTHER_FIELD: &str = "has a field other than name, password and iterations";
+    let (entry, rest) = ScramEntry::parse_prefix(text, false).map_err(|error| match error {
+        ScramEntryError::Malformed => "does not have the form MECHANISM=[name=...,password=...]",
+        ScramEntryError::Mechanism => "has a mechanism other than SCRAM-SHA-256 and SCRAM-SHA-512",
+        ScramEntryError::Field => OTHER_FIELD,
+        ScramEntryError::Name => "has no name",
+        ScramEntryError::Iterations => "has an iteration count outside 4096 to 16384",
+    })?;
+    let ScramEntry { mechanism, name, iterations, password, salt: None, salted_password: None } = entry else {
+        return Err(OTHER_FIELD);
     };
-    Ok((user, rest))
+    let password = Secret::new(password.filter(|password| !password.is_empty()).ok_or("has no password")?);
+    Ok((InitialUser { mechanism, name: name.to_owned(), password, iterations }, rest))
 }
 
 /// Parses `key=value,key="value"]`, and returns the text after the bracket.
-fn parse_fields(mut rest: &str) -> Option<(BTreeMap<&str, &str>, &str)> {
+fn parse_fields(mut rest: &str, is_whole: bool) -> Option<(BTreeMap<&str, &str>, &str)> {
     let mut fields = BTreeMap::new();
     loop {
-        let (key, after) = rest.split_once('=')?;
-        let (value, after) = match after.strip_prefix('"') {
+        let (key, text) = rest.split_once('=')?;
+        let (value, after) = match text.strip_prefix('"') {
+            // As in Kafka, only a comma ends a value. The quotes around it are dropped.
+            _ if is_whole => {
+                let (value, after) = text.split_at(text.find(',').or_else(|| text.rfind(']'))?);
+                (value.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')).unwrap_or(value), after)
+            }
             Some(quoted) => quoted.split_once('"')?,
-            None => after.split_at(after.find([',', ']'])?),
+            None => text.split_at(text.find([',', ']'])?),
         };
         fields.insert(key.trim(), value);
-        match after.strip_prefix(',') {
-            Some(more) => rest = more,
-            None => return Some((fields, after.strip_prefix(']')?)),
+        if let Some(after) = after.trim_start_matches(',').strip_prefix(']') {
+            return (!is_whole || after.is_empty()).then_some((fields, after));
         }
+        rest = after.strip_prefix(',')?;
     }
 }

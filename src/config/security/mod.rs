@@ -16,6 +16,7 @@ mod tls;
 mod zookeeper;
 
 pub use endpoint::EndpointOptions;
+pub use initial_users::{ScramEntry, ScramEntryError};
 pub use principal_rules::PrincipalRules;
 
 use super::listener::SecurityProtocol;
