@@ -9,9 +9,10 @@ use crate::client::consumer::range::Point;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::scripts::console_shared::{ClientOptions, refuse_setting};
+use crate::scripts::topic_filter::TopicFilter;
 use crate::time::now_ms;
 use clap::Parser;
-use jiff::{Span, SpanRelativeTo};
+use kq::config::duration::by_duration_ms;
 use kq::config::java_regex::{Regex, compile_whole};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
@@ -19,8 +20,12 @@ use std::time::Duration;
 
 /// The packages that Kafka's formatters have been in.
 const FORMATTER_PACKAGES: [&str; 2] = ["org.apache.kafka.tools.consumer.", "kafka.tools."];
-/// The class that prints offset commits in Kafka 2 and 3.
-const OLD_OFFSETS_FORMATTER: &str = "kafka.coordinator.group.GroupMetadataManager$OffsetsMessageFormatter";
+/// The names of the class that prints offset commits in Kafka 0.11 to 3, in 0.9 and 0.10, and in 0.8.
+const OLD_OFFSETS_FORMATTERS: [&str; 3] = [
+    "kafka.coordinator.group.GroupMetadataManager$OffsetsMessageFormatter",
+    "kafka.coordinator.GroupMetadataManager$OffsetsMessageFormatter",
+    "kafka.server.OffsetManager$OffsetsMessageFormatter",
+];
 /// The number in the name of a generated group is below this.
 const GROUP_NUMBERS: u64 = 100_000;
 
@@ -31,11 +36,15 @@ pub struct Options {
     #[command(flatten)]
     client: ClientOptions,
     /// The topic to read
-    #[arg(long, value_name = "TOPIC", conflicts_with = "include", required_unless_present = "include")]
+    #[arg(long, value_name = "TOPIC", conflicts_with = "include", required_unless_present_any = ["include", "blacklist"])]
     pub topic: Option<String>,
     /// Read every topic whose entire name matches
     #[arg(long, alias = "whitelist", value_name = "REGEX", value_parser = compile_whole)]
     pub include: Option<Regex>,
+    /// Read every topic whose entire name does not match, as in Kafka 0.11
+    #[arg(long, hide = true, value_name = "REGEX", conflicts_with_all = ["topic", "include", "partition"])]
+    #[arg(value_parser = blacklist)]
+    blacklist: Option<TopicFilter>,
     /// Read only this partition, without a group
     #[arg(long, value_name = "N", conflicts_with = "include")]
     pub partition: Option<i32>,
@@ -163,12 +172,18 @@ impl Options {
             }
             Some("NoOpMessageFormatter") => Ok(Output::Silent),
             Some("OffsetsMessageFormatter") => Ok(Output::OffsetCommits(CommitFormat::Json)),
-            _ if class == OLD_OFFSETS_FORMATTER => Ok(Output::OffsetCommits(CommitFormat::Lines)),
+            _ if OLD_OFFSETS_FORMATTERS.contains(&class) => Ok(Output::OffsetCommits(CommitFormat::Lines)),
             _ => {
                 Err(Failure::usage(format!("--formatter {class}: unsupported formatter; kq cannot load Java classes"))
                     .hint("--help lists the supported formatters"))
             }
         }
+    }
+
+    /// Whether `--include` or `--blacklist` selects a topic.
+    pub fn selects(&self, topic: &str) -> bool {
+        self.include.as_ref().is_some_and(|pattern| pattern.is_match(topic))
+            || self.blacklist.as_ref().is_some_and(|filter| !filter.matches(topic))
     }
 
     /// The start position for `--partition`.
@@ -195,17 +210,12 @@ impl Options {
 /// # Errors
 /// The value is invalid.
 pub fn offset_reset(settings: &Settings) -> Result<OutOfRange, Failure> {
-    let by_duration = |text: &str| {
-        let span: Span = text.strip_prefix("by_duration:")?.parse().ok()?;
-        let duration = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
-        let age_ms = i64::try_from(duration.as_millis()).ok().filter(|ms| *ms >= 0)?;
-        Some(OutOfRange::Reset(Point::Time(now_ms().saturating_sub(age_ms))))
-    };
+    let reset_to_age = |age_ms: i64| OutOfRange::Reset(Point::Time(now_ms().saturating_sub(age_ms).max(0)));
     match settings.get("auto.offset.reset").unwrap_or("latest") {
         "earliest" => Ok(OutOfRange::Reset(Point::Start)),
         "latest" => Ok(OutOfRange::Reset(Point::End)),
         "none" => Ok(OutOfRange::Fail),
-        other => by_duration(other).ok_or_else(|| {
+        other => by_duration_ms(other).map(reset_to_age).ok_or_else(|| {
             Failure::usage(format!("auto.offset.reset={other}: expected earliest, latest, none or by_duration:PT1H"))
         }),
     }
@@ -218,6 +228,10 @@ fn set_from_option(settings: &mut Settings, option: &str, name: &str, value: &st
         Some(other) if other != value => Err(Failure::usage(format!("{option} conflicts with {name}={other}"))),
         _ => Ok(()),
     }
+}
+
+fn blacklist(pattern: &str) -> Result<TopicFilter, String> {
+    TopicFilter::new(Some(pattern)).map_err(|failure| failure.message)
 }
 
 fn offset(text: &str) -> Result<Point, String> {

@@ -104,6 +104,9 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE", allow_hyphen_values = true, help_heading = "Reset")]
     pub from_file: Vec<String>,
 
+    /// Has no effect; Kafka required it with --bootstrap-server before 0.10.1
+    #[arg(long = "new-consumer", hide = true)]
+    _new_consumer: bool,
     /// Words that belong to no option. Kafka's tool ignores them.
     #[arg(hide = true)]
     ignored: Vec<String>,
