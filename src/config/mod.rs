@@ -11,7 +11,7 @@ pub(crate) mod client_metrics;
 pub mod cluster;
 pub mod cordon;
 pub mod describe;
-mod duration;
+pub mod duration;
 mod error;
 pub mod group;
 pub mod group_config;

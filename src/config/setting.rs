@@ -3,7 +3,7 @@
 //! The tables behind [`super::broker`] and [`super::topic`] consist of these definitions. Parsing, validation,
 //! DescribeConfigs and the sample files all use them.
 
-use super::duration::duration_ms;
+use super::duration::by_duration_ms;
 use super::error::{ConfigError, excerpt};
 
 /// The type of a value. The discriminants are the DescribeConfigs type codes (KIP-569).
@@ -261,7 +261,7 @@ pub fn list(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn offset_reset(value: &str) -> bool {
-    matches!(value, "earliest" | "latest") || value.strip_prefix("by_duration:").and_then(duration_ms).is_some()
+    matches!(value, "earliest" | "latest") || by_duration_ms(value).is_some()
 }
 
 fn throttled_replicas(value: &str) -> bool {

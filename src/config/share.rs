@@ -1,7 +1,7 @@
 //! The settings of share groups (KIP-932) and their dead-letter topics (KIP-1191), typed.
 
 use super::broker::BrokerSettings;
-use super::duration::duration_ms;
+use super::duration::by_duration_ms;
 use super::error::ConfigError;
 use super::setting::parse_bool;
 use crate::types::Millis;
@@ -184,10 +184,7 @@ impl ShareGroupSettings {
             renew_acknowledge_enable: parse_bool(text("share.renew.acknowledge.enable")).unwrap_or(true),
             auto_offset_reset: match text("share.auto.offset.reset") {
                 "earliest" => ShareOffsetReset::Earliest,
-                other => {
-                    let duration = other.strip_prefix("by_duration:").and_then(duration_ms);
-                    duration.map_or(ShareOffsetReset::Latest, ShareOffsetReset::ByDuration)
-                }
+                other => by_duration_ms(other).map_or(ShareOffsetReset::Latest, ShareOffsetReset::ByDuration),
             },
             read_committed: text("share.isolation.level") == "read_committed",
             dead_letter_topic: Some(text(DEAD_LETTER_TOPIC)).filter(|name| !name.is_empty()).map(str::to_owned),

@@ -172,8 +172,9 @@ def test_each_implementation_resumes_from_the_commits_of_the_other(own_broker):
         count = raw.list_offsets(c, "__consumer_offsets", -1)[2]
     read += ["--topic", "__consumer_offsets", "--partition", 0, "--max-messages", count, "--formatter"]
     assert '"offset":3' in same(CONSUMER, *read, FORMATTERS + "OffsetsMessageFormatter").stdout
-    old = drop_in(CONSUMER, *read, "kafka.coordinator.group.GroupMetadataManager$OffsetsMessageFormatter")
-    assert old.stdout.splitlines()[-1].startswith("[g,t,0]::OffsetAndMetadata(offset=3, leaderEpoch=Optional")
+    for owner in "coordinator.group.GroupMetadataManager", "coordinator.GroupMetadataManager", "server.OffsetManager":
+        old = drop_in(CONSUMER, *read, f"kafka.{owner}$OffsetsMessageFormatter")
+        assert old.stdout.splitlines()[-1].startswith("[g,t,0]::OffsetAndMetadata(offset=3, leaderEpoch=Optional")
 
 
 def test_topics_are_created_on_first_use(broker, on, topic):
@@ -238,6 +239,20 @@ def test_options_that_kafka_4_removed(broker, topic):
     done = drop_in(CONSUMER, "--new-consumer", "--bootstrap-server", broker.bootstrap, "--whitelist", topic,
                    "--from-beginning", "--max-messages", 1, "--formatter", "kafka.tools.DefaultMessageFormatter")
     assert outcome(done) == (0, "a\n", ["1"])
+
+
+def test_the_blacklist_and_formatters_of_kafka_0_11(own_broker):
+    broker = own_broker({"offsets.topic.num.partitions": "1"})
+    for name in "first", "second", "logs", "logs-kept":
+        create(broker, name, [(None, name.encode())])
+    read = ["--bootstrap-server", broker.bootstrap, "--from-beginning", "--max-messages", 1]
+    for formatter, stdout in ("Default", "logs-kept\n"), ("Logging", "logs-kept\n"), ("NoOp", ""):
+        done = drop_in(CONSUMER, *read, "--blacklist", "f.*,second|logs",
+                       "--formatter", f"kafka.tools.{formatter}MessageFormatter")
+        assert outcome(done) == (0, stdout, ["1"]), done.stderr
+    for wrong in ["--blacklist", "("], ["--blacklist", "a", "--topic", "b"], ["--blacklist", "a", "--whitelist", "b"]:
+        done = drop_in(CONSUMER, *read, *wrong)
+        assert done.returncode == 1 and "--blacklist" in done.stderr
 
 
 def test_an_undelivered_record_fails_only_kqs_producer(on, topic):

@@ -244,7 +244,8 @@ def test_validate_regex(pattern):
     assert check(f"--validate-regex {shlex.quote(pattern)}").stdout.startswith("The regular expression")
 
 
-def test_broker_list_is_accepted(server):
+def test_old_options_are_accepted(server):
     expected = kafka_tool(SCRIPT, "--bootstrap-server", server.bootstrap, "--list").stdout
     assert "idle\n" in expected
     assert drop_in(SCRIPT, "--broker-list", server.bootstrap, "--list").stdout == expected
+    assert drop_in(SCRIPT, "--new-consumer", "--bootstrap-server", server.bootstrap, "--list").stdout == expected

@@ -3,7 +3,6 @@
 pub mod acls;
 pub mod activity;
 pub mod brokers;
-pub mod config_resources;
 pub mod configs;
 pub mod console;
 pub mod consumer;
@@ -35,7 +34,6 @@ mod stream;
 pub mod throttle;
 pub mod throughput;
 pub mod topic_admin;
-mod topics;
 pub mod transactions;
 pub mod users;
 pub mod voters;

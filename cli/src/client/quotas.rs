@@ -1,6 +1,6 @@
 //! Lists and changes client quotas (KIP-546).
 
-use super::config_resources::{Bootstrap, check};
+use super::configs::{Bootstrap, check};
 use super::security_changes::missing_result;
 use super::{Kafka, To};
 use crate::failure::Failure;

@@ -1,6 +1,6 @@
 //! The steps that changes to ACLs, quotas and SCRAM credentials share.
 
-use super::config_resources::Bootstrap;
+use super::configs::Bootstrap;
 use super::{Kafka, To};
 use crate::failure::Failure;
 use kq::error::ErrorCode;

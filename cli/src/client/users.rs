@@ -1,6 +1,6 @@
 //! Lists and changes the SCRAM credentials of users (KIP-554).
 
-use super::config_resources::{Bootstrap, check};
+use super::configs::{Bootstrap, check};
 use super::security_changes::missing_result;
 use super::{Kafka, To};
 use crate::failure::Failure;

@@ -1,7 +1,7 @@
 //! The life cycle that the admin scripts share: waiting for the cluster, printing, and the exit code.
 
 use super::options::FAILED;
-use crate::client::config_resources::{Bootstrap, ConfigValue};
+use crate::client::configs::Bootstrap;
 use crate::client::{DISCONNECTED, Kafka, UNREACHABLE};
 use crate::failure::Failure;
 use crate::output::{Settings, Ui, printable_field};
@@ -39,11 +39,6 @@ pub fn print_fields(ui: &mut Ui, fields: &[impl AsRef<str>]) -> Result<(), Failu
 /// escaped, also in a pipe: they could forge a line or a field, or reach a terminal later.
 pub fn line(fields: &[impl AsRef<str>]) -> String {
     fields.iter().map(|field| printable_field(field.as_ref())).collect::<Vec<_>>().join("\t") + "\n"
-}
-
-/// Formats a config as `name=value`. A hidden or unset value is `null`.
-pub fn name_and_value(config: &ConfigValue) -> String {
-    format!("{}={}", config.name, config.value.as_deref().unwrap_or("null"))
 }
 
 /// Connects to the cluster. Like Kafka's admin client, keeps trying until `default.api.timeout.ms`, because scripts

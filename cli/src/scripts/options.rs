@@ -1,7 +1,7 @@
 //! Command lines as Kafka's tools parse them, and the connection options that the tools share.
 
 use crate::args::ConnectArgs;
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, Settings};
 use crate::failure::Failure;

@@ -3,7 +3,7 @@
 pub mod explain;
 pub mod grant;
 
-use super::config_resources::{Bootstrap, check};
+use super::configs::{Bootstrap, check};
 use super::security_changes::missing_result;
 use super::{Kafka, To};
 use crate::failure::Failure;

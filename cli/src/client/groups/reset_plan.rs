@@ -1,15 +1,14 @@
-//! Computes the new offsets for `kq group seek`, and reads and writes them in Kafka's CSV format.
+//! Computes the new offsets of a group, and reads and writes them in Kafka's CSV format.
 
 use super::reset_target::Target;
 use super::select::{TopicSelection, existing, filter_selected, is_selected};
 use crate::client::Kafka;
 use crate::client::groups::{OffsetKind, Offsets};
-use crate::client::offsets::{EARLIEST, LATEST, OffsetAndTimestamp, TopicPartition};
+use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
+use crate::client::topic_admin::lookup::split;
 use crate::failure::Failure;
-use crate::output::Ui;
 use kq::config::excerpt;
-use kq::error::ErrorCode;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum line length in an offsets file. A group id can take up to 32,767 bytes.
 const CSV_LINE_BYTES_MAX: usize = 64 << 10;
@@ -17,21 +16,30 @@ const CSV_LINE_BYTES_MAX: usize = 64 << 10;
 /// New offsets by partition.
 pub type Plan = BTreeMap<TopicPartition, i64>;
 
-/// Computes each partition's new offset, clamped to the range of its log.
+/// A group's new offsets, and the reasons why some differ from the target.
+#[derive(Default)]
+pub struct Reset {
+    pub plan: Plan,
+    /// One for each offset that was outside its log.
+    pub warnings: Vec<String>,
+    /// The partitions that have no record at or after the target time, and move to the end of the log.
+    pub past_end: BTreeSet<TopicPartition>,
+}
+
+/// Selects the partitions to reset, and calls [`resolve`].
 ///
 /// # Errors
 /// If a partition does not exist, has no committed offset to shift, or its leader is unreachable.
 pub fn plan(
-    ui: &Ui,
     kafka: &mut Kafka,
     group: &str,
     current: &Offsets,
     target: &Target,
     selected: &[TopicSelection],
-) -> Result<Plan, Failure> {
+) -> Result<Reset, Failure> {
     let wished: Plan = match target {
         Target::File(path) => {
-            let text = crate::args::read_plan(path).map_err(|error| {
+            let text = crate::client::read_plan(path).map_err(|error| {
                 Failure::usage(format!("--to file:{}: cannot read the file", path.display())).because(error)
             })?;
             let rows = read_csv(&text, group).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
@@ -51,17 +59,32 @@ pub fn plan(
             places.into_iter().map(|place| (place, 0)).collect()
         }
     };
-    let places: Vec<TopicPartition> = wished.keys().cloned().collect();
-    let mut topics: Vec<&str> = places.iter().map(|place| place.0.as_str()).collect();
+    let mut topics: Vec<&str> = wished.keys().map(|place| place.0.as_str()).collect();
     topics.dedup();
     kafka.require_topics(&topics)?;
-    let starts = require_offsets(kafka.list_offsets(&places, EARLIEST)?)?;
-    let ends = require_offsets(kafka.list_offsets(&places, LATEST)?)?;
+    resolve(kafka, group, current, target, wished)
+}
+
+/// Computes the new offset of each partition in `wished`, clamped to the range of its log. The offsets in `wished`
+/// apply if the target is a file or a group. The topics' metadata must be cached.
+///
+/// # Errors
+/// If a partition has no committed offset to shift, or its offsets cannot be listed.
+pub fn resolve(
+    kafka: &mut Kafka,
+    group: &str,
+    current: &Offsets,
+    target: &Target,
+    wished: Plan,
+) -> Result<Reset, Failure> {
+    let places: Vec<TopicPartition> = wished.keys().cloned().collect();
+    let starts = log_offsets(kafka, &places, EARLIEST)?;
+    let ends = log_offsets(kafka, &places, LATEST)?;
     let times = match target {
-        Target::Time(time) => require_offsets(kafka.list_offsets(&places, *time)?)?,
+        Target::Time(time) => log_offsets(kafka, &places, *time)?,
         _ => BTreeMap::new(),
     };
-    let mut plan = Plan::new();
+    let mut reset = Reset::default();
     for (place, wish) in wished {
         let of = |offsets: &BTreeMap<TopicPartition, i64>| offsets.get(&place).copied().unwrap_or(0);
         let (start, end) = (of(&starts), of(&ends));
@@ -81,29 +104,31 @@ pub fn plan(
                 })?;
                 from.saturating_add(*by)
             }
-            Target::Time(_) => times.get(&place).copied().filter(|offset| *offset >= 0).unwrap_or(end),
+            Target::Time(_) => times.get(&place).copied().filter(|offset| *offset >= 0).unwrap_or_else(|| {
+                reset.past_end.insert(place.clone());
+                end
+            }),
             Target::Group(_) | Target::File(_) => wish,
         };
         let inside = if *target == Target::Current { offset } else { offset.clamp(start, end.max(start)) };
         if inside != offset {
-            ui.warn(format!(
+            reset.warnings.push(format!(
                 "{}-{}: offset {offset} is outside the log's range of {start} to {end}; using {inside}",
                 place.0, place.1
             ));
         }
-        plan.insert(place, inside);
+        reset.plan.insert(place, inside);
     }
-    Ok(plan)
+    Ok(reset)
 }
 
-fn require_offsets(
-    found: BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>,
-) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
-    let one = |(place, found): (TopicPartition, Result<OffsetAndTimestamp, ErrorCode>)| match found {
-        Ok((offset, _)) => Ok((place, offset)),
-        Err(code) => Err(Failure::from_error_code(code, format!("topic {}, partition {}", place.0, place.1), None)),
-    };
-    found.into_iter().map(one).collect()
+fn log_offsets(kafka: &mut Kafka, partitions: &[TopicPartition], time_ms: i64) -> Result<Plan, Failure> {
+    let mut failures = Vec::new();
+    let found = split(kafka.list_offsets(partitions, time_ms)?, &mut failures);
+    match failures.into_iter().next() {
+        Some(failure) => Err(failure),
+        None => Ok(found.into_iter().map(|(partition, (offset, _))| (partition, offset)).collect()),
+    }
 }
 
 /// Parses Kafka's CSV format: `topic,partition,offset` or `group,topic,partition,offset`. Rows of other groups are

@@ -1,6 +1,7 @@
 //! Parses the `--to` target of `kq group seek`.
 
 use crate::time::parse_time;
+use kq::config::duration::duration_ms;
 use std::path::PathBuf;
 
 /// The position to reset offsets to.
@@ -52,8 +53,7 @@ impl Target {
         if text.starts_with('@') {
             return parse_time(text, now_ms).map(Target::Time);
         }
-        if let Some(duration) = text.strip_prefix('-').unwrap_or(text).strip_prefix('P') {
-            let ms = iso_duration_ms(duration).ok_or_else(wrong)?;
+        if let Some(ms) = duration_ms(text.strip_prefix('-').unwrap_or(text)).filter(|ms| *ms >= 0) {
             return Ok(Target::Time(now_ms.saturating_sub(ms).max(0)));
         }
         let digits = text.trim_start_matches(['+', '-']);
@@ -67,30 +67,6 @@ impl Target {
             _ => Target::At(number),
         })
     }
-}
-
-/// Converts `nDTnHnMnS`, the part of an ISO 8601 duration after the `P`, to milliseconds.
-pub fn iso_duration_ms(text: &str) -> Option<i64> {
-    let (days, clock) = text.split_once('T').map_or((text, None), |(days, clock)| (days, Some(clock)));
-    let mut ms = 0.0;
-    let mut parts = 0;
-    for (text, units) in [
-        (days, &[('D', 86_400e3), ('W', 604_800e3)][..]),
-        (clock.unwrap_or_default(), &[('H', 3_600e3), ('M', 60e3), ('S', 1e3)]),
-    ] {
-        let mut rest = text;
-        while !rest.is_empty() {
-            let at = rest.find(|c: char| c.is_ascii_alphabetic())?;
-            let number: f64 = rest[..at].parse().ok().filter(|number: &f64| *number >= 0.0)?;
-            let unit = rest[at..].chars().next()?;
-            ms += number * units.iter().find(|(name, _)| *name == unit)?.1;
-            rest = &rest[at + 1..];
-            parts += 1;
-        }
-    }
-    // An empty string or a trailing `T` is not a valid duration.
-    let whole = parts > 0 && clock.is_none_or(|clock| !clock.is_empty());
-    (whole && ms <= 9e15).then_some(ms as i64)
 }
 
 #[cfg(test)]

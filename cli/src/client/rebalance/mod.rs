@@ -3,13 +3,12 @@
 //! All state is in the cluster, so [`plan`] followed by [`execute`] continues any earlier attempt.
 
 mod execution;
-mod planner;
 mod snapshot;
 
 pub use snapshot::broker_down;
 
 use super::offsets::TopicPartition;
-use super::placement::Assignments;
+use super::placement::{self, Assignments};
 use super::{Kafka, throttle};
 use crate::failure::Failure;
 use kq::types::TopicId;
@@ -131,7 +130,7 @@ impl RebalancePlan {
 /// remaining brokers, or a request fails.
 pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
     let snapshot = Snapshot::fetch(kafka, &goal.drain)?;
-    let targets = planner::balance(&snapshot.assignments, &snapshot.sizes, &snapshot.brokers);
+    let targets = placement::balance(&snapshot.assignments, &snapshot.sizes, &snapshot.brokers);
     let throttles = throttle::inspect(kafka, goal.throttle.filter(|rate| *rate > 0), &goal.drain)?;
     let mut plan = RebalancePlan {
         brokers: Vec::new(),

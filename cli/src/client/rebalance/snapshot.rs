@@ -1,9 +1,8 @@
 //! Reads the state of the cluster that a plan is based on, and checks that the cluster can be rebalanced.
 
-use super::planner::Sizes;
 use crate::client::moves::Reassignments;
 use crate::client::offsets::TopicPartition;
-use crate::client::placement::{Assignments, CandidateBroker};
+use crate::client::placement::{Assignments, CandidateBroker, Sizes};
 use crate::client::reassignment::{assignments, format_partitions, live_brokers};
 use crate::client::{Kafka, To, brokers};
 use crate::failure::Failure;

@@ -1,7 +1,7 @@
 //! What becomes of a share group's failed records: its delivery limit and its dead-letter topic (KIP-1191).
 
 use super::RecordId;
-use crate::client::config_resources::{Bootstrap, Resource, ResourceKind};
+use crate::client::configs::{Documented, Entity, ResourceKind};
 use crate::client::offsets::LATEST;
 use crate::client::{Kafka, Settings};
 use crate::failure::Failure;
@@ -28,9 +28,7 @@ pub(super) struct Configs(BTreeMap<String, String>);
 
 impl Configs {
     pub fn read(kafka: &mut Kafka, kind: ResourceKind, name: &str) -> Result<Configs, Failure> {
-        let resource = Resource { kind, name };
-        let described = kafka.describe_resources(resource.described_by(Bootstrap::Brokers), &[resource])?;
-        let configs = described.into_iter().flatten().map(|entry| entry.effective);
+        let configs = kafka.describe_configs(&[Entity::new(kind, name)], Documented::No)?.remove(0)?.into_iter();
         Ok(Configs(configs.filter_map(|config| Some((config.name, config.value?))).collect()))
     }
 

@@ -1,7 +1,7 @@
 //! A share group's start position and isolation level, which are group configs and not client settings.
 
-use crate::client::config_resources::{Bootstrap, ConfigChanges, Resource, ResourceKind};
-use crate::client::{Kafka, To};
+use crate::client::Kafka;
+use crate::client::configs::{Change, Documented, Entity, ValidateOnly};
 use crate::failure::Failure;
 use crate::report::Reporter;
 
@@ -32,26 +32,25 @@ pub fn prepare_group(
 
 /// Makes `group` start at the earliest record of each partition that it has not read yet.
 fn start_from_beginning(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str) -> Result<(), Failure> {
-    let resource = Resource { kind: ResourceKind::Group, name: group };
+    let entity = Entity::Group(group.to_owned());
     let hint = format!("omit --from-beginning, or run `kq config set group {group} {RESET}={EARLIEST}` first");
     let explain = |mut failure: Failure| {
         failure.message = format!("--from-beginning: {failure}");
         failure.hint(hint.as_str())
     };
     kafka.reset_deadline();
-    let described = kafka.describe_resources(To::Any, &[resource]).map_err(explain)?;
-    let current = described.iter().flatten().map(|entry| &entry.effective).find(|config| config.name == RESET);
+    let described = kafka.describe_configs(std::slice::from_ref(&entity), Documented::No);
+    let settings = described.and_then(|mut all| all.remove(0)).map_err(explain)?;
+    let current = settings.iter().find(|config| config.name == RESET);
     match current.and_then(|config| Some((config.value.as_deref()?, config.source))) {
         Some((EARLIEST, _)) => return Ok(()),
-        Some((value, source)) if source == resource.source() => {
+        Some((value, source)) if source == entity.source() => {
             return Err(explain(Failure::usage(format!("group {group} has {RESET}={value}"))));
         }
         _ => {}
     }
-    let changes = ConfigChanges { set: [(RESET.to_owned(), EARLIEST.to_owned())].into(), delete: Vec::new() };
-    kafka.alter_resource(Bootstrap::Brokers, resource, &changes).map_err(explain)?;
-    reporter.note(&format!(
-        "Set {RESET}={EARLIEST} for group {group}; it applies to partitions that the group has not read"
-    ));
+    let changes = [(Change::Set, RESET.to_owned(), Some(EARLIEST.to_owned()))];
+    kafka.alter_configs(&entity, &changes, ValidateOnly::No).map_err(explain)?;
+    reporter.note(&format!("Set {RESET}={EARLIEST} for group {group}; it applies to partitions that the group has not read"));
     Ok(())
 }

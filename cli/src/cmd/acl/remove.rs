@@ -4,7 +4,7 @@ use super::{COLUMNS, GrantArgs, Row};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::To;
 use crate::client::acls::exactly;
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;

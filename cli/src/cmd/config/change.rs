@@ -102,7 +102,9 @@ fn change(
     let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
     kafka.check_names(entity, set.clone())?;
     kafka.alter_configs(entity, changes, validate)?;
-    kafka.warn_ineffective(ui, entity, set);
+    for warning in kafka.ineffective_settings(entity, set) {
+        ui.warn(warning);
+    }
     let row = |(change, name, value): &(Change, String, Option<String>)| {
         let setting = find(name);
         Row {

@@ -2,7 +2,7 @@
 
 use crate::args::CommonArgs;
 use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group};
-use crate::client::groups::reset_plan::{plan, to_csv};
+use crate::client::groups::reset_plan::{Reset, plan, to_csv};
 use crate::client::groups::reset_target::Target;
 use crate::client::groups::select::TopicSelection;
 use crate::client::groups::{Committed, OffsetKind, Offsets};
@@ -90,7 +90,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Err(Failure::new("INCONSISTENT_GROUP_PROTOCOL", format!("group {group} is not a share group"))
             .hint("leave out --share, or choose another group id"));
     }
-    let plan = plan(ui, &mut kafka, group, &current, &target, &args.topics)?;
+    let Reset { plan, warnings, .. } = plan(&mut kafka, group, &current, &target, &args.topics)?;
+    warnings.iter().for_each(|warning| ui.warn(warning));
     if plan.is_empty() {
         return Err(Failure::new("NO_OFFSET", format!("group {group}: there are no partitions to reset"))
             .hint("select partitions with --topic T; `kq group describe` shows the group's committed offsets"));

@@ -3,7 +3,7 @@
 use super::{COLUMNS, EntityArgs, Row};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::To;
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::client::quotas::limit_of;
 use crate::cmd::Ctx;
 use crate::failure::Failure;

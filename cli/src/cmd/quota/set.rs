@@ -2,7 +2,7 @@
 
 use super::{COLUMNS, EntityArgs, Row};
 use crate::args::{CommonArgs, setting};
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;

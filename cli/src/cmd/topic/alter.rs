@@ -97,7 +97,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         failures.extend(result.err());
     }
     let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
-    kafka.warn_ineffective(ui, &Entity::Topic(String::new()), set);
+    for warning in kafka.ineffective_settings(&Entity::Topic(String::new()), set) {
+        ui.warn(warning);
+    }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, args.names.len())
 }

@@ -81,7 +81,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     };
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (rows, failures) = create(&mut kafka, &new)?;
-    kafka.warn_ineffective(ui, &Entity::Topic(String::new()), configs.iter().map(|(name, _)| *name));
+    for warning in kafka.ineffective_settings(&Entity::Topic(String::new()), configs.iter().map(|(name, _)| *name)) {
+        ui.warn(warning);
+    }
     if args.wait {
         let there = rows.iter().filter(|row| matches!(row.result.as_str(), "created" | "exists"));
         kafka.await_topics(&there.map(|row| row.topic.clone()).collect::<Vec<_>>())?;

@@ -3,7 +3,7 @@
 use super::parse_mechanism;
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::To;
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::client::users::unknown_user;
 use crate::cmd::Ctx;
 use crate::failure::Failure;

@@ -2,7 +2,7 @@
 
 use super::{parse_mechanism, parse_name};
 use crate::args::CommonArgs;
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::client::users::{Credential, unknown_user};
 use crate::client::{Kafka, To};
 use crate::cmd::Ctx;

@@ -6,7 +6,7 @@ mod arguments;
 use super::admin::{self, print, print_fields};
 use super::java_library::{DEFAULT_CAPACITY, sort_by_bucket, string_hash};
 use super::options;
-use crate::client::config_resources::Bootstrap;
+use crate::client::configs::Bootstrap;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::output::Ui;

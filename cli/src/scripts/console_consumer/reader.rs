@@ -121,11 +121,13 @@ fn partition_counts(kafka: &mut Kafka, options: &Options) -> Result<BTreeMap<Str
         .topics
         .values()
         .filter(|topic| topic.error.is_none() && (reads_internal || !topic.internal))
-        .filter(|topic| options.include.as_ref().is_some_and(|pattern| pattern.is_match(&topic.name)))
+        .filter(|topic| options.selects(&topic.name))
         .map(|topic| (topic.name.clone(), topic.partitions.len()))
         .collect();
     if counts.is_empty() {
-        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), "no topic matches --include"));
+        let message =
+            if options.include.is_some() { "no topic matches --include" } else { "--blacklist leaves no topic" };
+        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), message));
     }
     Ok(counts)
 }

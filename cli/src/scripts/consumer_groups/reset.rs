@@ -10,9 +10,10 @@ use super::stdout::{length, print_csv, print_error, print_paragraph, table};
 use super::timestamp;
 use super::topics::{self, Selection};
 use crate::client::Kafka;
-use crate::client::groups::reset_plan::{Plan, Plans, read_csv_groups};
+use crate::client::groups::reset_plan::{Plan, Plans, Reset, read_csv_groups, resolve};
+use crate::client::groups::reset_target::Target;
 use crate::client::groups::{Committed, Offsets};
-use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
+use crate::client::offsets::TopicPartition;
 use crate::output::printable;
 use crate::time::now_ms;
 use kq::error::ErrorCode;
@@ -74,7 +75,7 @@ fn reset_group(
             }
             let rows = file.as_mut().and_then(|plans| plans.remove(group)).transpose();
             let rows = rows.map_err(|reason| Abort::Failed(format!("{path}: {reason}")))?;
-            let plan = plan_from_file(kafka, group, rows.unwrap_or_default())?;
+            let plan = plan_from_file(kafka, group, path, rows.unwrap_or_default())?;
             (plan.keys().cloned().collect(), plan)
         }
         None => {
@@ -138,59 +139,55 @@ fn plan_scenario(
     group: &str,
     partitions: &[TopicPartition],
 ) -> Result<Plan, Abort> {
-    if arguments.to_earliest {
-        log_offsets(kafka, partitions, EARLIEST)
-    } else if arguments.to_latest {
-        log_offsets(kafka, partitions, LATEST)
-    } else if arguments.to_current {
-        let current = committed(kafka, group)?;
-        let mut plan = log_offsets(kafka, partitions, LATEST)?;
-        for (partition, offset) in &mut plan {
-            *offset = current.get(partition).map_or(*offset, |committed| committed.offset);
-        }
-        Ok(plan)
-    } else if let Some(offset) = arguments.target_offset()? {
-        clamp_to_logs(kafka, partitions.iter().map(|partition| (partition.clone(), offset)).collect())
-    } else if let Some(shift) = arguments.shift()? {
-        let current = committed(kafka, group)?;
-        let mut plan = Plan::new();
-        for partition in partitions {
-            let Some(from) = current.get(partition) else {
-                let name = name_of(partition);
-                return Err(Abort::Usage(format!("--shift-by: group {group} has no committed offset for {name}")));
-            };
-            plan.insert(partition.clone(), from.offset.saturating_add(shift));
-        }
-        clamp_to_logs(kafka, plan)
-    } else if let Some(text) = arguments.to_datetime.first() {
-        plan_at_time(kafka, partitions, timestamp::of_datetime(text)?)
-    } else if let Some(text) = single("by-duration", &arguments.by_duration)? {
-        plan_at_time(kafka, partitions, timestamp::of_duration(text, now_ms())?)
-    } else {
-        Err(Abort::Usage("--reset-offsets needs a --to-* option, --shift-by, --by-duration or --from-file".into()))
+    let target = target(arguments)?;
+    let is_relative = matches!(target, Target::Current | Target::Shift(_));
+    let current = if is_relative { committed(kafka, group)? } else { Offsets::new() };
+    if let Target::Shift(_) = target
+        && let Some(partition) = partitions.iter().find(|partition| !current.contains_key(*partition))
+    {
+        let name = name_of(partition);
+        return Err(Abort::Usage(format!("--shift-by: group {group} has no committed offset for {name}")));
     }
-}
-
-fn plan_at_time(kafka: &mut Kafka, partitions: &[TopicPartition], time_ms: i64) -> Result<Plan, Abort> {
-    // Negative timestamps have special meanings in ListOffsets, and Kafka's brokers reject the others.
-    if time_ms < 0 {
-        eprintln!("ERROR the time is before 1970; use --to-earliest");
-        return Err(Exception::from(ErrorCode::UnsupportedVersion).abort_wrapped());
-    }
-    let mut plan = log_offsets(kafka, partitions, time_ms)?;
-    let is_past_end = |partition: &TopicPartition| plan.get(partition).is_some_and(|offset| *offset < 0);
-    let past_end = hash_order(hash_order(partitions.to_vec()).into_iter().filter(is_past_end));
-    for (topic, index) in &past_end {
+    let wished = partitions.iter().map(|partition| (partition.clone(), 0)).collect();
+    let Reset { plan, past_end, .. } = resolve_and_warn(kafka, group, &current, &target, wished)?;
+    let past_end = hash_order(partitions.to_vec()).into_iter().filter(|partition| past_end.contains(partition));
+    for (topic, index) in hash_order(past_end) {
         print_paragraph(&[format!(
             "Warn: Partition {index} from topic {topic} is empty. Falling back to latest known offset."
         )]);
     }
-    plan.extend(log_offsets(kafka, &past_end, LATEST)?);
     Ok(plan)
 }
 
+fn target(arguments: &Arguments) -> Result<Target, Abort> {
+    let target = if arguments.to_earliest {
+        Target::Earliest
+    } else if arguments.to_latest {
+        Target::Latest
+    } else if arguments.to_current {
+        Target::Current
+    } else if let Some(offset) = arguments.target_offset()? {
+        Target::At(offset)
+    } else if let Some(shift) = arguments.shift()? {
+        Target::Shift(shift)
+    } else if let Some(text) = arguments.to_datetime.first() {
+        Target::Time(timestamp::of_datetime(text)?)
+    } else if let Some(text) = single("by-duration", &arguments.by_duration)? {
+        Target::Time(timestamp::of_duration(text, now_ms())?)
+    } else {
+        let message = "--reset-offsets needs a --to-* option, --shift-by, --by-duration or --from-file";
+        return Err(Abort::Usage(message.into()));
+    };
+    // Negative timestamps have special meanings in ListOffsets, and Kafka's brokers reject the others.
+    if matches!(target, Target::Time(time_ms) if time_ms < 0) {
+        eprintln!("ERROR the time is before 1970; use --to-earliest");
+        return Err(Exception::from(ErrorCode::UnsupportedVersion).abort_wrapped());
+    }
+    Ok(target)
+}
+
 fn read_file(path: &str, default_group: Option<&str>) -> Result<Plans, Abort> {
-    let text = crate::args::read_plan(Path::new(path)).map_err(|error| {
+    let text = crate::client::read_plan(Path::new(path)).map_err(|error| {
         eprintln!("ERROR {}: {error}", printable(path));
         Abort::Failed(format!("java.io.IOException: Unable to read file {path}"))
     })?;
@@ -202,7 +199,7 @@ fn read_file(path: &str, default_group: Option<&str>) -> Result<Plans, Abort> {
     })
 }
 
-fn plan_from_file(kafka: &mut Kafka, group: &str, plan: Plan) -> Result<Plan, Abort> {
+fn plan_from_file(kafka: &mut Kafka, group: &str, path: &str, plan: Plan) -> Result<Plan, Abort> {
     if plan.is_empty() {
         print_error(&format!("No reset plan for group {group} found"));
         return Ok(plan);
@@ -221,38 +218,20 @@ fn plan_from_file(kafka: &mut Kafka, group: &str, plan: Plan) -> Result<Plan, Ab
         );
         return Err(Exception::from(ErrorCode::UnknownTopicOrPartition).with_message(message).abort_wrapped());
     }
-    clamp_to_logs(kafka, plan)
+    Ok(resolve_and_warn(kafka, group, &Offsets::new(), &Target::File(path.into()), plan)?.plan)
 }
 
-/// Moves each offset that is outside its log to the nearer end of the log.
-fn clamp_to_logs(kafka: &mut Kafka, mut plan: Plan) -> Result<Plan, Abort> {
-    let partitions: Vec<TopicPartition> = plan.keys().cloned().collect();
-    let starts = log_offsets(kafka, &partitions, EARLIEST)?;
-    let ends = log_offsets(kafka, &partitions, LATEST)?;
-    for (partition, offset) in &mut plan {
-        let (Some(&start), Some(&end)) = (starts.get(partition), ends.get(partition)) else { continue };
-        let clamped = (*offset).clamp(start, end.max(start));
-        if clamped != *offset {
-            let name = printable(&name_of(partition));
-            eprintln!("WARN {name}: offset {offset} is outside the log's range of {start} to {end}; using {clamped}");
-            *offset = clamped;
-        }
-    }
-    Ok(plan)
-}
-
-fn log_offsets(kafka: &mut Kafka, partitions: &[TopicPartition], time_ms: i64) -> Result<Plan, Abort> {
-    // ListOffsets is batched by runs of the same topic.
-    let mut partitions = partitions.to_vec();
-    partitions.sort();
-    let found = kafka
-        .list_offsets(&partitions, time_ms)
+fn resolve_and_warn(
+    kafka: &mut Kafka,
+    group: &str,
+    current: &Offsets,
+    target: &Target,
+    wished: Plan,
+) -> Result<Reset, Abort> {
+    let reset = resolve(kafka, group, current, target, wished)
         .map_err(|failure| Exception::of(&failure, "listOffsets(api=LIST_OFFSETS)").abort_wrapped())?;
-    let mut plan = Plan::new();
-    for (partition, result) in found {
-        plan.insert(partition, result.map_err(|code| Exception::from(code).abort_wrapped())?.0);
-    }
-    Ok(plan)
+    reset.warnings.iter().for_each(|warning| eprintln!("WARN {}", printable(warning)));
+    Ok(reset)
 }
 
 fn committed(kafka: &mut Kafka, group: &str) -> Result<Offsets, Abort> {

@@ -1,9 +1,9 @@
 //! The values of `--to-datetime` and `--by-duration`, as milliseconds since the Unix epoch.
 
 use super::errors::Abort;
-use crate::client::groups::reset_target::iso_duration_ms;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
+use kq::config::duration::duration_ms;
 use regex_lite::Regex;
 
 /// Java's date parser takes numbers of any length and ignores trailing text, such as the minutes of `+0530`.
@@ -34,16 +34,8 @@ fn parse_with_offset(text: &str) -> Option<i64> {
 
 /// Returns the time that is the ISO 8601 duration `text` before `now_ms`.
 pub fn of_duration(text: &str, now_ms: i64) -> Result<i64, Abort> {
-    let text = text.to_ascii_uppercase().replace(',', ".");
-    let sign = if text.starts_with('-') { -1 } else { 1 };
-    // Java has no weeks, and allows a fraction only in the seconds.
-    let is_seconds = |fraction: &str| fraction.trim_start_matches(|c: char| c.is_ascii_digit()) == "S";
-    let is_java = !text.contains('W') && text.split_once('.').is_none_or(|(_, fraction)| is_seconds(fraction));
-    let fields = text.strip_prefix(['+', '-']).unwrap_or(&text).strip_prefix('P').filter(|_| is_java);
-    match fields.and_then(iso_duration_ms) {
-        Some(ms) => Ok(now_ms.saturating_sub(sign * ms)),
-        None => Err(Abort::Failed("Text cannot be parsed to a Duration".into())),
-    }
+    let ms = duration_ms(text).ok_or_else(|| Abort::Failed("Text cannot be parsed to a Duration".into()))?;
+    Ok(now_ms.saturating_sub(ms))
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ use crate::client::groups::reset_target::Target;
 use crate::client::groups::select::TopicSelection;
 use crate::client::groups::{Committed, Offsets, explain};
 use crate::failure::Failure;
-use crate::output::{Settings, Ui, Verbosity};
 use crate::time::{now_ms, parse_time};
 use crate::web::paging::paginate;
 use crate::web::request::Request;
@@ -41,8 +40,7 @@ pub fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let selection = request.get("topic").map(|text| text.trim().parse::<TopicSelection>());
     let selection = selection.transpose().map_err(Failure::usage)?;
     let current = kafka.group_offsets(name, described.offset_kind())?;
-    let ui = Ui::new("ui", Settings { verbosity: Verbosity::Quiet, ..Settings::default() });
-    let planned = plan(&ui, kafka, name, &current, &target, selection.as_slice())?;
+    let planned = plan(kafka, name, &current, &target, selection.as_slice())?.plan;
     let (mut replayed, mut skipped) = (0_i64, 0_i64);
     let mut changes = Vec::new();
     for (key, &after) in &planned {

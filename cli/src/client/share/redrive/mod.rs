@@ -15,7 +15,7 @@ mod reader;
 
 use super::group::{Configs, DEAD_LETTER_TOPIC};
 use crate::client::Kafka;
-use crate::client::config_resources::ResourceKind;
+use crate::client::configs::ResourceKind;
 use crate::client::groups::overwrite::offsets_of_inactive_group;
 use crate::client::groups::{Committed, OffsetKind, Offsets};
 use crate::client::offsets::{TopicPartition, select_partitions};
