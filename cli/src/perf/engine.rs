@@ -69,6 +69,11 @@ pub struct Engine {
     peers: Vec<Peer>,
 }
 
+/// Disables the default timer slack of 50 µs, which would be included in the measured latencies.
+pub fn disable_timer_slack() {
+    let _ = std::fs::write("/proc/self/timerslack_ns", "1");
+}
+
 fn poll_error(error: impl std::fmt::Display) -> Failure {
     Failure::new("EPOLL", "cannot poll the connections").because(error)
 }

@@ -1,4 +1,4 @@
-//! Load generation and measurement for `kq bench`.
+//! Load generation and measurement for `kq bench` and the performance test scripts.
 
 pub mod compare;
 pub mod curves;
@@ -10,5 +10,6 @@ pub mod payload;
 pub mod reader;
 pub mod share;
 pub mod stats;
+pub mod targets;
 pub mod transactions;
 pub mod writer;

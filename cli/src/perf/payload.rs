@@ -1,4 +1,4 @@
-//! Builds record batches from generated text of a given size or from the values in a payload file.
+//! Builds record batches from generated text of a given size, the values in a payload file, or a counter.
 
 use crate::failure::Failure;
 use crate::time::now_ms;
@@ -12,6 +12,8 @@ const PAYLOAD_BYTES_MAX: u64 = 512 << 20;
 const PAYLOADS_MAX: usize = 5_000_000;
 /// Maximum total size of the generated values.
 const TEXT_BYTES_MAX: usize = 4 << 20;
+/// The length of `u64::MAX` in decimal.
+const NUMBER_BYTES_MAX: usize = 20;
 
 /// Generates pseudo-random alphanumeric text, which compresses poorly.
 pub fn text(size: usize, seed: u64) -> Vec<u8> {
@@ -27,6 +29,7 @@ pub fn text(size: usize, seed: u64) -> Vec<u8> {
 
 /// Record values, used round-robin.
 pub struct Values {
+    /// Empty if each value is the number of its record.
     values: Vec<Vec<u8>>,
     turn: usize,
 }
@@ -36,6 +39,11 @@ impl Values {
     pub fn of_size(size: usize, records_per_batch: u64) -> Values {
         let count = usize::try_from(records_per_batch).unwrap_or(usize::MAX).min(TEXT_BYTES_MAX / size.max(1)).max(1);
         Values { values: (0..count).map(|n| text(size, 7 + 2 * n as u64)).collect(), turn: 0 }
+    }
+
+    /// The decimal numbers from 0 upwards.
+    pub fn monotonic() -> Values {
+        Values { values: Vec::new(), turn: 0 }
     }
 
     /// Splits a file at `delimiter`, which may contain escapes such as `\n`. Empty values are skipped.
@@ -57,16 +65,21 @@ impl Values {
         Ok(Values { values, turn: 0 })
     }
 
-    /// Length of the longest value.
-    pub fn longest(&self) -> usize {
-        self.values.iter().map(Vec::len).max().unwrap_or(0)
+    /// Number of values that are used round-robin.
+    pub fn count(&self) -> usize {
+        self.values.len()
     }
 
-    /// Number of batches needed to use every value once, capped by the memory limit.
+    /// Length of the longest value.
+    pub fn longest(&self) -> usize {
+        self.values.iter().map(Vec::len).max().unwrap_or(NUMBER_BYTES_MAX)
+    }
+
+    /// Number of batches needed to use every value once, capped by the memory limit. Zero if values never repeat.
     pub fn batches(&self, records_per_batch: u64) -> usize {
         let per_batch = usize::try_from(records_per_batch).unwrap_or(usize::MAX).max(1);
         let fit = READY_BYTES_MAX / per_batch.saturating_mul(self.longest().max(1)).max(1);
-        self.values.len().div_ceil(per_batch).min(fit).max(1)
+        self.values.len().div_ceil(per_batch).min(fit.max(1))
     }
 
     /// Builds a batch of the next `records` values. Also returns the total size of the values.
@@ -75,7 +88,14 @@ impl Values {
         let mut builder = Builder::new(codec, None);
         let mut bytes = 0;
         for _ in 0..records {
-            let value = &self.values[self.turn % self.values.len()];
+            let number;
+            let value = match self.turn.checked_rem(self.values.len()) {
+                Some(index) => self.values[index].as_slice(),
+                None => {
+                    number = self.turn.to_string();
+                    number.as_bytes()
+                }
+            };
             self.turn += 1;
             bytes += value.len() as u64;
             builder.push(now, None, Some(value), &[]);

@@ -283,7 +283,6 @@ impl Load for ConsumeLoad {
 mod tests {
     use super::*;
     use crate::client::FETCH_VERSION_MAX;
-    use crate::output::Progress;
     use kq::api::fetch::FetchableTopicResponse;
     use kq::record::{Builder, Codec};
     use kq::wire::{Records, header::encode_response};
@@ -302,7 +301,7 @@ mod tests {
             at_end,
         };
         let connection = ConsumerConnection::new(vec![PartitionCursor { partition: 0, start: 0, next: 0, end: 4 }]);
-        let reporter = Reporter::new(Progress::new("", 0, false), Duration::from_secs(3_600), false);
+        let reporter = Reporter::new(Duration::from_secs(3_600), |_, _| {});
         ConsumeLoad::new(plan, vec![connection], reporter)
     }
 

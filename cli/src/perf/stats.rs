@@ -1,7 +1,7 @@
 //! Benchmark statistics, and their output in Kafka's text format and as JSON.
 
 use super::histogram::Histogram;
-use crate::output::Progress;
+use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -118,45 +118,83 @@ pub fn summarize_errors(errors: &Errors) -> Option<(&str, String)> {
     Some((most.0, words.join(", ")))
 }
 
-/// Prints periodic progress lines to stderr.
+/// The names of [`Consumed::columns`].
+pub const CONSUMER_COLUMNS: &str = "data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, \
+                                    fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec";
+/// The default time format of Kafka's `ConsumerPerformance`, in `strftime` notation.
+pub const CONSUMER_TIME_FORMAT: &str = "%Y-%m-%d %H:%M:%S:%3f";
+
+/// Formats milliseconds since the Unix epoch in UTC. Kafka's tool prints local time.
+pub fn consumer_time(format: &str, ms: i64) -> String {
+    Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| time.strftime(format).to_string())
+}
+
+/// The amount that a consumer has read.
+#[derive(Clone, Copy, Default)]
+pub struct Consumed {
+    pub records: u64,
+    pub bytes: u64,
+}
+
+impl Consumed {
+    /// The figures of Kafka's `ConsumerPerformance`: the totals, and the rates since `before`. The `elapsed` time
+    /// includes the `rebalance`.
+    pub fn columns(self, before: Consumed, elapsed: Duration, rebalance: Duration) -> String {
+        let (mb, records) = ((self.bytes - before.bytes) as f64 / MB, (self.records - before.records) as f64);
+        let fetch = elapsed.saturating_sub(rebalance);
+        let [seconds, fetch_seconds] = [elapsed, fetch].map(|time| time.as_secs_f64().max(1e-9));
+        format!(
+            "{:.4}, {:.4}, {}, {:.4}, {}, {}, {:.4}, {:.4}",
+            self.bytes as f64 / MB,
+            mb / seconds,
+            self.records,
+            records / seconds,
+            rebalance.as_millis(),
+            fetch.as_millis(),
+            mb / fetch_seconds,
+            records / fetch_seconds
+        )
+    }
+}
+
+/// Receives the number of completed records, and at the end of each interval a line with its statistics.
+type OnProgress = Box<dyn FnMut(u64, Option<&str>)>;
+
+/// Reports the progress of a workload.
 pub struct Reporter {
-    progress: Progress,
+    on_progress: OnProgress,
     interval: Duration,
-    /// False in quiet mode.
-    enabled: bool,
     next: Option<Instant>,
     window: Stats,
 }
 
 impl Reporter {
-    /// Prints a line every `interval` if `spoken` is set.
-    pub fn new(progress: Progress, interval: Duration, spoken: bool) -> Reporter {
-        Reporter { progress, interval, enabled: spoken, next: None, window: Stats::default() }
+    pub fn new(interval: Duration, on_progress: impl FnMut(u64, Option<&str>) + 'static) -> Reporter {
+        Reporter { on_progress: Box::new(on_progress), interval, next: None, window: Stats::default() }
     }
 
     pub fn add(&mut self, began: Instant, ended: Instant, records: u64, bytes: u64) {
         self.window.add(began, ended, records, bytes, records);
     }
 
-    /// Advances the progress bar and prints a line if one is due. `verb` describes the records, such as "sent".
+    /// Reports the progress, with a line if one is due. `verb` describes the records, such as "sent".
     pub fn at(&mut self, now: Instant, done: u64, verb: &str) {
-        self.progress.at(done);
         let next = *self.next.get_or_insert(now + self.interval);
-        if now >= next {
-            self.next = Some(now + self.interval);
-            let window = std::mem::take(&mut self.window);
-            let seconds = self.interval.as_secs_f64();
-            if self.enabled {
-                self.progress.line(&format!(
-                    "{} records {verb}, {:.1} records/sec ({:.2} MB/sec), {:.1} ms avg latency, {:.1} ms max latency.",
-                    window.records,
-                    window.records as f64 / seconds,
-                    window.mb() / seconds,
-                    window.latencies.mean_ms(),
-                    window.latencies.max_ms()
-                ));
-            }
+        if now < next {
+            return (self.on_progress)(done, None);
         }
+        self.next = Some(now + self.interval);
+        let window = std::mem::take(&mut self.window);
+        let seconds = (self.interval + (now - next)).as_secs_f64();
+        let line = format!(
+            "{} records {verb}, {:.1} records/sec ({:.2} MB/sec), {:.1} ms avg latency, {:.1} ms max latency.",
+            window.records,
+            window.records as f64 / seconds,
+            window.mb() / seconds,
+            window.latencies.mean_ms(),
+            window.latencies.max_ms()
+        );
+        (self.on_progress)(done, Some(&line));
     }
 }
 
@@ -179,6 +217,14 @@ mod tests {
             regex_lite::Regex::new(r"latency, \d+ ms 50th, \d+ ms 95th, \d+ ms 99th, \d+ ms 99\.9th\.\n$").unwrap();
         assert!(shape.is_match(&line), "{line}");
         assert!(figures.producer_line(" steady state").starts_with("100 steady state records sent, "));
+    }
+
+    #[test]
+    fn consumer_rates_cover_the_interval_and_fetch_rates_exclude_the_rebalance() {
+        let (before, total) = (Consumed { records: 10, bytes: 1 << 20 }, Consumed { records: 50, bytes: 9 << 20 });
+        let columns = total.columns(before, Duration::from_secs(4), Duration::from_secs(3));
+        assert_eq!(columns, "9.0000, 2.0000, 50, 10.0000, 3000, 1000, 8.0000, 40.0000");
+        assert_eq!(consumer_time(CONSUMER_TIME_FORMAT, 951_782_400_000), "2000-02-29 00:00:00:000");
     }
 
     #[test]

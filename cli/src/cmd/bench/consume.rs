@@ -1,19 +1,20 @@
 //! `kq bench consume`: reads a topic from the beginning. The output has the format of Kafka's `ConsumerPerformance`.
 
-use super::flags::{ConnectionTarget, DialArgs, KafkaArgs, TOPIC, cpu_seconds, reset_deadline};
+use super::flags::{DialArgs, KafkaArgs, TOPIC, cpu_seconds};
 use super::interrupted;
 use crate::args::CommonArgs;
 use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::client::{FETCH_VERSION_MAX, Kafka, Stream};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Format, Ui, Verbosity};
+use crate::output::{Format, Ui};
 use crate::perf::engine::Engine;
 use crate::perf::reader::{AtEnd, ConsumeLoad, ConsumerConnection, PartitionCursor, Plan, Verify};
 use crate::perf::stats;
-use crate::perf::stats::{Reporter, Stats, summarize_errors};
+use crate::perf::stats::{CONSUMER_COLUMNS, CONSUMER_TIME_FORMAT, Consumed, Stats, consumer_time, summarize_errors};
+use crate::perf::targets::ConnectionTarget;
 use crate::signal::stop_flag;
-use crate::time::{format_time, now_ms};
+use crate::time::now_ms;
 use kq::api::fetch::Fetch;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -57,9 +58,6 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-const HEADER: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, \
-                      rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec\n";
-
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.text(stats::SCHEMA);
@@ -77,7 +75,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut streams: Vec<(Stream, String)> = Vec::new();
     let mut connection_states = Vec::new();
     for spot in &spots {
-        reset_deadline(&mut kafka);
+        kafka.reset_deadline();
         let link = kafka.open(spot.leader)?;
         plan.version = plan.version.min(link.connection().version_of::<Fetch>()?);
         let (stream, address) = link.into_stream();
@@ -94,9 +92,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut engine = Engine::new(streams)?;
     let total = args.num_records.unwrap_or(if args.repeat { 0 } else { there });
-    let spoken = ui.verbosity() > Verbosity::Quiet;
-    let reporter = Reporter::new(ui.progress("consuming", total), args.kafka.interval(), spoken);
-    let mut reading = ConsumeLoad::new(plan, connection_states, reporter);
+    let mut reading = ConsumeLoad::new(plan, connection_states, args.kafka.reporter(ui, "consuming", total));
     let (began_ms, cpu_before) = (now_ms(), cpu_seconds());
     let ran = engine.run(&mut reading, &stop);
     let cpu = cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
@@ -193,20 +189,10 @@ fn report(ui: &mut Ui, args: &Args, began_ms: i64, all: &Stats, document: Value)
         return ui.document(document);
     }
     if !args.hide_header {
-        ui.text(HEADER)?;
+        ui.text(&format!("start.time, end.time, {CONSUMER_COLUMNS}\n"))?;
     }
-    // Kafka's format, with a colon before the milliseconds. Kafka's tool prints local time, while this is UTC.
-    let stamp = |ms: i64| {
-        let text = format_time(ms).replace('T', " ");
-        format!("{}:{}", &text[..19], &text[20..23])
-    };
-    let ms = i64::try_from(all.elapsed().as_millis()).unwrap_or(i64::MAX);
-    let (mb_sec, records_sec) = (all.mb_per_sec(), all.records_per_sec());
-    ui.text(&format!(
-        "{}, {}, {:.4}, {mb_sec:.4}, {}, {records_sec:.4}, 0, {ms}, {mb_sec:.4}, {records_sec:.4}\n",
-        stamp(began_ms),
-        stamp(began_ms.saturating_add(ms)),
-        all.mb(),
-        all.records,
-    ))
+    let ended_ms = began_ms.saturating_add(i64::try_from(all.elapsed().as_millis()).unwrap_or(i64::MAX));
+    let [start, end] = [began_ms, ended_ms].map(|ms| consumer_time(CONSUMER_TIME_FORMAT, ms));
+    let consumed = Consumed { records: all.records, bytes: all.bytes };
+    ui.text(&format!("{start}, {end}, {}\n", consumed.columns(Consumed::default(), all.elapsed(), Duration::ZERO)))
 }

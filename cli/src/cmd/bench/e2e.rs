@@ -1,6 +1,6 @@
 //! `kq bench e2e`: measures end-to-end latency, one record at a time.
 
-use super::flags::{KafkaArgs, TopicArgs, disable_timer_slack};
+use super::flags::{KafkaArgs, TopicArgs};
 use super::{interrupted, response_deadline};
 use crate::args::CommonArgs;
 use crate::client::offsets::{LATEST, TopicPartition};
@@ -8,6 +8,7 @@ use crate::client::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Format, Ui};
+use crate::perf::engine::disable_timer_slack;
 use crate::perf::histogram::Histogram;
 use crate::perf::payload;
 use crate::signal::stop_flag;

@@ -1,16 +1,16 @@
-//! Flags shared by the benchmarks, and the assignment of connections to partition leaders.
+//! Flags shared by the benchmarks.
 
 use crate::args::{ConnectArgs, key_value};
 use crate::client::Kafka;
-use crate::client::offsets::{LATEST, TopicPartition};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{Ui, Verbosity};
+use crate::perf::stats::Reporter;
+use crate::perf::targets::{self, ConnectionTarget};
 use kq::error::ErrorCode;
-use kq::types::NodeId;
 use rustix::net::sockopt::set_tcp_congestion;
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The default topic.
 pub const TOPIC: &str = "kq-bench";
@@ -76,9 +76,15 @@ impl KafkaArgs {
         Ok(connect)
     }
 
-    /// The interval between progress reports.
-    pub fn interval(&self) -> Duration {
-        Duration::from_millis(self.reporting_interval)
+    /// Shows a progress bar up to `total` records, and a line for each reporting interval.
+    pub fn reporter(&self, ui: &Ui, label: &str, total: u64) -> Reporter {
+        let (progress, prints_lines) = (ui.progress(label, total), ui.verbosity() > Verbosity::Quiet);
+        Reporter::new(Duration::from_millis(self.reporting_interval), move |done, line| {
+            progress.at(done);
+            if let Some(line) = line.filter(|_| prints_lines) {
+                progress.line(line);
+            }
+        })
     }
 }
 
@@ -96,53 +102,13 @@ pub struct DialArgs {
     pub tcp_congestion: Option<String>,
 }
 
-/// The broker and partitions assigned to one connection.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConnectionTarget {
-    pub leader: NodeId,
-    /// Index of this connection among the connections to the same leader.
-    pub index: usize,
-    /// Number of connections to the same leader.
-    pub count: usize,
-    /// The partitions that this broker leads.
-    pub partitions: Vec<i32>,
-}
-
-/// Distributes connections evenly over the leaders of `partitions`. Every leader gets at least one.
-pub fn assign_connections(partitions: &[(i32, NodeId)], connections: usize) -> Vec<ConnectionTarget> {
-    let mut leaders: Vec<NodeId> = partitions.iter().map(|(_, leader)| *leader).collect();
-    leaders.sort_unstable();
-    leaders.dedup();
-    let connections = connections.max(leaders.len());
-    let spot = |index: usize| {
-        let turn = index % leaders.len().max(1);
-        let leader = *leaders.get(turn)?;
-        let led = partitions.iter().filter(|(_, by)| *by == leader).map(|(partition, _)| *partition);
-        let of = (connections - turn).div_ceil(leaders.len());
-        Some(ConnectionTarget { leader, index: index / leaders.len(), count: of, partitions: led.collect() })
-    };
-    (0..connections).filter_map(spot).collect()
-}
-
 impl DialArgs {
     /// Assigns the connections to the topic's leaders.
     ///
     /// # Errors
     /// Fails if a partition does not exist or has no leader.
     pub fn targets(&self, ui: &Ui, kafka: &Kafka, topic: &str) -> Result<Vec<ConnectionTarget>, Failure> {
-        let known = kafka.cluster.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
-        let mut partitions = Vec::new();
-        for partition in known.iter().filter(|known| self.partition.is_none_or(|wanted| wanted == known.index)) {
-            let what = || format!("topic {topic}, partition {}", partition.index);
-            let leader = kafka.cluster.leader(topic, partition.index);
-            partitions.push((partition.index, leader.map_err(|code| Failure::from_error_code(code, what(), None))?.id));
-        }
-        if partitions.is_empty() {
-            let what =
-                self.partition.map_or(format!("topic {topic}"), |index| format!("topic {topic}, partition {index}"));
-            return Err(Failure::from_error_code(ErrorCode::UnknownTopicOrPartition, what, None));
-        }
-        let spots = assign_connections(&partitions, usize::from(self.connections));
+        let spots = targets::for_topic(kafka, topic, self.partition, usize::from(self.connections))?;
         if spots.len() > usize::from(self.connections) {
             ui.note(format!("using {} connections, one for each broker that leads a partition", spots.len()));
         }
@@ -185,10 +151,7 @@ impl TopicArgs {
             "UNKNOWN_TOPIC_OR_PARTITION" => failure.hint("create it with --create-topic and --partitions N"),
             _ => failure,
         })?;
-        // A newly elected leader may not have applied the change yet. ListOffsets is retried until it has.
-        let known = kafka.cluster.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
-        let keys: Vec<TopicPartition> = known.iter().map(|partition| (topic.to_string(), partition.index)).collect();
-        kafka.list_offsets(&keys, LATEST).map(drop)
+        targets::await_leaders(kafka, topic)
     }
 }
 
@@ -196,31 +159,4 @@ impl TopicArgs {
 pub fn cpu_seconds() -> Option<f64> {
     let text = std::fs::read_to_string("/proc/self/schedstat").ok()?;
     text.split_whitespace().next()?.parse().ok().map(|ns: f64| ns / 1e9)
-}
-
-/// Disables the default timer slack of 50 µs, which would be included in the measured latencies.
-pub fn disable_timer_slack() {
-    let _ = std::fs::write("/proc/self/timerslack_ns", "1");
-}
-
-/// Resets the client's deadline, so that the timeout applies to each setup step separately.
-pub fn reset_deadline(kafka: &mut Kafka) {
-    let timeout = kafka.settings().timeout;
-    kafka.set_deadline(Instant::now() + timeout);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn connections_are_dealt_out_evenly() {
-        let partitions = [(0, 1), (1, 2), (2, 1), (3, 2)];
-        let dealt = assign_connections(&partitions, 3);
-        let short: Vec<_> = dealt.iter().map(|spot| (spot.leader, spot.index, spot.count)).collect();
-        assert_eq!(short, [(1, 0, 2), (2, 0, 1), (1, 1, 2)]);
-        assert_eq!((dealt[0].partitions.as_slice(), dealt[1].partitions.as_slice()), (&[0, 2][..], &[1, 3][..]));
-        assert_eq!(assign_connections(&partitions, 1).len(), 2);
-        assert!(assign_connections(&[], 4).is_empty());
-    }
 }

@@ -3,11 +3,13 @@
 //! Every record is counted as acknowledged, failed or unsent. At a fixed rate (open loop), latency is measured from the
 //! request's scheduled time, even if it was sent later.
 
+mod setup;
+
 use super::engine::Load;
 use super::frame::{FixedFields, Producer, Template, error_at};
 use super::outbox::Outbox;
 use super::payload::Values;
-use super::stats::{Errors, Reporter, Stats};
+use super::stats::{Errors, Reporter, Stats, summarize_errors};
 use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::api_versions::ApiVersions;
@@ -161,6 +163,30 @@ impl ProduceLoad {
         self.connections.iter().flat_map(|connection| &connection.pending).map(|sent| sent.records).sum()
     }
 
+    /// Whether no connection was lost.
+    pub fn is_connected(&self) -> bool {
+        self.connections.iter().all(|connection| connection.alive)
+    }
+
+    /// The outcome of the run.
+    ///
+    /// # Errors
+    /// Fails if any record failed.
+    pub fn result(&self) -> Result<(), Failure> {
+        let Some((code, words)) = summarize_errors(&self.errors) else { return Ok(()) };
+        let sent = self.all.records + self.failed + self.in_flight_records();
+        let mut failure = Failure::new(code, format!("{} of {sent} records failed: {words}", self.failed));
+        if self.unsent() > 0 {
+            failure.message.push_str(&format!("; {} were never sent", self.unsent()));
+        }
+        if let Some(first) = &self.first_failure {
+            failure.causes.push(first.message.clone());
+            failure.causes.extend(first.causes.iter().cloned());
+            failure.hint = first.hint.clone();
+        }
+        Err(failure)
+    }
+
     fn due_at(&self, started: Instant) -> Option<Instant> {
         let rate = self.plan.rate?;
         Some(started + Duration::from_secs_f64((self.sent as f64 / rate).min(1e9)))
@@ -264,9 +290,11 @@ impl Load for ProduceLoad {
             return self.put_barrier(now, connection, out);
         }
         let since = self.started.and_then(|started| self.due_at(started)).unwrap_or(now);
-        let count = self.plan.records_per_batch.min(self.plan.records - self.sent);
+        // A batch ends with the warm-up, so that the steady state has exactly the remaining records.
+        let end = if self.sent < self.plan.warmup_records { self.plan.warmup_records } else { self.plan.records };
+        let count = self.plan.records_per_batch.min(end - self.sent);
         let mut last;
-        let template = if count == self.plan.records_per_batch {
+        let template = if count == self.plan.records_per_batch && !self.full.is_empty() {
             let at = self.turn % self.full.len();
             self.turn += 1;
             &mut self.full[at]

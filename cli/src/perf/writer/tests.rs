@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::client::PRODUCE_VERSION_MAX;
-use crate::output::Progress;
 use kq::api::produce::{PartitionProduceResponse, ProduceRequest, TopicProduceResponse};
 use kq::record::check;
 use kq::wire::header::encode_response;
@@ -28,7 +27,7 @@ fn plan(records: u64, records_per_batch: u64) -> Plan {
 }
 
 fn writing(plan: Plan, connections: Vec<ProducerConnection>) -> ProduceLoad {
-    let reporter = Reporter::new(Progress::new("", 0, false), Duration::from_secs(3_600), false);
+    let reporter = Reporter::new(Duration::from_secs(3_600), |_, _| {});
     ProduceLoad::new(plan, Values::of_size(10, 4), connections, reporter)
 }
 
