@@ -15,7 +15,7 @@ mod console_consumer;
 pub mod console_producer;
 pub mod dist;
 mod doctor;
-mod dump_log;
+pub mod dump_log;
 mod feature;
 mod group;
 mod install;

@@ -1,15 +1,20 @@
-//! The parts that the console producer and consumer scripts share: client settings, signals and retries.
+//! The parts that the producer and consumer scripts share: client settings, topic lookup, signals and retries.
 
+use super::admin;
 use super::options::ClusterOptions;
-use crate::client::Settings;
+use crate::args::ConnectArgs;
 use crate::client::console::properties::name_and_value;
 use crate::client::console::transient::is_transient;
 use crate::client::profile::Profiles;
+use crate::client::{Kafka, Settings};
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::signal::{graceful_stop_flag_on, stop_flag};
 use clap::Args;
+use kq::config::java_regex::Regex;
+use kq::error::ErrorCode;
 use signal_hook::consts::SIGTERM;
+use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::sync::Arc;
@@ -48,22 +53,65 @@ impl ClientOptions {
     pub fn settings(&self, ui: &Ui, old_config: Option<&Path>, overrides: &[String]) -> Result<Settings, Failure> {
         let mut connect = self.cluster.connect_args()?;
         connect.command_config = connect.command_config.or_else(|| old_config.map(Path::to_path_buf));
-        let properties: Vec<(&str, &str)> =
-            self.command_property.iter().chain(overrides).map(String::as_str).map(name_and_value).collect();
-        let settings = Settings::resolve_with(&connect.sources(), &properties, None, &Profiles::default())?;
-        for warning in &settings.warnings {
-            if !SCRIPT_SETTINGS.into_iter().any(|name| warning.contains(name)) {
-                ui.warn(warning);
-            }
-        }
-        refuse_setting(&settings, "interceptor.classes", "kq cannot load Java classes", str::is_empty)?;
-        // Kafka's clients wait for a broker that is down, but not for a hostname that does not resolve.
-        if !settings.seeds.iter().any(|(host, port)| (host.as_str(), *port).to_socket_addrs().is_ok()) {
-            let servers = connect.bootstrap_server.unwrap_or_default();
-            return Err(Failure::usage(format!("--bootstrap-server {servers}: cannot resolve any of the hostnames")));
-        }
-        Ok(settings)
+        client_settings(ui, &connect, &[self.command_property.as_slice(), overrides].concat())
     }
+}
+
+/// Resolves the client settings. `properties` are `NAME=VALUE` pairs that override the file.
+///
+/// # Errors
+/// A setting is invalid, or no bootstrap server has an address.
+pub fn client_settings(ui: &Ui, connect: &ConnectArgs, properties: &[String]) -> Result<Settings, Failure> {
+    let properties: Vec<(&str, &str)> = properties.iter().map(String::as_str).map(name_and_value).collect();
+    let settings = Settings::resolve_with(&connect.sources(), &properties, None, &Profiles::default())?;
+    for warning in &settings.warnings {
+        if !SCRIPT_SETTINGS.into_iter().any(|name| warning.contains(name)) {
+            ui.warn(warning);
+        }
+    }
+    refuse_setting(&settings, "interceptor.classes", "kq cannot load Java classes", str::is_empty)?;
+    let Some(servers) = settings.get("bootstrap.servers") else {
+        return Err(Failure::usage("--bootstrap-server must be specified"));
+    };
+    // Kafka's clients wait for a broker that is down, but not for a hostname that does not resolve.
+    if !settings.seeds.iter().any(|(host, port)| (host.as_str(), *port).to_socket_addrs().is_ok()) {
+        return Err(Failure::usage(format!("--bootstrap-server {servers}: cannot resolve any of the hostnames")));
+    }
+    Ok(settings)
+}
+
+/// The number of partitions of `topic`, which the broker may create, or else of each topic that `include` matches.
+///
+/// # Errors
+/// A transient failure if a broker or the topic is missing.
+pub fn partition_counts(
+    kafka: &mut Kafka,
+    topic: Option<&str>,
+    include: Option<&Regex>,
+) -> Result<BTreeMap<String, usize>, Failure> {
+    let is_disabled = |name: &str| kafka.settings().get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"));
+    let (creates, reads_internal) = (!is_disabled("allow.auto.create.topics"), is_disabled("exclude.internal.topics"));
+    if let Some(name) = topic {
+        if creates {
+            kafka.refresh_creating(&[name])?;
+        } else {
+            kafka.refresh(&[name])?;
+        }
+        return Ok(BTreeMap::from([(name.to_string(), kafka.topic(name)?.partitions.len())]));
+    }
+    kafka.refresh_all()?;
+    let counts: BTreeMap<String, usize> = kafka
+        .cluster
+        .topics
+        .values()
+        .filter(|topic| topic.error.is_none() && (reads_internal || !topic.internal))
+        .filter(|topic| include.is_some_and(|pattern| pattern.is_match(&topic.name)))
+        .map(|topic| (topic.name.clone(), topic.partitions.len()))
+        .collect();
+    if counts.is_empty() {
+        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), "no topic matches --include"));
+    }
+    Ok(counts)
 }
 
 /// Refuses a setting that would change the result and that kq does not implement.
@@ -115,6 +163,14 @@ impl Signals {
         } else {
             otherwise
         }
+    }
+}
+
+/// Like [`admin::run`], for work that stops at a signal.
+pub fn run_until_signal(work: impl FnOnce(&mut Ui, &Signals) -> Result<(), Failure>) -> u8 {
+    match Signals::install() {
+        Ok(signals) => signals.exit_code(admin::run(&[], |ui| work(ui, &signals))),
+        Err(failure) => admin::run(&[], |_| Err(failure)),
     }
 }
 

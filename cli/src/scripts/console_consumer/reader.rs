@@ -9,7 +9,7 @@ use crate::client::consumer::offset_resolver::OffsetResolver;
 use crate::client::consumer::range::{Point, Range};
 use crate::failure::Failure;
 use crate::output::Ui;
-use kq::error::ErrorCode;
+use crate::scripts::console_shared::partition_counts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -34,7 +34,7 @@ impl Reader {
         stop: &Arc<AtomicBool>,
     ) -> Result<Reader, Failure> {
         kafka.reset_deadline();
-        let topics = partition_counts(kafka, options)?;
+        let topics = partition_counts(kafka, options.topic.as_deref(), options.include.as_ref())?;
         if let (Some(topic), Some(index)) = (&options.topic, options.partition) {
             if let Err(code) = kafka.cluster.leader(topic, index) {
                 return Err(Failure::from_error_code(code, format!("{topic}-{index}"), None));
@@ -81,7 +81,7 @@ impl Reader {
             Reader::Group(member, topics) => {
                 // The subscription stays the same while the lookup fails.
                 let mut lookup = |kafka: &mut Kafka| -> Result<BTreeMap<String, usize>, Failure> {
-                    if let Ok(current) = partition_counts(kafka, options) {
+                    if let Ok(current) = partition_counts(kafka, options.topic.as_deref(), options.include.as_ref()) {
                         *topics = current;
                     }
                     Ok(topics.clone())
@@ -102,6 +102,7 @@ impl Reader {
         }
     }
 }
+<<<<<<< ours
 
 /// The number of partitions of each topic to read. The broker may create the topic that `--topic` names.
 fn partition_counts(kafka: &mut Kafka, options: &Options) -> Result<BTreeMap<String, usize>, Failure> {
@@ -131,3 +132,5 @@ fn partition_counts(kafka: &mut Kafka, options: &Options) -> Result<BTreeMap<Str
     }
     Ok(counts)
 }
+=======
+>>>>>>> theirs

@@ -1,0 +1,39 @@
+//! `kafka-dump-log.sh`: `kq dump-log`, which has the same flags and output, with the exit codes of Kafka's tool.
+
+use super::{admin, options};
+use crate::cmd::Ctx;
+use crate::cmd::dump_log::{self, DumpArgs};
+use crate::failure::Failure;
+use crate::output::Ui;
+use clap::{Arg, Parser};
+use std::ffi::OsString;
+
+/// Print the contents of log segments, indexes and snapshots
+#[derive(Parser, Debug)]
+#[command(name = "kafka-dump-log.sh", after_help = None::<&str>, mut_args(hide_output_flags))]
+struct Options {
+    #[command(flatten)]
+    dump: DumpArgs,
+    #[arg(hide = true)]
+    stray: Vec<String>,
+}
+
+/// The verbosity and colour flags of `kq` have no effect on a script.
+fn hide_output_flags(arg: Arg) -> Arg {
+    if arg.get_help_heading() == Some("Output") { arg.hide(true) } else { arg }
+}
+
+pub fn main(words: &[OsString]) -> u8 {
+    match options::parse::<Options>(words) {
+        Ok(options) => admin::run(&options.stray, |ui| run(ui, &options.dump)),
+        Err(code) => code,
+    }
+}
+
+fn run(ui: &mut Ui, args: &DumpArgs) -> Result<(), Failure> {
+    match dump_log::run(ui, &Ctx::default(), args) {
+        // Kafka's tool lists inconsistencies on stderr, and succeeds.
+        Err(failure) if failure.code == "MISMATCH" => Ok(()),
+        result => result,
+    }
+}
