@@ -3,9 +3,7 @@
 use super::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
-use kq::api::describe_log_dirs::{
-    DescribeLogDirs, DescribeLogDirsRequest, DescribeLogDirsResult, DescribeLogDirsTopic,
-};
+use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest, DescribeLogDirsResult};
 use kq::client::Broker;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
@@ -80,13 +78,22 @@ fn fenced(kafka: &mut Kafka) -> Result<Vec<Broker>, Failure> {
 pub struct LogDir {
     pub broker: i32,
     pub path: String,
-    pub state: String,
+    pub error: ErrorCode,
     pub replicas: usize,
     pub bytes: i64,
     pub total_bytes: Option<i64>,
     pub usable_bytes: Option<i64>,
-    /// Topic, partition and size in bytes of each replica.
-    pub parts: Vec<(String, i32, i64)>,
+    pub parts: Vec<ReplicaLog>,
+}
+
+/// The log of a replica in one directory.
+pub struct ReplicaLog {
+    pub topic: String,
+    pub partition: i32,
+    pub bytes: i64,
+    pub offset_lag: i64,
+    /// This is the copy that a move between directories is writing.
+    pub is_future: bool,
 }
 
 /// Describes a broker's log directories.
@@ -101,17 +108,22 @@ pub fn log_dirs(kafka: &mut Kafka, id: i32) -> Result<Vec<LogDir>, Failure> {
         return Err(Failure::from_error_code(error, format!("broker {id}"), None));
     }
     let dir = |dir: &DescribeLogDirsResult<'_>| {
-        let part = |topic: &DescribeLogDirsTopic<'_>| -> Vec<(String, i32, i64)> {
-            topic.partitions.iter().map(|p| (topic.name.to_string(), p.partition_index, p.partition_size)).collect()
-        };
-        let parts: Vec<_> = dir.topics.iter().flat_map(part).collect();
-        let code = ErrorCode::from_code(dir.error_code);
+        let mut parts: Vec<ReplicaLog> = Vec::new();
+        for topic in &dir.topics {
+            parts.extend(topic.partitions.iter().map(|log| ReplicaLog {
+                topic: topic.name.to_string(),
+                partition: log.partition_index,
+                bytes: log.partition_size,
+                offset_lag: log.offset_lag,
+                is_future: log.is_future_key,
+            }));
+        }
         LogDir {
             broker: id,
             path: dir.log_dir.to_string(),
-            state: if code.is_none() { "online".into() } else { code.name().into() },
+            error: ErrorCode::from_code(dir.error_code),
             replicas: parts.len(),
-            bytes: parts.iter().map(|part| part.2).sum(),
+            bytes: parts.iter().map(|part| part.bytes).sum(),
             total_bytes: Some(dir.total_bytes).filter(|&bytes| bytes >= 0),
             usable_bytes: Some(dir.usable_bytes).filter(|&bytes| bytes >= 0),
             parts,

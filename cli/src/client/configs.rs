@@ -254,6 +254,7 @@ impl Kafka {
         let answer = self.call::<DescribeCluster>(To::Any, &request)?;
         let response = answer.read()?;
         check(response.error_code, "cannot list the controllers", response.error_message.as_deref())?;
+        self.cluster.id = Some(response.cluster_id.to_string());
         self.cluster.controller = Some(response.controller_id).filter(|id| *id >= 0);
         self.cluster.brokers.clear();
         for node in &response.brokers {

@@ -2,6 +2,7 @@
 
 pub mod acls;
 pub mod activity;
+pub mod api_keys;
 pub mod brokers;
 pub mod configs;
 pub mod console;
@@ -12,7 +13,9 @@ pub mod eligible;
 pub mod features;
 pub mod groups;
 pub mod health;
+pub mod json_files;
 mod link;
+pub mod log_dir_moves;
 pub mod moves;
 pub mod offsets;
 pub mod placement;

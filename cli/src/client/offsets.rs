@@ -22,7 +22,7 @@ pub type TopicPartition = (String, i32);
 pub type OffsetAndTimestamp = (i64, i64);
 
 /// Per-partition results from one leader.
-type PartitionResults = Vec<(TopicPartition, Result<OffsetAndTimestamp, ErrorCode>)>;
+pub(super) type PartitionResults<T> = Vec<(TopicPartition, Result<T, ErrorCode>)>;
 
 impl Kafka {
     /// Returns a partition from the cached metadata.
@@ -41,6 +41,15 @@ impl Kafka {
         partitions: &[TopicPartition],
         timestamp: i64,
     ) -> Result<BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>, Failure> {
+        self.call_leaders(partitions, |kafka, leader, asked| kafka.offsets_at(leader, asked, timestamp))
+    }
+
+    /// Makes an idempotent `call` to each leader for its partitions, and retries those whose leader has changed.
+    pub(super) fn call_leaders<T>(
+        &mut self,
+        partitions: &[TopicPartition],
+        call: impl Fn(&mut Kafka, NodeId, &[TopicPartition]) -> Result<PartitionResults<T>, Failure>,
+    ) -> Result<BTreeMap<TopicPartition, Result<T, ErrorCode>>, Failure> {
         let mut found = BTreeMap::new();
         let mut open: Vec<TopicPartition> = partitions.to_vec();
         let mut retry = self.retry();
@@ -54,7 +63,7 @@ impl Kafka {
                 }
             }
             for (leader, asked) in by_leader {
-                match self.offsets_at(leader, &asked, timestamp) {
+                match call(self, leader, &asked) {
                     Ok(answers) => found.extend(answers),
                     // The leader may be down. Retry, because a new one may be elected soon.
                     Err(failure) if matches!(failure.code.as_str(), UNREACHABLE | DISCONNECTED) => {
@@ -64,8 +73,8 @@ impl Kafka {
                     Err(failure) => return Err(failure),
                 }
             }
-            let elsewhere = |result: &Result<OffsetAndTimestamp, ErrorCode>| {
-                result.is_err_and(|code| matches!(verdict(code), Verdict::Elsewhere | Verdict::Again))
+            let elsewhere = |result: &Result<T, ErrorCode>| {
+                result.as_ref().is_err_and(|code| matches!(verdict(*code), Verdict::Elsewhere | Verdict::Again))
             };
             open.extend(found.iter().filter(|(_, result)| elsewhere(result)).map(|(partition, _)| partition.clone()));
             if open.is_empty() {
@@ -85,7 +94,7 @@ impl Kafka {
         leader: NodeId,
         asked: &[TopicPartition],
         timestamp: i64,
-    ) -> Result<PartitionResults, Failure> {
+    ) -> Result<PartitionResults<OffsetAndTimestamp>, Failure> {
         let mut topics: Vec<ListOffsetsTopic<'_>> = Vec::new();
         for (topic, partition_index) in asked {
             if topics.last().is_none_or(|last| last.name != topic.as_str()) {

@@ -62,6 +62,10 @@ pub struct Member {
     pub listener: Option<(String, String, u16)>,
     /// Id of the metadata log directory. Zero if the broker does not report it.
     pub directory: Uuid,
+    /// When the member last fetched, by the leader's clock.
+    pub last_fetch_ms: Option<i64>,
+    /// When the member last had the leader's whole log, by the leader's clock.
+    pub last_caught_up_ms: Option<i64>,
     /// Time since the leader last heard from the member, if it has since its election.
     pub silent_ms: Option<i64>,
     /// Whether the member is in contact with the leader. `None` if the broker reports no times (before KIP-836).
@@ -215,6 +219,8 @@ fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>, 
                 lag: leader_end.zip(end).filter(|_| is_up != Some(false)).map(|(leader, end)| (leader - end).max(0)),
                 listener,
                 directory: state.replica_directory_id,
+                last_fetch_ms: known(state.last_fetch_timestamp),
+                last_caught_up_ms: known(state.last_caught_up_timestamp),
                 silent_ms,
                 is_up,
             }

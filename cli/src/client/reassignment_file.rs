@@ -1,20 +1,35 @@
 //! Reassignment plans in the JSON format of `kafka-reassign-partitions`:
 //! `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2],"log_dirs":["any","any"]}]}`.
 
+use crate::client::json_files::{self, VERSION, check_version};
+use crate::client::log_dir_moves::ReplicaDirs;
+use crate::client::offsets::TopicPartition;
 use crate::client::placement::Assignments;
 use crate::failure::{Failure, json_error};
 use kq::config::excerpt;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
+const EXAMPLE: &str = r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2]}]}"#;
+/// The log directory of a replica for which the broker chooses one.
+const ANY_DIR: &str = "any";
+
+/// The contents of a plan file.
+#[derive(Debug, Default)]
+pub struct Plan {
+    pub replicas: Assignments,
+    /// The replicas for which the plan names a log directory.
+    pub log_dirs: ReplicaDirs,
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Plan {
-    #[serde(default = "one")]
-    version: i32,
+struct Document {
+    version: Option<i32>,
     partitions: Vec<Part>,
 }
 
@@ -28,31 +43,38 @@ struct Part {
     log_dirs: Vec<String>,
 }
 
-fn one() -> i32 {
-    1
+/// Reads a plan file that names no log directories.
+///
+/// # Errors
+/// If the file is unreadable or invalid.
+pub fn read(path: &Path) -> Result<Assignments, Failure> {
+    json_files::read(path, EXAMPLE, parse)
 }
 
 /// Reads a plan file.
 ///
 /// # Errors
 /// If the file is unreadable or invalid.
-pub fn read(path: &Path) -> Result<Assignments, Failure> {
-    let name = path.display();
-    let text = crate::client::read_plan(path)
-        .map_err(|error| Failure::new("FILE", format!("cannot read {name}")).because(error))?;
-    parse(&text).map_err(|why| {
-        Failure::new("FILE", format!("{name}: {why}"))
-            .hint(r#"expected format: {"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2]}]}"#)
-    })
+pub fn read_with_log_dirs(path: &Path) -> Result<Plan, Failure> {
+    json_files::read(path, EXAMPLE, parse_with_log_dirs)
 }
 
 fn parse(text: &str) -> Result<Assignments, String> {
-    let plan: Plan = serde_json::from_str(text).map_err(|error| format!("invalid plan: {}", json_error(&error)))?;
-    if plan.version != 1 {
-        return Err(format!("unsupported version {}, expected 1", plan.version));
+    let plan = parse_with_log_dirs(text)?;
+    match plan.log_dirs.keys().next() {
+        Some((_, (topic, index))) => {
+            Err(format!("{}-{index}: log_dirs other than \"any\" are not supported", excerpt(topic)))
+        }
+        None => Ok(plan.replicas),
     }
-    let mut wanted = Assignments::new();
-    for part in plan.partitions {
+}
+
+fn parse_with_log_dirs(text: &str) -> Result<Plan, String> {
+    let document: Document =
+        serde_json::from_str(text).map_err(|error| format!("invalid plan: {}", json_error(&error)))?;
+    check_version(document.version)?;
+    let mut plan = Plan::default();
+    for part in document.partitions {
         let place = (part.topic, part.partition);
         let what = format!("{}-{}", excerpt(&place.0), place.1);
         if part.replicas.is_empty() {
@@ -61,14 +83,26 @@ fn parse(text: &str) -> Result<Assignments, String> {
         if part.replicas.iter().collect::<BTreeSet<_>>().len() < part.replicas.len() {
             return Err(format!("{what} lists a broker twice"));
         }
-        if part.log_dirs.iter().any(|dir| dir != "any") {
-            return Err(format!("{what}: log_dirs other than \"any\" are not supported"));
+        if part.log_dirs.len() != part.replicas.len() && part.log_dirs.iter().any(|dir| dir != ANY_DIR) {
+            return Err(format!("{what} needs one entry in log_dirs for each replica"));
         }
-        if wanted.insert(place, part.replicas).is_some() {
+        let named = part.replicas.iter().zip(part.log_dirs).filter(|(_, dir)| dir != ANY_DIR);
+        plan.log_dirs.extend(named.map(|(broker, dir)| ((*broker, place.clone()), dir)));
+        if plan.replicas.insert(place, part.replicas).is_some() {
             return Err(format!("{what} is listed twice"));
         }
     }
-    if wanted.is_empty() { Err("the plan has no partitions".into()) } else { Ok(wanted) }
+    if plan.replicas.is_empty() { Err("the plan has no partitions".into()) } else { Ok(plan) }
+}
+
+/// Formats a plan as Kafka's tool prints it, with a log directory for each replica.
+pub fn format(replicas: &Assignments, log_dirs: &ReplicaDirs) -> String {
+    let part = |(partition, brokers): (&TopicPartition, &Vec<i32>)| {
+        let dir = |broker: &i32| log_dirs.get(&(*broker, partition.clone())).map_or(ANY_DIR, String::as_str).to_owned();
+        let log_dirs = brokers.iter().map(dir).collect();
+        Part { topic: partition.0.clone(), partition: partition.1, replicas: brokers.clone(), log_dirs }
+    };
+    json!(Document { version: Some(VERSION), partitions: replicas.iter().map(part).collect() }).to_string()
 }
 
 /// Writes the current assignment to a new file, for use as a rollback plan.
@@ -82,7 +116,7 @@ pub fn write(path: &Path, now: &Assignments) -> Result<(), Failure> {
         replicas: replicas.clone(),
         log_dirs: Vec::new(),
     };
-    let plan = Plan { version: 1, partitions: now.iter().map(part).collect() };
+    let plan = Document { version: Some(VERSION), partitions: now.iter().map(part).collect() };
     let failed =
         |error: &dyn std::fmt::Display| Failure::new("FILE", format!("cannot write {}", path.display())).because(error);
     let text = serde_json::to_string(&plan).map_err(|error| failed(&error))?;
@@ -108,6 +142,17 @@ mod tests {
         let text = r#"{"version":1,"partitions":[{"topic":"t","partition":1,"replicas":[2,3],"log_dirs":["any","any"]},{"topic":"t","partition":0,"replicas":[1]}]}"#;
         let wanted: Vec<((String, i32), Vec<i32>)> = parse(text).unwrap().into_iter().collect();
         assert_eq!(wanted, [(("t".into(), 0), vec![1]), (("t".into(), 1), vec![2, 3])]);
+    }
+
+    #[test]
+    fn log_directories_are_read_and_formatted() {
+        let text =
+            r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[2,3],"log_dirs":["any","/d"]}]}"#;
+        let plan = parse_with_log_dirs(text).unwrap();
+        assert_eq!(plan.log_dirs, ReplicaDirs::from([((3, ("t".into(), 0)), "/d".into())]));
+        assert_eq!(format(&plan.replicas, &plan.log_dirs), text);
+        let error = parse_with_log_dirs(&text.replace(r#""any","#, "")).unwrap_err();
+        assert_eq!(error, "t-0 needs one entry in log_dirs for each replica");
     }
 
     #[test]

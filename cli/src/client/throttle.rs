@@ -23,8 +23,8 @@ use kq::client::Retry;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 
-const LEADER_RATE: &str = "leader.replication.throttled.rate";
-const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+const REPLICATION_RATES: &[&str] = &["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 
@@ -125,12 +125,18 @@ impl RateChange {
     }
 
     /// Returns whether anything had to be changed, and the brokers that have kept a rate.
-    fn apply(&self, kafka: &mut Kafka, brokers: &[i32], drain: &[i32]) -> Result<(bool, Vec<i32>), Failure> {
+    fn apply(
+        &self,
+        kafka: &mut Kafka,
+        names: &[&'static str],
+        brokers: &[i32],
+        drain: &[i32],
+    ) -> Result<(bool, Vec<i32>), Failure> {
         let wanted = self.wanted.map_or(Rate::Unset, Rate::Marked);
         let change = if self.wanted.is_some() { Change::Set } else { Change::Unset };
         let value = self.wanted.map(|rate| rate.to_string());
         let (mut changed, mut kept) = (false, Vec::new());
-        for_each_broker(kafka, brokers, drain, |kafka, id, rates| {
+        for_each_broker(kafka, names, brokers, drain, |kafka, id, rates| {
             if rates.iter().any(|(_, current)| self.keeps(id, *current)) {
                 kept.push(id);
             }
@@ -168,7 +174,7 @@ pub fn inspect(kafka: &mut Kafka, rate: Option<u64>, drain: &[i32]) -> Result<In
     let change = RateChange::of_rebalance(kafka, rate)?;
     let mut found = Inspection { kept: Vec::new(), leftover: false };
     let brokers = live_brokers(kafka);
-    for_each_broker(kafka, &brokers, drain, |_, id, rates| {
+    for_each_broker(kafka, REPLICATION_RATES, &brokers, drain, |_, id, rates| {
         if rates.iter().any(|(_, rate)| change.keeps(id, *rate)) {
             found.kept.push(id);
         }
@@ -190,7 +196,7 @@ pub fn inspect(kafka: &mut Kafka, rate: Option<u64>, drain: &[i32]) -> Result<In
 pub fn set_rebalance_rate(kafka: &mut Kafka, rate: Option<u64>, drain: &[i32]) -> Result<(), Failure> {
     kafka.refresh::<&str>(&[])?;
     let brokers = live_brokers(kafka);
-    RateChange::of_rebalance(kafka, rate)?.apply(kafka, &brokers, drain).map(drop)
+    RateChange::of_rebalance(kafka, rate)?.apply(kafka, REPLICATION_RATES, &brokers, drain).map(drop)
 }
 
 /// Throttles the reassignments from `before` to `after` to `rate` bytes per second on each of their live brokers.
@@ -214,7 +220,18 @@ pub fn set_for_move(
     let mut brokers = live_brokers(kafka);
     brokers.retain(|id| involved.contains(id));
     let change = RateChange { wanted: Some(Owner::Move.mark(rate)), busy, is_rebalance: false };
-    Ok(change.apply(kafka, &brokers, &[])?.1)
+    Ok(change.apply(kafka, REPLICATION_RATES, &brokers, &[])?.1)
+}
+
+/// Sets the rate of moves between the log directories of each of these brokers, or removes it for `None`. Returns the
+/// brokers that keep a user's rate.
+///
+/// # Errors
+/// If a request fails.
+pub fn set_log_dir_rate(kafka: &mut Kafka, rate: Option<u64>, brokers: &[i32]) -> Result<Vec<i32>, Failure> {
+    let wanted = rate.map(|rate| Owner::Move.mark(rate));
+    let change = RateChange { wanted, busy: BTreeSet::new(), is_rebalance: false };
+    Ok(change.apply(kafka, &[LOG_DIR_RATE], brokers, &[])?.1)
 }
 
 /// Replaces the throttled replicas of these topics with `added`, and keeps those of partitions in `moves`. Skips
@@ -256,7 +273,7 @@ pub fn remove_unused(kafka: &mut Kafka, topics: &[String], drain: &[i32]) -> Res
     let had_lists = set_lists(kafka, &topics, &Lists::new(), &moves);
     let change = RateChange { wanted: None, busy: busy_brokers(kafka, &moves)?, is_rebalance: false };
     let brokers = live_brokers(kafka);
-    let (had_rates, _) = change.apply(kafka, &brokers, drain)?;
+    let (had_rates, _) = change.apply(kafka, REPLICATION_RATES, &brokers, drain)?;
     Ok(had_lists? || had_rates)
 }
 
@@ -295,20 +312,21 @@ fn busy_brokers(kafka: &mut Kafka, moves: &Reassignments) -> Result<BTreeSet<i32
     Ok(busy)
 }
 
-/// Calls `visit` with the two rates of each broker, and returns the first failure. A drained broker may fail, because
+/// Calls `visit` with the named rates of each broker, and returns the first failure. A drained broker may fail, because
 /// it may be dead.
 fn for_each_broker(
     kafka: &mut Kafka,
+    names: &[&'static str],
     brokers: &[i32],
     drain: &[i32],
-    mut visit: impl FnMut(&mut Kafka, i32, [(&'static str, Rate); 2]) -> Result<(), Failure>,
+    mut visit: impl FnMut(&mut Kafka, i32, Vec<(&'static str, Rate)>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut outcome = Ok(());
     for &id in brokers {
         kafka.reset_deadline();
         let described = kafka.describe_configs(&[Entity::Broker(id)], Documented::No);
         let result = described.and_then(|mut all| all.remove(0)).and_then(|settings| {
-            visit(kafka, id, [LEADER_RATE, FOLLOWER_RATE].map(|name| (name, Rate::of(&settings, name))))
+            visit(kafka, id, names.iter().map(|&name| (name, Rate::of(&settings, name))).collect())
         });
         if !drain.contains(&id) {
             outcome = outcome.and(result);

@@ -119,7 +119,7 @@ impl Counters {
             topics.insert(topic.name.to_string(), TopicCounters { end_offsets, sizes: BTreeMap::new() });
         }
         let dirs = brokers::log_dirs(kafka, id).unwrap_or_default();
-        for (topic, index, size) in dirs.iter().flat_map(|dir| &dir.parts) {
+        for brokers::ReplicaLog { topic, partition: index, bytes: size, .. } in dirs.iter().flat_map(|dir| &dir.parts) {
             let total = topic_sizes.entry(topic.clone()).or_default();
             *total = total.saturating_add(*size);
             if let Some(counters) = topics.get_mut(topic)

@@ -17,10 +17,10 @@ const OBSERVER_WAIT: Duration = Duration::from_secs(3);
 
 /// A controller that observes the quorum and can become a voter.
 pub struct Candidate {
-    id: i32,
-    directory: Uuid,
+    pub id: i32,
+    pub directory: Uuid,
     /// Name, host and port of the controller listener.
-    listener: (String, String, u16),
+    pub listener: (String, String, u16),
 }
 
 /// Finds a controller among the observers. Returns `None` if it is a voter already.

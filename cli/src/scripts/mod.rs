@@ -4,15 +4,25 @@
 mod acls;
 mod add_scram;
 mod admin;
+mod broker_api_versions;
 mod configs;
 mod console_consumer;
 mod console_producer;
 mod console_shared;
 mod consumer_groups;
+mod consumer_perf_test;
+mod delete_records;
+mod dump_log;
 mod get_offsets;
 mod installation;
 mod java_library;
+mod leader_election;
+mod log_dirs;
+mod metadata_quorum;
 mod options;
+mod partition_lists;
+mod producer_perf_test;
+mod reassign_partitions;
 mod server_start;
 mod server_stop;
 mod storage;
@@ -27,13 +37,22 @@ use std::process::ExitCode;
 /// Runs a script and returns its exit code. The first word is the path that the script was started under.
 type Main = fn(&[OsString]) -> u8;
 
-const SCRIPTS: [(&str, Main); 11] = [
+const SCRIPTS: [(&str, Main); 20] = [
     ("kafka-acls.sh", acls::main),
+    ("kafka-broker-api-versions.sh", broker_api_versions::main),
     ("kafka-configs.sh", configs::main),
     ("kafka-console-consumer.sh", console_consumer::main),
     ("kafka-console-producer.sh", console_producer::main),
     ("kafka-consumer-groups.sh", consumer_groups::main),
+    ("kafka-consumer-perf-test.sh", consumer_perf_test::main),
+    ("kafka-delete-records.sh", delete_records::main),
+    ("kafka-dump-log.sh", dump_log::main),
     ("kafka-get-offsets.sh", get_offsets::main),
+    ("kafka-leader-election.sh", leader_election::main),
+    ("kafka-log-dirs.sh", log_dirs::main),
+    ("kafka-metadata-quorum.sh", metadata_quorum::main),
+    ("kafka-producer-perf-test.sh", producer_perf_test::main),
+    ("kafka-reassign-partitions.sh", reassign_partitions::main),
     ("kafka-server-start.sh", server_start::main),
     ("kafka-server-stop.sh", server_stop::main),
     ("kafka-storage.sh", storage::main),

@@ -7,7 +7,8 @@ use crate::client::{Kafka, Settings};
 use crate::failure::Failure;
 use crate::output::{printable, printable_lines};
 use clap::error::{ContextKind, ErrorKind};
-use clap::{Args, Parser};
+use clap::{Arg, Args, Parser};
+use kq::config::excerpt;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -69,6 +70,20 @@ fn with_double_dashes(command: &clap::Command, words: &[OsString]) -> Vec<OsStri
     words.iter().map(rewrite).collect()
 }
 
+/// Removes the old name of `--bootstrap-server`, for the scripts in which `--broker-list` holds broker ids.
+pub fn without_broker_list(bootstrap_server: Arg) -> Arg {
+    bootstrap_server.alias(None::<&'static str>)
+}
+
+/// Parses the broker ids of `--broker-list`.
+///
+/// # Errors
+/// An item is not a number.
+pub fn broker_ids(list: &str) -> Result<Vec<i32>, Failure> {
+    let ids: Result<Vec<i32>, _> = list.split(',').map(str::trim).filter(|id| !id.is_empty()).map(str::parse).collect();
+    ids.map_err(|_| Failure::usage(format!("--broker-list {}: expected broker ids, such as 1,2", excerpt(list))))
+}
+
 /// Selects the cluster, in the current form or in one that older releases of Kafka had.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ClusterOptions {
@@ -128,11 +143,14 @@ impl ControllerOptions {
     /// # Errors
     /// See [`ClusterOptions::client`].
     pub fn client(&self, cluster: &ClusterOptions) -> Result<(Kafka, Bootstrap), Failure> {
-        let Some(controllers) = &self.bootstrap_controller else {
-            return Ok((cluster.client()?, Bootstrap::Brokers));
-        };
-        let cluster = ClusterOptions { bootstrap_server: Some(controllers.clone()), ..cluster.clone() };
-        Ok((cluster.client()?, Bootstrap::Controllers))
+        let (cluster, bootstrap) = self.select(cluster);
+        Ok((cluster.client()?, bootstrap))
+    }
+
+    /// Returns `cluster`, with the controllers as its bootstrap servers if any were given.
+    pub fn select(&self, cluster: &ClusterOptions) -> (ClusterOptions, Bootstrap) {
+        let Some(controllers) = &self.bootstrap_controller else { return (cluster.clone(), Bootstrap::Brokers) };
+        (ClusterOptions { bootstrap_server: Some(controllers.clone()), ..cluster.clone() }, Bootstrap::Controllers)
     }
 }
 

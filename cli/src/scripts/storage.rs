@@ -84,7 +84,7 @@ pub fn main(words: &[OsString]) -> u8 {
     })
 }
 
-fn load(config: &Path) -> Result<BrokerSettings, String> {
+pub(super) fn load(config: &Path) -> Result<BrokerSettings, String> {
     let args = [OsString::from("--config"), config.into()];
     kqd::settings_of(args, Path::new(""), std::iter::empty()).map_err(|problems| problems.join("\n"))
 }

@@ -60,6 +60,50 @@ pub struct Ongoing {
     pub behind: Vec<i32>,
 }
 
+/// The throttle of the reassignments from `before` to `after`, in bytes per second for each broker.
+#[derive(Clone, Copy)]
+pub struct Throttle<'a> {
+    pub rate: u64,
+    pub before: &'a Assignments,
+    pub after: &'a Assignments,
+}
+
+/// Returns `current` without the replicas that reassignments in progress are adding.
+pub fn origins(current: &Assignments, moves: &Reassignments) -> Assignments {
+    let origin = |(partition, replicas): (&TopicPartition, &Vec<i32>)| {
+        (partition.clone(), moves.get(partition).map_or_else(|| replicas.clone(), |moving| moving.origin()))
+    };
+    current.iter().map(origin).collect()
+}
+
+/// Like [`Kafka::reassign`], but sets the throttle before any data is copied, and removes it if the request fails.
+/// Reassignments that are already in progress get the new rate.
+pub fn start(
+    reporter: &dyn Reporter,
+    kafka: &mut Kafka,
+    orders: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
+    factor: ReplicationFactorPolicy,
+    limit: Option<Throttle<'_>>,
+) -> Result<Results, Failure> {
+    let reassign =
+        |kafka: &mut Kafka| if orders.is_empty() { Ok(Results::new()) } else { kafka.reassign(orders, factor) };
+    let Some(Throttle { rate, before, after }) = limit else { return reassign(kafka) };
+    let mut topics: Vec<String> = after.keys().map(|partition| partition.0.clone()).collect();
+    topics.dedup();
+    let started = throttle::set_for_move(kafka, rate, before, after).and_then(|kept| {
+        kept.into_iter().for_each(|id| reporter.warn(&throttle::kept_rate_warning(id)));
+        reassign(kafka)
+    });
+    let results = started.inspect_err(|_| throttle::remove_leftover(reporter, kafka, &topics))?;
+    // Until the reassignments had started, another command could remove their throttle as unused.
+    if !orders.is_empty()
+        && let Err(failure) = throttle::set_for_move(kafka, rate, before, after)
+    {
+        reporter.warn(&format!("cannot check that the throttle is set: {}", failure.message));
+    }
+    Ok(results)
+}
+
 /// Plans the request and applies it if `yes` is set. Returns `None` if it selects no partitions.
 pub fn execute(
     reporter: &dyn Reporter,
@@ -76,9 +120,7 @@ pub fn execute(
         }
         return Ok(None);
     }
-    // A partition being reassigned has both old and new replicas. Only the old ones count as its origin.
-    let mut origins = before.clone();
-    origins.extend(moves.iter().filter(|(place, _)| before.contains_key(*place)).map(|(p, m)| (p.clone(), m.origin())));
+    let origins = origins(&before, &moves);
     if let Some(path) = request.export {
         reassignment_file::write(path, &origins)?;
     }
@@ -92,21 +134,16 @@ pub fn execute(
         .map(|(place, target)| (place.clone(), target.clone()))
         .collect();
     let mut results: Results = BTreeMap::new();
-    // Set the throttle before any data is copied. Reassignments already in progress get the new rate.
     let mut moving = wanted.clone();
     moving.retain(|place, target| !same(place, target));
     let rate = request.throttle.filter(|_| request.yes && !moving.is_empty());
     let mut topics: Vec<String> = wanted.keys().map(|place| place.0.clone()).collect();
     topics.dedup();
-    if let Some(rate) = rate {
-        let kept = throttle::set_for_move(kafka, rate, &origins, &moving)
-            .inspect_err(|_| throttle::remove_leftover(reporter, kafka, &topics))?;
-        kept.into_iter().for_each(|id| reporter.warn(&throttle::kept_rate_warning(id)));
-    } else if request.yes && request.throttle.is_some() {
+    if request.yes && request.throttle.is_some() && rate.is_none() {
         // An interrupted command may have left its throttle after all reassignments completed.
         throttle::remove_leftover(reporter, kafka, &topics);
     }
-    if request.yes && !changed.is_empty() {
+    if request.yes {
         let orders = changed.iter().map(|(place, to)| (place.clone(), (!request.cancel).then(|| to.clone())));
         let replans = changed.keys().any(|place| moves.contains_key(place));
         let factor = if request.brokers.is_empty() || replans {
@@ -114,17 +151,8 @@ pub fn execute(
         } else {
             ReplicationFactorPolicy::Fixed
         };
-        results = kafka.reassign(&orders.collect(), factor).inspect_err(|_| {
-            if rate.is_some() {
-                throttle::remove_leftover(reporter, kafka, &topics);
-            }
-        })?;
-        // Until the reassignments had started, another command could remove their throttle as unused.
-        if let Some(rate) = rate
-            && let Err(failure) = throttle::set_for_move(kafka, rate, &origins, &moving)
-        {
-            reporter.warn(&format!("cannot check that the throttle is set: {}", failure.message));
-        }
+        let limit = rate.map(|rate| Throttle { rate, before: &origins, after: &moving });
+        results = start(reporter, kafka, &orders.collect(), factor, limit)?;
     }
     if request.cancel && request.yes {
         throttle::remove_leftover(reporter, kafka, &topics);

@@ -7,7 +7,6 @@ use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::error::ErrorCode;
-use kq::types::NodeId;
 use std::collections::BTreeMap;
 
 /// The result for one partition.
@@ -42,45 +41,51 @@ pub fn target_offsets(
     Ok(targets)
 }
 
-/// Deletes the records below the target offsets, with one request per leader.
+/// Deletes the records below the target offsets, and returns the new log start offsets. The topics must be in the
+/// metadata ([`Kafka::refresh`]). An unknown partition fails at once.
+pub fn delete_below(
+    kafka: &mut Kafka,
+    targets: &BTreeMap<TopicPartition, i64>,
+) -> Result<BTreeMap<TopicPartition, Result<i64, ErrorCode>>, Failure> {
+    let (known, unknown): (Vec<_>, Vec<_>) = targets.keys().cloned().partition(|key| kafka.partition(key).is_some());
+    let mut results = kafka.call_leaders(&known, |kafka, leader, asked| {
+        let partition = |key: &TopicPartition| DeleteRecordsPartition { partition_index: key.1, offset: targets[key] };
+        let topics = asked.chunk_by(|a, b| a.0 == b.0).map(|keys| DeleteRecordsTopic {
+            name: keys[0].0.clone().into(),
+            partitions: keys.iter().map(partition).collect(),
+        });
+        let request = DeleteRecordsRequest { topics: topics.collect(), timeout_ms: kafka.timeout_ms() };
+        let answer = kafka.call::<DeleteRecords>(To::Broker(leader), &request)?;
+        let response = answer.read()?;
+        let mut starts = Vec::new();
+        for topic in &response.topics {
+            for result in &topic.partitions {
+                let code = ErrorCode::from_code(result.error_code);
+                let start = if code.is_none() { Ok(result.low_watermark) } else { Err(code) };
+                starts.push(((topic.name.to_string(), result.partition_index), start));
+            }
+        }
+        Ok(starts)
+    })?;
+    for key in unknown {
+        let code = kafka.cluster.leader(&key.0, key.1).err().unwrap_or(ErrorCode::UnknownTopicOrPartition);
+        results.insert(key, Err(code));
+    }
+    Ok(results)
+}
+
+/// Like [`delete_below`], as the rows of one topic.
 pub fn delete_records(
     kafka: &mut Kafka,
     name: &str,
     targets: &BTreeMap<TopicPartition, i64>,
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<Row>, Failure> {
-    let mut by_leader: BTreeMap<NodeId, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-    for ((topic, partition_index), &offset) in targets {
-        match kafka.cluster.leader(topic, *partition_index) {
-            Ok(broker) => by_leader
-                .entry(broker.id)
-                .or_default()
-                .push(DeleteRecordsPartition { partition_index: *partition_index, offset }),
-            Err(code) => failures.push(Failure::from_error_code(code, format!("partition {partition_index}"), None)),
-        }
-    }
-    let mut rows = Vec::new();
-    for (leader, partitions) in by_leader {
-        let topics = vec![DeleteRecordsTopic { name: name.into(), partitions }];
-        let request = DeleteRecordsRequest { topics, timeout_ms: kafka.timeout_ms() };
-        let answer = kafka.call::<DeleteRecords>(To::Broker(leader), &request)?;
-        let response = answer.read()?;
-        let mut results: Vec<_> = response.topics.iter().flat_map(|topic| &topic.partitions).collect();
-        results.sort_by_key(|result| result.partition_index);
-        for result in results {
-            let code = ErrorCode::from_code(result.error_code);
-            if !code.is_none() {
-                failures.push(trim_failure(code, name, result.partition_index));
-            }
-            rows.push(Row {
-                partition: result.partition_index,
-                start: Some(result.low_watermark).filter(|_| code.is_none()),
-                result: if code.is_none() { "trimmed" } else { code.name() },
-            });
-        }
-    }
-    rows.sort_by_key(|row| row.partition);
-    Ok(rows)
+    let row = |((_, partition), start): (TopicPartition, Result<i64, ErrorCode>)| {
+        failures.extend(start.err().map(|code| trim_failure(code, name, partition)));
+        Row { partition, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "trimmed") }
+    };
+    Ok(delete_below(kafka, targets)?.into_iter().map(row).collect())
 }
 
 fn trim_failure(code: ErrorCode, topic: &str, partition: i32) -> Failure {

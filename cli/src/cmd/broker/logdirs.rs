@@ -1,7 +1,7 @@
 //! `kq broker logdirs`.
 
 use crate::args::CommonArgs;
-use crate::client::brokers::{LogDir, log_dirs};
+use crate::client::brokers::{LogDir, ReplicaLog, log_dirs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -65,7 +65,9 @@ struct Topic {
 pub const DIRS: &[Column<LogDir>] = &[
     Column::new("broker", "integer: broker id", |d| json!(d.broker)),
     Column::new("log_dir", "string: path of the log directory", |d| json!(d.path)),
-    Column::new("state", "string: online, or the Kafka error name", |d| json!(d.state)),
+    Column::new("state", "string: online, or the Kafka error name", |d| {
+        json!(if d.error.is_none() { "online" } else { d.error.name() })
+    }),
     Column::new("replicas", "integer: number of replicas", |d| json!(d.replicas)),
     Column::new("bytes", "integer: total log size", |d| json!(d.bytes)),
     Column::wide("usable_bytes", "integer or null: free space on the volume", |d| json!(d.usable_bytes)),
@@ -130,12 +132,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 fn replicas_of(dir: &LogDir) -> Vec<ReplicaUsage> {
-    let part = |(topic, partition, bytes): &(String, i32, i64)| ReplicaUsage {
+    let part = |log: &ReplicaLog| ReplicaUsage {
         broker: dir.broker,
         path: dir.path.clone(),
-        topic: topic.clone(),
-        partition: *partition,
-        bytes: *bytes,
+        topic: log.topic.clone(),
+        partition: log.partition,
+        bytes: log.bytes,
     };
     dir.parts.iter().map(part).collect()
 }

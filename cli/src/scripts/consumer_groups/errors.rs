@@ -61,6 +61,9 @@ impl Exception {
 impl From<ErrorCode> for Exception {
     fn from(code: ErrorCode) -> Exception {
         let (name, message) = match code {
+            ErrorCode::EligibleLeadersNotAvailable => {
+                ("EligibleLeadersNotAvailable", "Eligible topic partition leaders are not available.")
+            }
             ErrorCode::GroupAuthorizationFailed => ("GroupAuthorization", "Group authorization failed."),
             ErrorCode::GroupIdNotFound => ("GroupIdNotFound", "The group id does not exist."),
             ErrorCode::GroupSubscribedToTopic => (
@@ -71,7 +74,18 @@ impl From<ErrorCode> for Exception {
             ErrorCode::InvalidTopicException => {
                 ("InvalidTopic", "The request attempted to perform an operation on an invalid topic.")
             }
+            ErrorCode::KafkaStorageError => ("KafkaStorage", "Disk error when trying to access log file on the disk."),
             ErrorCode::NonEmptyGroup => ("GroupNotEmpty", "The group is not empty."),
+            ErrorCode::OffsetOutOfRange => (
+                "OffsetOutOfRange",
+                "The requested offset is not within the range of offsets maintained by the server.",
+            ),
+            ErrorCode::PolicyViolation => {
+                ("PolicyViolation", "Request parameters do not satisfy the configured policy.")
+            }
+            ErrorCode::PreferredLeaderNotAvailable => {
+                ("PreferredLeaderNotAvailable", "The preferred leader was not available.")
+            }
             ErrorCode::RequestTimedOut => ("Timeout", "The request timed out."),
             ErrorCode::TopicAuthorizationFailed => ("TopicAuthorization", "Topic authorization failed."),
             ErrorCode::UnknownTopicOrPartition => {

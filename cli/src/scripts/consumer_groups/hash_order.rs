@@ -9,6 +9,12 @@ pub trait JavaHash: Clone + Ord {
     fn java_hash(&self) -> u32;
 }
 
+impl JavaHash for i32 {
+    fn java_hash(&self) -> u32 {
+        self.cast_unsigned()
+    }
+}
+
 impl JavaHash for String {
     fn java_hash(&self) -> u32 {
         string_hash(self)

@@ -6,8 +6,8 @@
 mod arguments;
 mod delete;
 mod describe;
-mod errors;
-mod hash_order;
+pub(super) mod errors;
+pub(super) mod hash_order;
 mod list;
 mod regex;
 mod reset;
