@@ -4,7 +4,7 @@
 //! A value is bare if it is one plain word. Otherwise it is quoted, with the escapes of a Rust string literal, so that
 //! a client's text can neither break the line nor add a field.
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
 

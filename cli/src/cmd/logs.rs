@@ -72,7 +72,7 @@ fn parse_time_arg(text: &str) -> Result<i64, String> {
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(grep) = &args.grep {
-        regex_lite::Regex::new(grep).map_err(|error| Failure::usage(format!("--grep {grep}: {error}")))?;
+        crate::pattern::compile(grep).map_err(|error| Failure::usage(format!("--grep {grep}: {error}")))?;
     }
     let nodes = [args.hosts.nodes.as_slice(), args.host_names.as_slice()].concat();
     let targets = HostArgs { nodes, ..args.hosts.clone() }.targets()?;

@@ -3,10 +3,10 @@
 //! The token is part of the path. A cookie would also be sent to every other port of the loopback address.
 
 use crate::failure::Failure;
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use axum::http::{HeaderMap, Method, header};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::rand::{SecureRandom, SystemRandom};
 use subtle::ConstantTimeEq;
 
 const TOKEN_BYTES: usize = 18;

@@ -1,14 +1,14 @@
-//! Verifies the signature of a JWT with ring. Only public-key algorithms exist here, so neither `none` nor HMAC passes.
+//! Verifies the signature of a JWT with AWS-LC. Only public-key algorithms exist here, so `none` and HMAC fail.
 
-use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
-use jsonwebtoken::errors::{Error, ErrorKind};
-use jsonwebtoken::signature::{Error as SignatureError, Verifier};
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Validation};
-use ring::signature::{
+use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384,
     RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256, RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512,
     RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
+use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
+use jsonwebtoken::errors::{Error, ErrorKind};
+use jsonwebtoken::signature::{Error as SignatureError, Verifier};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Validation};
 use serde_json::Value;
 
 static PROVIDER: CryptoProvider = CryptoProvider {
@@ -34,7 +34,7 @@ pub fn verified_claims(token: &str, algorithm: Algorithm, key: &DecodingKey) -> 
     jsonwebtoken::decode::<Value>(token, key, &validation).ok().map(|token| token.claims)
 }
 
-struct RingVerifier {
+struct AwsLcVerifier {
     algorithm: Algorithm,
     key: DecodingKey,
 }
@@ -43,16 +43,16 @@ fn new_verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtV
     if algorithm.family() != key.family() {
         return Err(ErrorKind::InvalidKeyFormat.into());
     }
-    Ok(Box::new(RingVerifier { algorithm: *algorithm, key: key.clone() }))
+    Ok(Box::new(AwsLcVerifier { algorithm: *algorithm, key: key.clone() }))
 }
 
-impl JwtVerifier for RingVerifier {
+impl JwtVerifier for AwsLcVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }
 }
 
-impl Verifier<Vec<u8>> for RingVerifier {
+impl Verifier<Vec<u8>> for AwsLcVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), SignatureError> {
         let verified = match self.key.kind() {
             DecodingKeyKind::RsaModulusExponent { n, e } => {
@@ -86,7 +86,7 @@ fn rsa_parameters(algorithm: Algorithm) -> Option<&'static RsaParameters> {
     }
 }
 
-/// Some providers publish a modulus with the sign byte of Java's `BigInteger`, which ring rejects.
+/// Some providers publish a modulus with the sign byte of Java's `BigInteger`, which AWS-LC rejects.
 pub fn without_leading_zeros(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }

@@ -4,6 +4,13 @@ use super::client::{expiry, refresh_delay_ms};
 use super::endpoint::{BODY_BYTES_MAX, backoff};
 use super::jwks::KeySet;
 use super::*;
+use aws_lc_rs::hmac;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{
+    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair,
+    RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512, RSA_PSS_SHA256, RSA_PSS_SHA384, RSA_PSS_SHA512, RsaEncoding,
+    RsaKeyPair, RsaPublicKeyComponents,
+};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
 use kq::config::security::{
@@ -12,13 +19,6 @@ use kq::config::security::{
 use kq::config::{BrokerSettings, parse_properties};
 use kq::security::sasl::TokenValidator;
 use kq::types::Millis;
-use ring::hmac;
-use ring::rand::SystemRandom;
-use ring::signature::{
-    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair,
-    RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512, RSA_PSS_SHA256, RSA_PSS_SHA384, RSA_PSS_SHA512, RsaEncoding,
-    RsaKeyPair, RsaPublicKeyComponents,
-};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
@@ -55,8 +55,7 @@ impl Issuer {
     fn new(algorithm: &'static str, id: &'static str) -> Issuer {
         let curve =
             if algorithm == "ES256" { &ECDSA_P256_SHA256_FIXED_SIGNING } else { &ECDSA_P384_SHA384_FIXED_SIGNING };
-        let pkcs8 = EcdsaKeyPair::generate_pkcs8(curve, &SystemRandom::new()).unwrap();
-        Issuer { algorithm, id, key: EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &SystemRandom::new()).unwrap() }
+        Issuer { algorithm, id, key: EcdsaKeyPair::generate(curve).unwrap() }
     }
 
     fn jwk(&self) -> Value {
@@ -193,11 +192,10 @@ fn only_the_public_keys_of_the_jwks_are_accepted() {
 
 #[test]
 fn every_rsa_algorithm_is_supported() {
-    // ring cannot generate RSA keys.
     let arguments = ["genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048", "-outform", "DER"];
     let der = std::process::Command::new("openssl").args(arguments).output().unwrap().stdout;
     let key = RsaKeyPair::from_der(&der).or_else(|_| RsaKeyPair::from_pkcs8(&der)).unwrap();
-    let public = RsaPublicKeyComponents::<Vec<u8>>::from(key.public());
+    let public = RsaPublicKeyComponents::<Vec<u8>>::from(key.public_key());
     let with_sign_byte = [&[0u8][..], &public.n[..]].concat();
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), &der).unwrap();

@@ -1,9 +1,9 @@
 //! Unpredictable values for SCRAM, derived from one secret key, because the core has no source of randomness.
 
 use crate::config::security::Mechanism;
+use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::hmac;
 
 const NONCE_BYTES: usize = 24;
 

@@ -1,7 +1,7 @@
 //! PLAIN (RFC 4616): an authorization id, a user name and a password in one message.
 
 use super::{Failure, Users};
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use subtle::ConstantTimeEq;
 
 /// The client's only message.

@@ -5,9 +5,9 @@
 
 use super::{Entropy, Failure, Users, gs2};
 use crate::config::security::{Mechanism, Secret};
+use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ring::{digest, hmac, pbkdf2};
 use std::fmt;
 use std::num::NonZeroU32;
 use subtle::ConstantTimeEq;

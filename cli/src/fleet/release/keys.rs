@@ -4,8 +4,9 @@
 //! In kq's configuration directory, `release.key` holds the private key and `trusted-keys` has one public key per line.
 
 use crate::failure::Failure;
-use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
+use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use kq::config::text::with_pasted_cause;
+use num_bigint::BigUint;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -16,6 +17,27 @@ use std::str::FromStr;
 /// A public key, written as 64 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Key([u8; 32]);
+
+impl Key {
+    fn of(secret: &Ed25519KeyPair) -> Key {
+        Key(secret.public_key().as_ref().try_into().expect("an Ed25519 public key has 32 bytes"))
+    }
+
+    /// Whether the key is a point of the curve (RFC 8032, 5.1.3) whose order is not 1, 2, 4 or 8. Anyone can sign for a
+    /// point of such an order, and AWS-LC accepts the signature.
+    fn is_valid(&self) -> bool {
+        let p = (BigUint::from(1u32) << 255u32) - 19u32;
+        let mut y = self.0;
+        y[31] &= 0x7f;
+        let yy = BigUint::from_bytes_le(&y).pow(2) % &p;
+        // The curve's equation gives x² = u / v.
+        let u = (&yy + &p - 1u32) * 121_666u32;
+        let v = (&p - &yy) * 121_665u32 + 121_666u32;
+        let is_nonzero_square = (&u * &v).modpow(&(&p >> 1u32), &p) == BigUint::from(1u32);
+        // The points of small order have x = 0, y = 0 or x² + y² = 0.
+        is_nonzero_square && yy != BigUint::ZERO && (u + v * &yy) % &p != BigUint::ZERO
+    }
+}
 
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -28,12 +50,10 @@ impl FromStr for Key {
 
     fn from_str(text: &str) -> Result<Key, Failure> {
         let bytes = unhex(text).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-        bytes.filter(|bytes| VerifyingKey::from_bytes(bytes).is_ok_and(|key| !key.is_weak())).map(Key).ok_or_else(
-            || {
-                Failure::usage(format!("`{}` is not a valid public key", text.escape_debug()))
-                    .hint("`kq release key` prints one")
-            },
-        )
+        bytes.map(Key).filter(Key::is_valid).ok_or_else(|| {
+            Failure::usage(format!("`{}` is not a valid public key", text.escape_debug()))
+                .hint("`kq release key` prints one")
+        })
     }
 }
 
@@ -77,18 +97,18 @@ impl Keys {
             let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(failed)?;
             writeln!(file, "{}", hex(&seed)).and_then(|()| file.sync_all()).map_err(failed)?;
         }
-        let key = Key(self.secret()?.verifying_key().to_bytes());
+        let key = Key::of(&self.secret()?);
         if made {
             self.trust(key, "made here")?;
         }
         Ok((key, made))
     }
 
-    fn secret(&self) -> Result<SigningKey, Failure> {
+    fn secret(&self) -> Result<Ed25519KeyPair, Failure> {
         let path = self.secret_path();
         let text = kqd::input::read_secret(&path).map_err(|error| cannot("read", &path, &error))?;
         let seed = unhex(text.expose().trim()).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-        seed.map(|seed| SigningKey::from_bytes(&seed)).ok_or_else(|| {
+        seed.and_then(|seed| Ed25519KeyPair::from_seed_unchecked(&seed).ok()).ok_or_else(|| {
             Failure::new("KEY", format!("{} is not a valid private key", path.display()))
                 .hint("restore the file, or remove it to generate a new key")
         })
@@ -100,7 +120,7 @@ impl Keys {
     /// The private key is missing or invalid.
     pub fn sign(&self, text: &[u8]) -> Result<String, Failure> {
         let secret = self.secret()?;
-        Ok(format!("{} {}\n", Key(secret.verifying_key().to_bytes()), hex(&secret.sign(text).to_bytes())))
+        Ok(format!("{} {}\n", Key::of(&secret), hex(secret.sign(text).as_ref())))
     }
 
     /// Verifies a signature file and returns the trusted key that signed it.
@@ -114,9 +134,8 @@ impl Keys {
         };
         let (key, signed) = signature.trim_end().split_once(' ').ok_or_else(wrong)?;
         let key: Key = key.parse().map_err(|_| wrong())?;
-        let signed = unhex(signed).and_then(|bytes| Signature::from_slice(&bytes).ok()).ok_or_else(wrong)?;
-        let verifying = VerifyingKey::from_bytes(&key.0).map_err(|_| wrong())?;
-        verifying.verify_strict(text, &signed).map_err(|_| wrong())?;
+        let signed = unhex(signed).ok_or_else(wrong)?;
+        UnparsedPublicKey::new(&ED25519, key.0).verify(text, &signed).map_err(|_| wrong())?;
         if self.trusted()?.iter().any(|(trusted, _)| *trusted == key) {
             return Ok(key);
         }
@@ -219,6 +238,38 @@ mod tests {
         assert_eq!(there.verify(b"text", &signature).unwrap(), key);
         assert!(there.distrust(key).unwrap() && !there.distrust(key).unwrap());
         assert!(there.verify(b"text", &signature).is_err());
+    }
+
+    /// Release 0.2.0 derives this public key from the key file, and OpenSSL made the signature.
+    #[test]
+    fn keys_and_signatures_of_earlier_releases_stay_valid() {
+        const KEY: &str = "03a107bff3ce10be1d70dd18e74bc09967e4d6309ba50d5f1ddc8664125531b8";
+        const SIGNATURE: &str = "1e4db63e61102e99b54914ade24833ef2596c9ceea12539987a1720628cb3af5\
+                                 3e829d35ee3997de00863f376a2b24d32a627aaf5b2319f304c80ce1508e6f07";
+        let dir = tempfile::tempdir().unwrap();
+        let keys = Keys::in_dir(dir.path().to_owned());
+        fs::write(keys.secret_path(), "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n").unwrap();
+        fs::write(keys.trusted_path(), format!("{KEY} made here\n")).unwrap();
+        let signature = format!("{KEY} {SIGNATURE}\n");
+        assert_eq!(keys.verify(b"manifest", &signature).unwrap().to_string(), KEY);
+        assert_eq!(keys.sign(b"manifest").unwrap(), signature);
+    }
+
+    #[test]
+    fn a_key_is_a_point_of_large_order() {
+        let is_accepted = |start: &str| format!("{start:0<64}").parse::<Key>().is_ok();
+        assert!(is_accepted("03") && !is_accepted("02"));
+        // Points of the orders 1, 2, 4 and 8, and the first again with y = p + 1.
+        for weak in [
+            "01",
+            "ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
+            "00",
+            "26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05",
+            "c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac03fa",
+            "eeffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
+        ] {
+            assert!(!is_accepted(weak), "{weak}");
+        }
     }
 
     #[test]
