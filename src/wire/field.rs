@@ -326,3 +326,34 @@ impl<'a, T: Field<'a>> Field<'a> for Vec<T> {
         }
     }
 }
+
+/// Marks the structs of `message!`, which can be nullable.
+#[doc(hidden)]
+pub trait Struct {}
+
+impl<'a, T: Field<'a> + Struct> Field<'a> for Option<T> {
+    const INNER: Option<&'static StructInfo> = T::INNER;
+
+    fn decode(r: &mut Reader<'a>, cx: Cx) -> Result<Self, WireError> {
+        if r.i8()? < 0 { Ok(None) } else { T::decode(r, cx).map(Some) }
+    }
+    fn encode(&self, w: &mut Writer, cx: Cx) {
+        w.i8(if self.is_some() { 1 } else { -1 });
+        if let Some(value) = self {
+            value.encode(w, cx);
+        }
+    }
+    /// In a tagged field, Kafka's presence marker is 0 or 1 instead of -1 or 1.
+    fn decode_tagged(r: &mut Reader<'a>, cx: Cx) -> Result<Self, WireError> {
+        if r.uvarint()? == 0 { Ok(None) } else { T::decode(r, cx).map(Some) }
+    }
+    fn encode_tagged(&self, w: &mut Writer, cx: Cx) {
+        w.uvarint(u32::from(self.is_some()));
+        if let Some(value) = self {
+            value.encode(w, cx);
+        }
+    }
+    fn is_null(&self) -> bool {
+        self.is_none()
+    }
+}

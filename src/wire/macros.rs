@@ -91,55 +91,12 @@ macro_rules! message {
                 if cx.flexible {
                     let mut tagged: Vec<(u32, Vec<u8>)> = Vec::new();
                     $( $crate::message!(@encode_tag self, w, tagged, cx, $field, $ty, $has, [$($tag)?], [$($default)?]); )*
-                    tagged.sort_by_key(|(tag, _)| *tag);
-                    w.uvarint(tagged.len() as u32);
-                    for (tag, bytes) in &tagged {
-                        w.uvarint(*tag);
-                        w.uvarint(bytes.len() as u32);
-                        w.put(bytes);
-                    }
+                    w.tagged_fields(tagged);
                 }
             }
         }
 
-        impl<'a> $crate::wire::Field<'a> for Option<$name $(<$lt>)?> {
-            const INNER: Option<&'static $crate::wire::StructInfo> = <$name as $crate::wire::Field>::INNER;
-
-            fn decode(r: &mut $crate::wire::Reader<'a>, cx: $crate::wire::Cx) -> Result<Self, $crate::wire::WireError> {
-                match r.i8()? {
-                    ..0 => Ok(None),
-                    _ => Ok(Some($crate::wire::Field::decode(r, cx)?)),
-                }
-            }
-            fn encode(&self, w: &mut $crate::wire::Writer, cx: $crate::wire::Cx) {
-                match self {
-                    None => w.i8(-1),
-                    Some(value) => {
-                        w.i8(1);
-                        value.encode(w, cx);
-                    }
-                }
-            }
-            /// In a tagged field, Kafka's presence marker is 0 or 1 instead of -1 or 1.
-            fn decode_tagged(
-                r: &mut $crate::wire::Reader<'a>,
-                cx: $crate::wire::Cx,
-            ) -> Result<Self, $crate::wire::WireError> {
-                match r.uvarint()? {
-                    0 => Ok(None),
-                    _ => Ok(Some($crate::wire::Field::decode(r, cx)?)),
-                }
-            }
-            fn encode_tagged(&self, w: &mut $crate::wire::Writer, cx: $crate::wire::Cx) {
-                w.uvarint(u32::from(self.is_some()));
-                if let Some(value) = self {
-                    value.encode(w, cx);
-                }
-            }
-            fn is_null(&self) -> bool {
-                self.is_none()
-            }
-        }
+        impl $(<$lt>)? $crate::wire::Struct for $name $(<$lt>)? {}
     };
 
     (@default $ty:ty) => { <$ty as Default>::default() };

@@ -10,7 +10,7 @@ mod macros;
 mod read;
 mod write;
 
-pub use field::{Bytes, Cx, Field, FieldInfo, Records, Str, StructInfo, Versions, ends};
+pub use field::{Bytes, Cx, Field, FieldInfo, Records, Str, Struct, StructInfo, Versions, ends};
 pub use read::{Reader, WireError};
 pub use write::{Chunk, Writer};
 

@@ -153,3 +153,20 @@ fn only_an_error_message_is_shortened() {
     let bytes = written(&texts, 0).into_bytes();
     assert_eq!(Texts::read(&bytes, 0).unwrap().error_message.unwrap(), format!("a{}...", "é".repeat(16_381)));
 }
+
+crate::message! {
+    Tags: key 97, versions 0..=0, flexible 0;
+    struct Tags {
+        plain: Option<Plain> [0.., null 0.., tag 3],
+        number: i8 [0.., tag 1],
+    }
+}
+
+#[test]
+fn tagged_fields_are_written_in_the_order_of_their_tags() {
+    let tags = Tags { plain: Some(Plain { on: true }), number: 7 };
+    let mut w = Writer::new();
+    tags.write(&mut w, 0);
+    assert_eq!(w.as_bytes(), [2, 1, 1, 7, 3, 3, 1, 1, 0]);
+    assert_eq!(Tags::read(w.as_bytes(), 0).unwrap(), tags);
+}

@@ -80,6 +80,24 @@ impl Writer {
         inner.into_bytes()
     }
 
+    /// Writes the tagged fields of a struct, in the order of their tags. `message!` calls this.
+    #[doc(hidden)]
+    #[inline]
+    pub fn tagged_fields(&mut self, fields: Vec<(u32, Vec<u8>)>) {
+        if fields.is_empty() { self.uvarint(0) } else { self.put_tagged_fields(fields) }
+    }
+
+    /// Inside `message!`, the sort would be compiled once for each of several hundred structs.
+    fn put_tagged_fields(&mut self, mut fields: Vec<(u32, Vec<u8>)>) {
+        fields.sort_by_key(|(tag, _)| *tag);
+        self.uvarint(fields.len() as u32);
+        for (tag, bytes) in &fields {
+            self.uvarint(*tag);
+            self.uvarint(bytes.len() as u32);
+            self.put(bytes);
+        }
+    }
+
     /// Bytes written so far, file ranges included.
     pub fn len(&self) -> usize {
         self.bytes.len() + self.file_ranges.iter().map(|(_, range)| range.len as usize).sum::<usize>()
