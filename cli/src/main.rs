@@ -10,6 +10,7 @@ mod input;
 mod log_files;
 mod output;
 mod password;
+mod pattern;
 mod perf;
 mod playground;
 mod push;

@@ -4,7 +4,7 @@
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::config::security::Secret;
-use ring::rand::{SecureRandom, SystemRandom};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 const LINES_MAX: usize = 600;
 
 /// The entries that the top-level directory may have.
-const TOP_LEVEL: [&str; 14] = [
+const TOP_LEVEL: [&str; 15] = [
     "CHANGELOG.md",
     "Cargo.lock",
     "Cargo.toml",
@@ -18,6 +18,7 @@ const TOP_LEVEL: [&str; 14] = [
     "completions",
     "config",
     "daemon",
+    "deny.toml",
     "docs",
     "rustfmt.toml",
     "src",

@@ -2,13 +2,13 @@
 
 use super::DISCONNECTED;
 use crate::failure::{Failure, Kind};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use kq::client::{Login, LoginError};
 use kq::config::excerpt;
 use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
 use kq::config::text::suspicious_value;
 use kq::error::ErrorCode;
 use kq::types::Millis;
-use ring::rand::{SecureRandom, SystemRandom};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, PoisonError};

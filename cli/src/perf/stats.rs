@@ -213,8 +213,7 @@ mod tests {
         let start =
             "100 records sent, 100.000000 records/sec (10.00 MB/sec), 550.00 ms avg latency, 1000.00 ms max latency, ";
         assert!(line.starts_with(start), "{line}");
-        let shape =
-            regex_lite::Regex::new(r"latency, \d+ ms 50th, \d+ ms 95th, \d+ ms 99th, \d+ ms 99\.9th\.\n$").unwrap();
+        let shape = regex::Regex::new(r"latency, \d+ ms 50th, \d+ ms 95th, \d+ ms 99th, \d+ ms 99\.9th\.\n$").unwrap();
         assert!(shape.is_match(&line), "{line}");
         assert!(figures.producer_line(" steady state").starts_with("100 steady state records sent, "));
     }

@@ -15,7 +15,7 @@ use crate::meta::record::Record;
 use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
 use crate::types::Millis;
-use ring::hmac;
+use aws_lc_rs::hmac;
 use std::fmt;
 
 /// Maximum number of changes in one request, as in Kafka.

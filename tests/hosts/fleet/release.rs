@@ -3,7 +3,7 @@
 use crate::Story;
 use crate::server::{Server, certificate};
 use crate::stage::{CommandOutput, Stage};
-use ed25519_dalek::{Signer, SigningKey};
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -247,8 +247,8 @@ fn signature(stage: &Stage, text: &str) -> String {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let seed = fs::read_to_string(stage.home.join("config/release.key")).expect("a key");
     let seed: Vec<u8> = (0..32).map(|at| u8::from_str_radix(&seed[2 * at..][..2], 16).expect("a byte")).collect();
-    let key = SigningKey::from_bytes(seed.as_slice().try_into().expect("32 bytes"));
-    format!("{} {}\n", hex(key.verifying_key().as_bytes()), hex(&key.sign(text.as_bytes()).to_bytes()))
+    let key = Ed25519KeyPair::from_seed_unchecked(&seed).expect("32 bytes");
+    format!("{} {}\n", hex(key.public_key().as_ref()), hex(key.sign(text.as_bytes()).as_ref()))
 }
 
 /// Rejects releases that have an untrusted signer, were tampered with, or are for another architecture.

@@ -6,7 +6,7 @@ use crate::load::Load;
 use crate::net::address;
 use crate::release::{OWN, next, pack, pack_next};
 use crate::stage::{CommandOutput, Stage};
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;

@@ -1,7 +1,7 @@
 //! Record filters for `--grep`.
 
+use crate::pattern::{Regex, compile};
 use kq::record::Record;
-use regex_lite::Regex;
 
 /// One `--grep` condition. A record is printed only if it matches all conditions.
 #[derive(Clone, Debug)]
@@ -18,7 +18,6 @@ impl std::str::FromStr for Condition {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let compile = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
         match text.split_once(':') {
             Some(("k", pattern)) => Ok(Condition::Key(compile(pattern)?)),
             Some(("v", pattern)) => Ok(Condition::Value(compile(pattern)?)),
@@ -51,7 +50,7 @@ impl Condition {
 /// # Errors
 /// The expression is invalid.
 pub fn whole_name(pattern: &str) -> Result<Regex, String> {
-    Regex::new(&format!("^(?:{pattern})$")).map_err(|error| error.to_string())
+    compile(&format!("^(?:{pattern})$"))
 }
 
 #[cfg(test)]

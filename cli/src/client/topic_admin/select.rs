@@ -2,12 +2,12 @@
 
 use crate::client::Kafka;
 use crate::failure::Failure;
-use regex_lite::Regex;
+use crate::pattern::{Regex, compile};
 use std::collections::BTreeMap;
 
 /// Compiles a regex that must match the entire name.
 pub fn full_match_regex(pattern: &str) -> Result<Regex, Failure> {
-    Regex::new(&format!("^(?:{pattern})$"))
+    compile(&format!("^(?:{pattern})$"))
         .map_err(|error| Failure::usage(format!("-r {pattern}: invalid regular expression")).because(error))
 }
 

@@ -6,9 +6,9 @@ use crate::client::consumer::filter::{Condition, whole_name};
 use crate::client::consumer::output::{Output, Text};
 use crate::client::consumer::range::{Point, Range};
 use crate::failure::Failure;
+use crate::pattern::Regex;
 use crate::time::{now_ms, parse_duration};
 use clap::{Args, ValueEnum};
-use regex_lite::Regex;
 use std::path::PathBuf;
 use std::time::Duration;
 

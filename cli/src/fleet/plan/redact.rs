@@ -1,6 +1,6 @@
 //! Keeps secrets out of the journal by hiding the values of keys whose names suggest a secret.
 
-use regex_lite::Regex;
+use crate::pattern::{Regex, compile};
 use serde_json::Value;
 use std::sync::OnceLock;
 
@@ -28,7 +28,7 @@ fn redacted(text: &str) -> String {
     static SECRET: OnceLock<Regex> = OnceLock::new();
     let secret = SECRET.get_or_init(|| {
         let names = r"(?i)([\w.-]*(?:password|passwd|secret|token|credential|jaas\.config)[\w.-]*\s*[=:]\s*)";
-        Regex::new(&format!(r#"{names}("[^"]*"|'[^']*'|\S+)"#)).expect("a valid regular expression")
+        compile(&format!(r#"{names}("[^"]*"|'[^']*'|\S+)"#)).expect("a valid regular expression")
     });
     secret.replace_all(text, format!("${{1}}{HIDDEN}")).into_owned()
 }

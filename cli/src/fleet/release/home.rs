@@ -3,7 +3,7 @@
 
 use super::{Manifest, Version, links, manifest};
 use crate::failure::Failure;
-use ring::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, SHA256};
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::symlink;

@@ -1,8 +1,8 @@
 //! Block checksums of a host's existing file, which let the sender transfer only the missing data.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use kq::record::crc::crc32c;
 use kq::wire::{Reader, WireError, Writer};
-use ring::digest::{SHA256, digest};
 use std::io::{self, Read};
 
 /// Files smaller than this are sent in full.

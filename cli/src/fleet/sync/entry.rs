@@ -1,7 +1,7 @@
 //! Entries of a file tree and their wire format. Each path is prefix-compressed against the previous one.
 
+use aws_lc_rs::digest::{Context, SHA256};
 use kq::wire::{Reader, WireError, Writer};
-use ring::digest::{Context, SHA256};
 use std::ffi::OsStr;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};

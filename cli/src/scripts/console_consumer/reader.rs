@@ -102,35 +102,3 @@ impl Reader {
         }
     }
 }
-<<<<<<< ours
-
-/// The number of partitions of each topic to read. The broker may create the topic that `--topic` names.
-fn partition_counts(kafka: &mut Kafka, options: &Options) -> Result<BTreeMap<String, usize>, Failure> {
-    let is_disabled = |name: &str| kafka.settings().get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"));
-    let (creates, reads_internal) = (!is_disabled("allow.auto.create.topics"), is_disabled("exclude.internal.topics"));
-    if let Some(name) = &options.topic {
-        if creates {
-            kafka.refresh_creating(&[name])?;
-        } else {
-            kafka.refresh(&[name])?;
-        }
-        return Ok(BTreeMap::from([(name.clone(), kafka.topic(name)?.partitions.len())]));
-    }
-    kafka.refresh_all()?;
-    let counts: BTreeMap<String, usize> = kafka
-        .cluster
-        .topics
-        .values()
-        .filter(|topic| topic.error.is_none() && (reads_internal || !topic.internal))
-        .filter(|topic| options.selects(&topic.name))
-        .map(|topic| (topic.name.clone(), topic.partitions.len()))
-        .collect();
-    if counts.is_empty() {
-        let message =
-            if options.include.is_some() { "no topic matches --include" } else { "--blacklist leaves no topic" };
-        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), message));
-    }
-    Ok(counts)
-}
-=======
->>>>>>> theirs

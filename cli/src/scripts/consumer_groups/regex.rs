@@ -2,7 +2,6 @@
 
 use super::stdout::print;
 use kq::group::consumer::compile_regex;
-use regex_lite::Regex;
 
 const REPEAT_COUNT_MAX: u32 = 1000;
 const INVALID_ESCAPE: &str = "invalid escape sequence";
@@ -57,7 +56,7 @@ fn mistake(pattern: &str) -> Option<String> {
 
 /// Finds the repetitions that RE2 rejects and the broker's engine accepts, such as `a++` and `a{1001}`.
 fn repetition_mistake(pattern: &str) -> Option<&'static str> {
-    let elements = Regex::new(ELEMENT).ok()?;
+    let elements = crate::pattern::compile(ELEMENT).ok()?;
     let mut follows_repetition = false;
     for element in elements.captures_iter(pattern) {
         let repetition = element.get(1).map(|found| found.as_str());

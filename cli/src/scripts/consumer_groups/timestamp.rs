@@ -4,7 +4,6 @@ use super::errors::Abort;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use kq::config::duration::duration_ms;
-use regex_lite::Regex;
 
 /// Java's date parser takes numbers of any length and ignores trailing text, such as the minutes of `+0530`.
 const DATETIME: &str = r"^(\d+)-(\d+)-(\d+)T(\d+):(\d+):(\d+)\.(\d+)(?:Z|([+-])([01]\d|2[0-3])(?::([0-5]\d))?)";
@@ -20,7 +19,7 @@ pub fn of_datetime(text: &str) -> Result<i64, Abort> {
 }
 
 fn parse_with_offset(text: &str) -> Option<i64> {
-    let captures = Regex::new(DATETIME).ok()?.captures(text)?;
+    let captures = crate::pattern::compile(DATETIME).ok()?.captures(text)?;
     let field = |index: usize| captures.get(index).map_or("0", |found| found.as_str());
     let small = |index: usize| field(index).parse::<i8>().ok();
     // The digits after the point count milliseconds: `.5` is 5 ms.

@@ -12,7 +12,7 @@ pub use series::copy_end;
 
 use super::{AgentRequest, Link};
 use crate::failure::Failure;
-use regex_lite::Regex;
+use crate::pattern::{Regex, compile};
 use serde::{Deserialize, Serialize};
 use series::{OpenLogFile, newer, series};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -106,7 +106,7 @@ impl AgentRequest for Tail {
     type Response = ();
 
     fn handle(self, link: &mut Link) -> Result<(), Failure> {
-        let grep = self.grep.as_ref().map(|text| Regex::new(text)).transpose();
+        let grep = self.grep.as_deref().map(compile).transpose();
         let grep = grep.map_err(|error| Failure::usage("invalid pattern").because(error))?;
         let outcome = stream_lines(&Filter { request: &self, grep }, link);
         let last = Batch { place: LogPosition::default(), live: false, last: true };
