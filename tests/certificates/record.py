@@ -13,9 +13,10 @@ import struct
 import subprocess
 import tempfile
 
-import broker
 from issuing import Issuing
 from shapes import Shape, Shapes
+
+import broker
 
 HERE = pathlib.Path(__file__).resolve().parent
 TIMEOUT_S = 120
