@@ -40,3 +40,7 @@ pub mod storage;
 pub mod txn;
 pub mod types;
 pub mod wire;
+
+#[cfg(test)]
+#[path = "../tests/support/rng.rs"]
+pub mod rng;

@@ -4,6 +4,9 @@
 
 #![allow(clippy::disallowed_methods, reason = "divan reads the clock")]
 
+#[path = "../support/node.rs"]
+pub mod test_node;
+
 mod batch;
 mod codec;
 mod log;

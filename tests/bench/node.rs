@@ -1,19 +1,17 @@
 //! `Node::step` for one Produce request, from frame to reply, including the append.
 
 use crate::build_batch;
+use crate::test_node::{new_node, parse_settings};
 use divan::{Bencher, black_box};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use kq::broker::Endpoint;
-use kq::config::{BrokerSettings, parse_properties};
 use kq::event::{Appended, Effect, Input, Opened, Peer};
-use kq::node::{Node, NodeConfig};
+use kq::node::Node;
 use kq::record::batch::BatchHeader;
 use kq::types::{ConnId, LogId, Millis, Offset, Uuid};
 use kq::wire::header::RequestHeader;
 use kq::wire::{Message, Records, Writer};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 const NOW: Millis = 1;
 const CONN: ConnId = ConnId(1);
@@ -41,13 +39,7 @@ impl Bench {
     /// Creates a node with one topic.
     fn new(partitions: i32) -> Bench {
         let text = format!("node.id=1\nlog.flush.interval.messages={}\n", i64::MAX);
-        let (settings, _) = BrokerSettings::load(&parse_properties(&text).expect("properties")).expect("settings");
-        let node = Node::new(NodeConfig {
-            settings: Arc::new(settings),
-            cluster_id: Uuid([1; 16]),
-            endpoints: vec![Endpoint { host: "localhost".to_owned(), port: 9092 }],
-            seed: [1, 2],
-        });
+        let node = new_node(&parse_settings(&text), Uuid([1; 16]), [1, 2]);
         let peer = Peer { listener: 0, host: "127.0.0.1".to_owned() };
         let mut bench = Bench { node, peer, slot: 0, ends: BTreeMap::new(), replies: 0 };
         let mut effects = Vec::new();

@@ -1,8 +1,9 @@
-//! The brokers that the tests run against: kqd, and Apache Kafka if its jars are available.
+//! The brokers that the tests run against: kqd and Apache Kafka.
 
+use crate::installed::installed;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::mpsc::channel;
@@ -74,27 +75,22 @@ pub fn start_kqd(name: &str, settings: &[&str]) -> Broker {
     Broker { name: "kqd", address, data: dir.join("data").display().to_string() }
 }
 
-/// All brokers that the tests can run against.
+/// Both brokers.
 pub fn brokers() -> Vec<&'static Broker> {
-    static KAFKA: OnceLock<Option<Broker>> = OnceLock::new();
-    let kafka = KAFKA.get_or_init(|| jars().map(|jars| start_apache_kafka(&jars)));
-    std::iter::once(kqd()).chain(kafka.as_ref()).collect()
+    static KAFKA: OnceLock<Broker> = OnceLock::new();
+    let kafka = KAFKA.get_or_init(start_apache_kafka);
+    vec![kqd(), kafka]
 }
 
 fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port").port()
 }
 
-/// The directory of Apache Kafka's jars (`KAFKA_JARS`), if it exists.
-pub fn jars() -> Option<PathBuf> {
-    std::env::var_os("KAFKA_JARS").map(PathBuf::from).filter(|jars| jars.is_dir())
-}
-
 /// A command that runs a main class of Apache Kafka.
-pub fn java(jars: &Path, class: &str) -> Command {
+pub fn java(class: &str) -> Command {
     let mut command = Command::new("java");
     command.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF", "-cp"]);
-    command.arg(format!("{}/*", jars.display())).arg(class);
+    command.arg(format!("{}/*", installed("KAFKA_JARS"))).arg(class);
     command
 }
 
@@ -105,7 +101,7 @@ fn kill_on_exit(pid: u32) {
     std::mem::forget(guard);
 }
 
-fn start_apache_kafka(jars: &Path) -> Broker {
+fn start_apache_kafka() -> Broker {
     let dir = fresh_dir("kafka");
     let (port, controller) = (free_port(), free_port());
     let address = format!("127.0.0.1:{port}");
@@ -121,10 +117,10 @@ fn start_apache_kafka(jars: &Path) -> Broker {
          share.coordinator.state.topic.min.isr=1\n"
     );
     std::fs::File::create(&file).and_then(|mut file| file.write_all(text.as_bytes())).expect("server.properties");
-    let mut format = java(jars, "kafka.tools.StorageTool");
+    let mut format = java("kafka.tools.StorageTool");
     format.args(["format", "-t", "3AXdAY5dRhakvj7VsqMjTQ", "-c"]).arg(&file).stdout(Stdio::null());
     assert!(format.status().expect("run java").success(), "formatting the storage failed");
-    let mut server = java(jars, "kafka.Kafka");
+    let mut server = java("kafka.Kafka");
     let child =
         server.arg(&file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("run java");
     kill_on_exit(child.id());

@@ -1,10 +1,13 @@
 //! End-to-end tests of `kq`: they run command lines and compare stdout, stderr and exit codes with snapshots.
 //!
 //! Every test runs against a kqd that the suite starts, or against the broker in `KQ_TEST_BOOTSTRAP`. Tests that hold
-//! for any broker also run against Apache Kafka, with the same expected text, if its jars are available (`KAFKA_JARS`).
-//! `UPDATE_EXPECT=1 cargo test -p kq-cli --test cli` rewrites the snapshots.
+//! for any broker also run against Apache Kafka, with the same expected text.
+//! `UPDATE_EXPECT=1 tests/run cli` rewrites the snapshots.
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes and read files")]
+
+#[path = "../support/installed.rs"]
+pub mod installed;
 
 mod access;
 mod bench;

@@ -1,6 +1,6 @@
 //! `kq topic`: identical output on kqd and Apache Kafka.
 
-use crate::broker::{brokers, jars, java, kqd};
+use crate::broker::{brokers, java, kqd};
 use crate::transcript::{check, check_kqd, kq};
 use expect_test::expect;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -483,7 +483,6 @@ fn describe_says_what_an_acknowledgement_promises() {
 
 #[test]
 fn describe_as_tsv_is_what_kafkas_tool_prints() {
-    let Some(jars) = jars() else { return };
     for broker in brokers() {
         let run = |words: &[&str]| {
             let output = kq("none").env("KQ_BOOTSTRAP_SERVER", &broker.address).args(words).output().unwrap();
@@ -492,7 +491,7 @@ fn describe_as_tsv_is_what_kafkas_tool_prints() {
         };
         run(&["topic", "create", "same-text", "-p", "3", "-c", "retention.ms=3600000", "--wait"]);
         let ours = run(&["topic", "describe", "same-text", "-o", "tsv"]);
-        let mut tool = java(&jars, "org.apache.kafka.tools.TopicCommand");
+        let mut tool = java("org.apache.kafka.tools.TopicCommand");
         tool.args(["--bootstrap-server", &broker.address, "--describe", "--topic", "same-text"]);
         let theirs = tool.output().unwrap();
         assert_eq!(ours, String::from_utf8_lossy(&theirs.stdout), "on {}", broker.name);

@@ -7,11 +7,11 @@ import pytest
 import raw
 from conftest import KIND
 from scripts import drop_in, kafka_tool, script_path
+from zookeeper import launch
 
-from broker import JVM_FLAGS, Broker, free_port
+from broker import Broker, free_port
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="compares kq's scripts with Kafka's tools on kqd")
-ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
 
 
 @pytest.fixture(scope="module")
@@ -255,12 +255,8 @@ def test_a_script_waits_for_a_broker_that_is_starting(tmp_path):
 def zookeeper(tmp_path):
     """The address of a ZooKeeper server that is starting. kqd and the scripts wait for it."""
     port = free_port()
-    config = tmp_path / "zoo.cfg"
-    config.write_text(f"tickTime=250\ndataDir={tmp_path}/zookeeper\nclientPort={port}\nclientPortAddress=127.0.0.1\n"
-                      "maxSessionTimeout=18000\nadmin.enableServer=false\npreAllocSize=64\nforceSync=no\n")
-    command = ["java", "-Xmx128m", *JVM_FLAGS, "-cp", ZOOKEEPER_JAR,
-               "org.apache.zookeeper.server.quorum.QuorumPeerMain", config]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+    settings = {"clientPort": port, "clientPortAddress": "127.0.0.1", "maxSessionTimeout": 18000, "forceSync": "no"}
+    with launch(tmp_path / "zookeeper", settings) as process:
         yield f"127.0.0.1:{port}"
         process.kill()
 

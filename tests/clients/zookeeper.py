@@ -9,16 +9,19 @@ import raw
 import stores
 from secured import TIMEOUT_S, eventually, password, tls_context
 
-from broker import JVM_FLAGS, free_port
+from broker import HERE, free_port
 
-# The manifest of Debian's zookeeper.jar omits the parts of Netty that TLS needs, and a logger.
-JARS = ("zookeeper", "netty-codec", "netty-resolver", "netty-transport-native-unix-common", "slf4j-simple")
-CLASS_PATH = ":".join(f"/usr/share/java/{name}.jar" for name in JARS)
 DIGEST_MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 GET_DATA, GET_ACL, GET_CHILDREN, AUTH = 4, 6, 8, 100
 AUTH_XID = -4
 NO_AUTH = -102
 SUPER_USER = f"super:{password('super')}".encode()
+
+
+def launch(directory, settings):
+    """Starts a server with these entries of zoo.cfg, and does not wait for it."""
+    arguments = [f"{name}={value}" for name, value in settings.items()]
+    return subprocess.Popen([HERE.parent / "support/zookeeper.sh", directory, *arguments], stdin=subprocess.DEVNULL)
 
 
 class ZooKeeper:
@@ -30,8 +33,7 @@ class ZooKeeper:
 
     def launch(self):
         settings = {
-            "tickTime": 500, "dataDir": "data", "preAllocSize": 64, "admin.enableServer": "false",
-            "secureClientPort": self.port, "secureClientPortAddress": "127.0.0.1",
+            "tickTime": 500, "secureClientPort": self.port, "secureClientPortAddress": "127.0.0.1",
             "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
             "authProvider.sasl": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
             "ssl.keyStore.location": stores.path("node.p12"), "ssl.keyStore.password": stores.STORE_PASSWORD,
@@ -39,13 +41,8 @@ class ZooKeeper:
             "DigestAuthenticationProvider.superDigest":
                 "super:" + base64.b64encode(hashlib.sha1(SUPER_USER).digest()).decode(),
         }
-        (self.dir / "zoo.cfg").write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
         (self.dir / "jaas.conf").write_text(f'Server {{ {DIGEST_MODULE} required user_kafka="{password("kafka")}"; }};')
-        command = ["java", "-Xmx128m", *JVM_FLAGS,
-                   "-Djava.security.auth.login.config=jaas.conf", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-                   "-cp", CLASS_PATH, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"]
-        with open(self.dir / "output.log", "wb") as out:
-            self.process = subprocess.Popen(command, cwd=self.dir, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+        self.process = launch(self.dir, settings)
 
     def wait_ready(self):
         def responds():
@@ -59,7 +56,8 @@ class ZooKeeper:
             self.process.wait()
 
     def log_report(self):
-        lines = (self.dir / "output.log").read_text(errors="replace").splitlines()
+        output = self.dir / "zookeeper.out"
+        lines = output.read_text(errors="replace").splitlines() if output.exists() else []
         return "\n".join(["---- ZooKeeper", *[line[:300] for line in lines if not line.startswith("\tat ")][-15:]])
 
 

@@ -2,6 +2,7 @@
 
 use crate::broker::{Broker, eventually};
 use crate::client::{batch, closed, fetch, frame, keyed_batch, produce};
+use crate::rng::Rng;
 use crate::roles::{ports, scratch, start_all};
 use kq::api::alter_partition::AlterPartition;
 use kq::api::broker_heartbeat::BrokerHeartbeat;
@@ -98,25 +99,19 @@ fn the_offsets_topic_keeps_its_partitions() {
 fn random_bytes_end_only_their_connection() {
     let dir = tempfile::tempdir().unwrap();
     let mut broker = Broker::start(dir.path(), &[]);
-    let mut state = 0x9e37_79b9_7f4a_7c15u64;
-    let mut random = move || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state
-    };
+    let mut rng = Rng::new(1);
     for round in 0..300 {
         let mut stream = broker.connect();
-        let length = 8 + (random() % 200) as usize;
-        let mut bytes: Vec<u8> = (0..length).map(|_| random() as u8).collect();
+        let length = 8 + rng.below(200);
+        let mut bytes = rng.bytes(length);
         // Every other frame gets a valid length and a plausible API key, to reach the decoders.
         if round % 2 == 0 {
             let body = (length - 4) as u32;
             bytes[..4].copy_from_slice(&body.to_be_bytes());
             bytes[4] = 0;
-            bytes[5] = (random() % 76) as u8;
+            bytes[5] = rng.below(76);
             bytes[6] = 0;
-            bytes[7] = (random() % 14) as u8;
+            bytes[7] = rng.below(14);
         }
         // The broker may close the connection before everything is written.
         let _ = stream.write_all(&bytes);

@@ -2,7 +2,7 @@
 
 use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
 use crate::roles::ports;
-use crate::zookeeper::ZooKeeper;
+use crate::zookeeper::{connect_to, start_zookeeper};
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::types::Uuid;
 use std::fs;
@@ -22,8 +22,8 @@ fn describe(broker: &Broker) -> (Option<Uuid>, Vec<i32>) {
 #[test]
 fn a_copied_broker_id_is_reported_and_can_be_corrected_until_there_are_partitions() {
     let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZooKeeper::start(dir.path());
-    let connect = zookeeper.connect();
+    let zookeeper = start_zookeeper(dir.path());
+    let connect = connect_to(&zookeeper);
     let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
     let cluster_id = Uuid::from_text(CLUSTER_ID).unwrap();
     kqd::format::write(&original.join("data"), cluster_id, 0).unwrap();

@@ -3,7 +3,7 @@
 use crate::broker::Broker;
 use crate::client::{Client, frame};
 use crate::roles::ports;
-use crate::zookeeper::ZooKeeper;
+use crate::zookeeper::{connect_to, start_zookeeper};
 use kq::api::{Api, OWN, TABLE, Visitor, visit};
 use std::io::{ErrorKind, Write};
 use std::net::TcpStream;
@@ -77,8 +77,8 @@ fn with_a_quorum_only_the_controller_listener_serves_internal_apis() {
 #[test]
 fn with_zookeeper_a_client_listener_serves_internal_apis_only_to_super_users() {
     let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZooKeeper::start(dir.path());
-    let connect = zookeeper.connect();
+    let zookeeper = start_zookeeper(dir.path());
+    let connect = connect_to(&zookeeper);
     for (rights, on_client_listener) in [(NO_AUTHORIZER, false), (CLUSTER_ACTION, false), (SUPER_USER, true)] {
         let [client, internal] = ports();
         let listeners = [("CLIENT", client, on_client_listener), ("INTERNAL", internal, true)];

@@ -1,5 +1,10 @@
 //! Tests with real kqd processes, sockets and files. Every test starts its own brokers on free ports.
 
+#[path = "../support/rng.rs"]
+pub mod rng;
+#[path = "../support/zookeeper_server.rs"]
+pub mod zookeeper_server;
+
 mod broker;
 mod client;
 mod identity;

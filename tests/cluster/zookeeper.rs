@@ -4,6 +4,7 @@
 use crate::broker::{Broker, command, read_server_log, run_to_exit};
 use crate::client::{batch, fetch, frame, produce};
 use crate::roles::ports;
+use crate::zookeeper_server::Server;
 use kq::api::Api;
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, TopicData};
@@ -19,103 +20,45 @@ use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 use zookeeper_client::{Acls, Client, CreateMode};
 
-const JAR: &str = "/usr/share/java/zookeeper.jar";
 /// The ZooKeeper session timeout, after which an unresponsive controller is replaced.
 const SESSION_MS: u64 = 1_500;
 /// The cluster must recover from any fault within this time.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 const TOPIC: &str = "kept";
 
-pub struct ZooKeeper {
-    child: Child,
-    port: u16,
-    dir: PathBuf,
+/// Starts a standalone ZooKeeper server.
+pub fn start_zookeeper(dir: &Path) -> Server {
+    let mut server = launch(dir, Vec::new());
+    server.wait();
+    server
 }
 
-impl ZooKeeper {
-    pub fn start(dir: &Path) -> ZooKeeper {
-        let zookeeper = ZooKeeper::launch(dir, "");
-        zookeeper.wait();
-        zookeeper
-    }
-
-    /// Starts an ensemble of three servers.
-    fn ensemble(dir: &Path) -> [ZooKeeper; 3] {
-        let mut members = "initLimit=80\nsyncLimit=20\n".to_owned();
-        for id in 1..=3 {
-            let [peers, elections] = ports();
-            members += &format!("server.{id}=127.0.0.1:{peers}:{elections}\n");
-        }
-        let servers = [1, 2, 3].map(|id| {
-            let dir = dir.join(format!("server-{id}"));
-            std::fs::create_dir_all(dir.join("zookeeper")).unwrap();
-            std::fs::write(dir.join("zookeeper/myid"), id.to_string()).unwrap();
-            ZooKeeper::launch(&dir, &members)
-        });
-        servers.iter().for_each(ZooKeeper::wait);
-        servers
-    }
-
-    fn launch(dir: &Path, members: &str) -> ZooKeeper {
-        assert!(Path::new(JAR).exists(), "{JAR} is missing (hint: apt-get install zookeeper, as tests/run does)");
-        let port = ports::<1>()[0];
-        let config = format!(
-            "tickTime=250\ndataDir={}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n",
-            dir.join("zookeeper").display()
-        );
-        std::fs::write(dir.join("zoo.cfg"), config + members).unwrap();
-        ZooKeeper { child: run(dir), port, dir: dir.to_owned() }
-    }
-
-    pub fn connect(&self) -> String {
-        format!("zookeeper.connect=127.0.0.1:{}/kq/test", self.port)
-    }
-
-    fn wait(&self) {
-        eventually("ZooKeeper responds", || self.status_contains("Mode:"));
-    }
-
-    fn status_contains(&self, text: &str) -> bool {
-        let Ok(mut stream) = TcpStream::connect(("127.0.0.1", self.port)) else { return false };
-        // A server that is still starting may accept the command and never respond.
-        stream.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
-        let mut answer = String::new();
-        stream.write_all(b"srvr").is_ok() && stream.read_to_string(&mut answer).is_ok() && answer.contains(text)
-    }
-
-    /// Kills the server with SIGKILL and starts it again after `down`.
-    fn restart(&mut self, down: Duration) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-        std::thread::sleep(down);
-        self.child = run(&self.dir);
-        self.wait();
-    }
+fn start_ensemble(dir: &Path) -> [Server; 3] {
+    let members = [1, 2, 3].map(|id| {
+        let [peers, elections] = ports();
+        format!("server.{id}=127.0.0.1:{peers}:{elections}")
+    });
+    let mut servers = [1, 2, 3].map(|id| {
+        let mut settings = members.to_vec();
+        settings.push(format!("myid={id}"));
+        launch(&dir.join(format!("server-{id}")), settings)
+    });
+    servers.iter_mut().for_each(Server::wait);
+    servers
 }
 
-fn run(dir: &Path) -> Child {
-    let mut command = Command::new("java");
-    command.args([
-        "-Xmx128m",
-        "-XX:+UseSerialGC",
-        "-XX:TieredStopAtLevel=1",
-        "-cp",
-        JAR,
-        "org.apache.zookeeper.server.quorum.QuorumPeerMain",
-    ]);
-    command.arg(dir.join("zoo.cfg")).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    command.spawn().expect("start ZooKeeper with java")
+fn launch(dir: &Path, mut settings: Vec<String>) -> Server {
+    settings.push("clientPortAddress=127.0.0.1".to_owned());
+    Server::launch(Command::new("bash"), &dir.join("zookeeper"), "127.0.0.1", ports::<1>()[0], &settings)
 }
 
-impl Drop for ZooKeeper {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// The setting that connects a broker to `server`.
+pub fn connect_to(server: &Server) -> String {
+    format!("zookeeper.connect={}/kq/test", server.address)
 }
 
 /// Three brokers, with IDs from 1.
@@ -341,8 +284,8 @@ fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 #[test]
 fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
     let dir = tempfile::tempdir().unwrap();
-    let mut zookeeper = ZooKeeper::start(dir.path());
-    let mut cluster = Cluster::new(dir.path(), zookeeper.connect());
+    let mut zookeeper = start_zookeeper(dir.path());
+    let mut cluster = Cluster::new(dir.path(), connect_to(&zookeeper));
     eventually("three brokers are live", || (1..=3).all(|id| cluster.live_brokers(id) == 3));
     let first = cluster.wait_for_controller(None);
     // Any broker forwards requests to the controller.
@@ -397,8 +340,8 @@ fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
 #[test]
 fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_controller() {
     let dir = tempfile::tempdir().unwrap();
-    let mut servers = ZooKeeper::ensemble(dir.path());
-    let addresses = servers.each_ref().map(|server| format!("127.0.0.1:{}", server.port));
+    let mut servers = start_ensemble(dir.path());
+    let addresses = servers.each_ref().map(|server| server.address.clone());
     let mut cluster = Cluster::new(dir.path(), format!("zookeeper.connect={}/kq", addresses.join(",")));
     cluster.create(1, TOPIC);
     cluster.produce(10);
@@ -406,11 +349,11 @@ fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_cont
         let controller = cluster.wait_for_controller(None);
         let mut leader = None;
         eventually("the ensemble has a leader", || {
-            leader = servers.iter().position(|server| server.status_contains("Mode: leader"));
+            leader = servers.iter().position(|server| server.status().contains("Mode: leader"));
             leader.is_some()
         });
         let leader = &mut servers[leader.unwrap()];
-        leader.child.kill().unwrap();
+        leader.kill();
         if round == 1 {
             cluster.kill(controller);
         }
@@ -427,8 +370,8 @@ fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_cont
 fn the_controller_goes_on_with_its_session_after_an_outage() {
     const LONG_MS: u64 = 5_000;
     let dir = tempfile::tempdir().unwrap();
-    let mut zookeeper = ZooKeeper::start(dir.path());
-    let mut cluster = Cluster::with_session(dir.path(), zookeeper.connect(), LONG_MS);
+    let mut zookeeper = start_zookeeper(dir.path());
+    let mut cluster = Cluster::with_session(dir.path(), connect_to(&zookeeper), LONG_MS);
     eventually("three brokers are live", || (1..=3).all(|id| cluster.live_brokers(id) == 3));
     let controller = cluster.wait_for_controller(None);
     cluster.create(controller, TOPIC);
@@ -445,15 +388,15 @@ fn the_controller_goes_on_with_its_session_after_an_outage() {
 #[test]
 fn directories_and_ensembles_that_do_not_belong_together_are_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZooKeeper::start(dir.path());
+    let zookeeper = start_zookeeper(dir.path());
     let (one, two) = (dir.path().join("one"), dir.path().join("two"));
-    let connect = zookeeper.connect();
+    let connect = connect_to(&zookeeper);
     assert_eq!(Broker::run(command(&one, &["node.id=1", &connect]), &one).stop(), Some(0));
     // The directory cannot be used without ZooKeeper.
     let (code, why) = run_to_exit(command(&one, &["node.id=1"]));
     assert!(code == Some(1) && why.contains("(hint: set zookeeper.connect)"), "{why}");
     // It cannot be used with a different chroot either.
-    let elsewhere = format!("zookeeper.connect=127.0.0.1:{}/other", zookeeper.port);
+    let elsewhere = format!("zookeeper.connect={}/other", zookeeper.address);
     let (code, why) = run_to_exit(command(&one, &["node.id=1", &elsewhere]));
     assert!(code == Some(1) && why.contains("this ZooKeeper path holds no cluster"), "{why}");
     // A node with its own metadata log cannot switch to ZooKeeper.
@@ -469,8 +412,8 @@ fn directories_and_ensembles_that_do_not_belong_together_are_refused() {
 #[test]
 fn a_change_that_an_old_tool_writes_to_zookeeper_is_reported_once() {
     let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZooKeeper::start(dir.path());
-    let broker = Broker::start(dir.path(), &["node.id=1", &zookeeper.connect()]);
+    let zookeeper = start_zookeeper(dir.path());
+    let broker = Broker::start(dir.path(), &["node.id=1", &connect_to(&zookeeper)]);
     let paths = [
         "/config/topics/orders",
         "/brokers/topics/orders",
@@ -479,7 +422,7 @@ fn a_change_that_an_old_tool_writes_to_zookeeper_is_reported_once() {
         "/admin/reassign_partitions",
     ];
     tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
-        let client = Client::connect(&format!("127.0.0.1:{}", zookeeper.port)).await.unwrap();
+        let client = Client::connect(&zookeeper.address).await.unwrap();
         let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
         for path in paths {
             client.mkdir(&format!("/kq/test{path}"), &options).await.unwrap();

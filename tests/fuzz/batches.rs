@@ -1,9 +1,10 @@
 //! Malformed record batches must not cause a panic or exceed the decompression limit.
 
 use crate::counting;
-use crate::damage::{Rng, damage};
+use crate::damage::damage;
 use crate::guided::batches::seal;
 use crate::lines::unhex;
+use crate::rng::Rng;
 use kq::record::{Codec, batches, check, decode, records::recompress};
 
 /// Mutated batches per run.
@@ -27,7 +28,7 @@ fn golden() -> Vec<Vec<u8>> {
 #[test]
 fn damaged_batches() {
     let golden = golden();
-    let mut dice = Rng::new(0x6b71_0002);
+    let mut dice = Rng(0x6b71_0002);
     let mut readable = 0;
     for round in 0..ROUNDS {
         let mut bytes = golden[dice.below(golden.len())].clone();

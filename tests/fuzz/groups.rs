@@ -2,7 +2,8 @@
 //! or affect other groups.
 
 use crate::counting;
-use crate::damage::{Rng, damage};
+use crate::damage::damage;
+use crate::rng::Rng;
 use kq::config::{BrokerSettings, GroupSettings, parse_properties};
 use kq::error::ErrorCode;
 use kq::group::command::{Commit, CommitTopic, Identity, Join, Sync};
@@ -174,7 +175,7 @@ fn ids_that_nobody_comes_back_with_are_forgotten() {
 fn hostile_subscriptions_are_the_members_own_affair() {
     let mut told = Harness::with("");
     let other = told.create_single_member_group("other");
-    let mut dice = Rng::new(0x6b71_0003);
+    let mut dice = Rng(0x6b71_0003);
     let good = [0, 3, 0, 0, 0, 1, 0, 1, b't', 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
     for round in 0..ROUNDS {
         let mut metadata = good.to_vec();
@@ -257,7 +258,7 @@ fn damaged_records_of_groups_are_left_out_and_counted() {
     told.submit("b", commit(identity("", -1), 7, "so far"));
     told.create_single_member_group("c");
     let good: Vec<_> = told.records.iter().map(Record::encode).collect();
-    let mut dice = Rng::new(0x6b71_0004);
+    let mut dice = Rng(0x6b71_0004);
     let mut skipped = 0;
     for round in 0..ROUNDS {
         // Insert mutated copies among the valid records, so that the last record for each original key is still valid.

@@ -1,6 +1,9 @@
 //! Fuzzes the codec and the code that uses it. No input may cause a panic or use memory out of proportion to its
 //! length, and every message that decodes must survive a round trip.
 
+#[path = "../support/rng.rs"]
+pub mod rng;
+
 mod batches;
 mod counting;
 mod damage;
@@ -11,10 +14,11 @@ mod guided;
 mod lines;
 mod seeds;
 
-use damage::{Rng, damage};
+use damage::damage;
 use kq::api::TABLE;
 use kq::wire::{Message, Writer};
 use lines::{Job, Kind, LISTS, lines, recode, with_type};
+use rng::Rng;
 
 /// Mutated frames per run.
 const ROUNDS: usize = 300_000;
@@ -59,7 +63,7 @@ fn check(origin: &str, kind: Kind, key: i16, version: i16, bytes: &[u8]) -> bool
 #[test]
 fn damaged_frames() {
     let lines = lines();
-    let mut dice = Rng::new(0x6b71_6b71);
+    let mut dice = Rng(0x6b71_6b71);
     let mut readable = 0;
     for _ in 0..ROUNDS {
         let line = &lines[dice.below(lines.len())];

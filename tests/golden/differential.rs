@@ -3,8 +3,9 @@
 //! That crate trusts the array lengths in a frame, so it only gets valid frames: golden ones, or ones that kq has
 //! re-encoded.
 
-use crate::damage::{Rng, damage};
+use crate::damage::damage;
 use crate::lines::{GoldenLine, Kind, lines, recode};
+use crate::rng::Rng;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestKind, ResponseKind};
 
@@ -57,7 +58,7 @@ fn the_crate_reads_and_writes_the_golden_lines_as_we_do() {
 #[test]
 fn what_we_read_from_damaged_frames_the_crate_reads_too() {
     let lines = lines();
-    let mut dice = Rng::new(0x6b71);
+    let mut dice = Rng(0x6b71);
     let mut compared = 0;
     for round in 0..100_000 {
         let line = &lines[dice.below(lines.len())];

@@ -15,7 +15,7 @@ const UNPACKED_BYTES_MAX: usize = 1 << 20;
 
 #[test]
 fn the_committed_batches_are_what_kafka_writes() {
-    let Some(mut java) = kafka("GoldenRecords.java") else { return };
+    let mut java = kafka("GoldenRecords.java");
     let output = java.arg("write").output().expect("java runs");
     let fresh = golden_java(output);
     let kept = include_str!("records.txt");
@@ -24,7 +24,7 @@ fn the_committed_batches_are_what_kafka_writes() {
 
 #[test]
 fn kafka_reads_every_codec_that_we_write() {
-    let Some(java) = kafka("GoldenRecords.java") else { return };
+    let java = kafka("GoldenRecords.java");
     let (mut sent, mut wanted) = (String::new(), String::new());
     for codec in Codec::ALL {
         let (mut was, mut first) = (String::new(), false);
@@ -58,7 +58,7 @@ fn kafka_reads_every_codec_that_we_write() {
 /// kq's snapshots hold several batches per producer. Kafka uses the latest.
 #[test]
 fn kafka_loads_our_producer_snapshots() {
-    let Some(java) = kafka("GoldenRecords.java") else { return };
+    let java = kafka("GoldenRecords.java");
     let mut producers = Producers::new();
     for number in 0..7 {
         for (id, count) in [(7, 10), (8, 1)] {

@@ -1,6 +1,6 @@
-//! Checks that `messages.txt` and `schema.txt` are up to date, by regenerating them with Apache Kafka's classes if its
-//! jars are available.
+//! Checks that `messages.txt` and `schema.txt` are up to date, by regenerating them with Apache Kafka's classes.
 
+use crate::installed::installed;
 use crate::lines::{Job, LISTS, with_type};
 use kq::api::TABLE;
 use kq::wire::Message;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// How to regenerate the golden files.
-pub const HINT: &str = "run: UPDATE_EXPECT=1 KAFKA_JARS=<folder of Apache Kafka's jars> cargo test --test golden";
+pub const HINT: &str = "run: UPDATE_EXPECT=1 tests/run golden";
 
 struct Name;
 
@@ -36,17 +36,12 @@ fn message_specs() -> Vec<String> {
     wanted
 }
 
-/// Returns a `java` command that runs `program` from this directory with Kafka's jars. Prints a notice and returns
-/// `None` if `KAFKA_JARS` is not set.
-pub fn kafka(program: &str) -> Option<Command> {
-    let Some(jars) = std::env::var_os("KAFKA_JARS") else {
-        eprintln!("KAFKA_JARS is not set: skipping the comparison with Kafka's classes");
-        return None;
-    };
+/// Returns a `java` command that runs `program` from this directory with Kafka's jars.
+pub fn kafka(program: &str) -> Command {
     let mut java = Command::new("java");
     java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
-    java.arg("-cp").arg(PathBuf::from(jars).join("*")).arg(golden_dir().join(program));
-    Some(java)
+    java.arg("-cp").arg(format!("{}/*", installed("KAFKA_JARS"))).arg(golden_dir().join(program));
+    java
 }
 
 /// Asserts that a Java program succeeded and returns its stdout.
@@ -61,12 +56,10 @@ fn golden_dir() -> PathBuf {
 
 #[test]
 fn the_committed_files_are_what_kafka_says() {
-    let Some(mut java) = kafka("Golden.java") else { return };
+    let mut java = kafka("Golden.java");
     let made = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("golden");
     std::fs::create_dir_all(&made).expect("create the output directory");
-    golden_java(
-        java.arg(&made).args(message_specs()).output().expect("java must be installed where KAFKA_JARS is set"),
-    );
+    golden_java(java.arg(&made).args(message_specs()).output().expect("java runs"));
     for name in ["messages.txt", "schema.txt"] {
         let fresh = std::fs::read(made.join(name)).expect("Golden.java wrote the file");
         if std::env::var_os("UPDATE_EXPECT").is_some() {

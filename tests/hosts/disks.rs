@@ -31,7 +31,7 @@ fn lose_power(stage: &mut Stage, ids: &[i32]) {
 
 pub fn power_cuts(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let first = chance.below(BROKERS as u64) as i32;
+        let first = chance.below(BROKERS);
         let ids: Vec<i32> = (first..=first + (round % 3) as i32).map(|id| id % BROKERS + 1).collect();
         lose_power(stage, &ids);
         if ids.len() == 1 {

@@ -3,6 +3,7 @@
 
 use crate::history::History;
 use crate::host::PORT;
+use crate::installed::installed;
 use crate::net::address;
 use crate::reader::read_all;
 use crate::stage::{BROKERS, until};
@@ -43,23 +44,22 @@ impl Kind {
         }
     }
 
-    /// The environment variable that locates the client.
-    pub fn env_var(self) -> &'static str {
-        match self {
+    /// The Python interpreter, or the directory of the jars.
+    pub fn location(self) -> String {
+        installed(match self {
             Kind::Librdkafka => "KQ_PYTHON",
             Kind::Java => "KAFKA_JARS",
-        }
+        })
     }
 }
 
 impl ExternalProducer {
-    /// Starts the producer. Returns `None` if it is not installed or its environment variable is not set.
-    pub fn start(kind: Kind, dir: &Path) -> Option<ExternalProducer> {
-        let place = std::env::var(kind.env_var()).ok()?;
+    pub fn start(kind: Kind, dir: &Path) -> std::io::Result<ExternalProducer> {
+        let place = kind.location();
         let brokers = bootstrap();
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
         let config = dir.join("java.properties");
-        std::fs::write(&config, JAVA_DEFAULTS).ok()?;
+        std::fs::write(&config, JAVA_DEFAULTS)?;
         let mut command = match kind {
             Kind::Librdkafka => Command::new(&place),
             Kind::Java => Command::new("java"),
@@ -81,9 +81,9 @@ impl ExternalProducer {
             ]),
         };
         let said = dir.join(format!("{}.out", kind.topic()));
-        command.stdin(Stdio::piped()).stdout(File::create(&said).ok()?);
-        command.stderr(File::create(dir.join(format!("{}.log", kind.topic()))).ok()?);
-        Some(ExternalProducer { kind, child: command.spawn().ok()?, stdout_path: said })
+        command.stdin(Stdio::piped()).stdout(File::create(&said)?);
+        command.stderr(File::create(dir.join(format!("{}.log", kind.topic())))?);
+        Ok(ExternalProducer { kind, child: command.spawn()?, stdout_path: said })
     }
 
     /// Whether at least one record has been acknowledged.

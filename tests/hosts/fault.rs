@@ -39,7 +39,7 @@ pub enum Fault {
 
 /// Picks a random fault.
 pub fn any(chance: &mut Rng) -> Fault {
-    let partition = chance.below(PARTITIONS as u64) as i32;
+    let partition = chance.below(PARTITIONS);
     let role = *chance.pick(&[Role::Leader(partition), Role::Follower(partition), Role::Controller]);
     match chance.below(10) {
         0 => Fault::KillAll,

@@ -12,6 +12,11 @@
 //! The result table goes to stdout and the event logs to stderr. The exit code is 1 if there was a violation or a
 //! prerequisite is missing, otherwise 0.
 
+#[path = "../support/installed.rs"]
+pub mod installed;
+#[path = "../support/rng.rs"]
+pub mod rng;
+
 mod bank;
 mod churn;
 mod client_conn;
@@ -31,7 +36,6 @@ mod proxy;
 mod quorum;
 mod reader;
 mod reboot;
-mod rng;
 mod rows;
 mod stage;
 mod transactions;
@@ -110,6 +114,10 @@ fn main() -> ExitCode {
 }
 
 fn plan() -> Result<Plan, String> {
+    // Only some seeds use these clients, but a missing one fails every run.
+    for kind in [Kind::Librdkafka, Kind::Java] {
+        kind.location();
+    }
     let number = |name: &str, default: u64| match std::env::var(name) {
         Ok(text) => text.parse().map_err(|_| format!("{name}={text}: expected a number")),
         Err(_) => Ok(default),

@@ -19,7 +19,7 @@ pub fn reboots(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |_| {
         let controller = stage.controller();
         let (leader, follower) = (stage.other(controller), stage.other(stage.other(controller)));
-        let race = Race { partition: chance.below(PARTITIONS as u64) as i32, controller, leader, follower };
+        let race = Race { partition: chance.below(PARTITIONS), controller, leader, follower };
         begun += 1;
         match race.run(stage) {
             Ok(RaceOutcome::Refused) => ended += 1,

@@ -277,7 +277,7 @@ fn mixed(stage: &mut Stage, chance: &mut Rng, time: Duration) {
 
 pub fn kills(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS as u64) as i32;
+        let partition = chance.below(PARTITIONS);
         let (fault, limit) = match round % 4 {
             0 => (Fault::Kill(Role::Leader(partition)), 5),
             1 => (Fault::Kill(Role::Follower(partition)), 5),
@@ -297,7 +297,7 @@ pub fn kills(stage: &mut Stage, chance: &mut Rng, time: Duration) {
 
 fn pauses(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS as u64) as i32;
+        let partition = chance.below(PARTITIONS);
         let roles = [Role::Leader(partition), Role::Controller, Role::Coordinator];
         // Pause each role for longer than the session timeout. Then pause one for less, and one for longer than the
         // client timeouts. A 60 s run covers all five.
@@ -324,7 +324,7 @@ fn cut(stage: &mut Stage, fault: Fault, chance: &mut Rng) {
 
 fn isolation(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS as u64) as i32;
+        let partition = chance.below(PARTITIONS);
         let role = [Role::Leader(partition), Role::Controller, Role::Follower(partition)][round % 3];
         cut(stage, Fault::Isolate(role), chance);
     });
@@ -332,7 +332,7 @@ fn isolation(stage: &mut Stage, chance: &mut Rng, time: Duration) {
 
 fn one_way(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS as u64) as i32;
+        let partition = chance.below(PARTITIONS);
         let role = if round % 4 < 2 { Role::Leader(partition) } else { Role::Controller };
         let fault = if round % 2 == 0 { Fault::DropOutbound(role) } else { Fault::DropInbound(role) };
         cut(stage, fault, chance);
@@ -341,7 +341,7 @@ fn one_way(stage: &mut Stage, chance: &mut Rng, time: Duration) {
 
 fn bridge(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS as u64) as i32;
+        let partition = chance.below(PARTITIONS);
         let role = if round % 2 == 0 { Role::Leader(partition) } else { Role::Controller };
         cut(stage, Fault::Bridge(role), chance);
     });
@@ -381,7 +381,7 @@ pub fn high_latency(stage: &mut Stage, chance: &mut Rng, time: Duration) {
         stage.recover(10 * SECOND);
         stage.wait(Duration::from_millis(2000 + chance.below(3000)));
         if round % 2 == 1 {
-            stage.inject(Fault::Kill(Role::Leader(chance.below(PARTITIONS as u64) as i32)));
+            stage.inject(Fault::Kill(Role::Leader(chance.below(PARTITIONS))));
             stage.wait(Duration::from_millis(chance.below(3000)));
             stage.heal(20 * SECOND);
         }
@@ -391,7 +391,7 @@ pub fn high_latency(stage: &mut Stage, chance: &mut Rng, time: Duration) {
 /// Every few seconds, a random broker's clock jumps forward or backward.
 fn clocks(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let id = 1 + chance.below(BROKERS as u64) as i32;
+        let id = 1 + chance.below(BROKERS);
         let offset = *chance.pick(&["+3600", "-3600", "+0", "+86400"]);
         stage.log(&format!("the clock of broker {id} is off by {offset} s"));
         stage.host(id).set_clock(offset);

@@ -165,10 +165,8 @@ impl Stage {
         stage.start_clients();
         for kind in foreign {
             stage.create(kind.topic(), PARTITIONS)?;
-            match ExternalProducer::start(*kind, dir) {
-                Some(at_work) => stage.external_producers.push(at_work),
-                None => stage.log(&format!("skipping {kind:?}: {} is unset or invalid", kind.env_var())),
-            }
+            let producer = ExternalProducer::start(*kind, dir);
+            stage.external_producers.push(producer.map_err(|error| format!("cannot start {kind:?}: {error}"))?);
         }
         if !until(HEAL_TIMEOUT, || (0..PARTITIONS).all(|partition| !stage.history.partition(partition).acks.is_empty()))
         {

@@ -41,8 +41,7 @@ pub struct TxnClient {
 impl TxnClient {
     /// Starts a client that logs to `name.log` in `dir`.
     pub fn start(kind: Kind, name: &str, dir: &Path) -> Result<TxnClient, String> {
-        let variable = kind.env_var();
-        let location = std::env::var(variable).map_err(|_| format!("missing: {variable}, which tests/run sets"))?;
+        let location = kind.location();
         let mut command = Command::new(if kind == Kind::Java { "java" } else { location.as_str() });
         match kind {
             Kind::Librdkafka => command.arg(format!("{TESTS_DIR}/hosts/txn_client.py")),

@@ -116,7 +116,7 @@ pub fn leader_transfers(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     });
     let mut turn: Vec<i32> = (1..=BROKERS).collect();
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS as u64) as i32;
+        let partition = chance.below(PARTITIONS);
         turn.rotate_left(1);
         for (topic, partition) in [(TOPIC, partition), (HASTY, 0)] {
             stage.reassign(topic, partition, &turn);

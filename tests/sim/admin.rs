@@ -312,7 +312,7 @@ impl Client for Admin {
                         if let (Some((index, _)), false) = (gone, self.groups.is_empty()) {
                             let name = cx.topics[index].name.clone();
                             self.groups.iter().for_each(|group| cx.oracle.group(group).deletion_applied(Some(&name)));
-                            cx.topics[index].partitions = 1 + cx.rng.below(4) as i32;
+                            cx.topics[index].partitions = 1 + cx.rng.below(4);
                         }
                     }
                     code if code.is_retriable() => {}

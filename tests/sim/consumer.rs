@@ -216,12 +216,12 @@ impl Client for Consumer {
                 let partition = FetchPartition {
                     partition: place.1,
                     fetch_offset: offset,
-                    partition_max_bytes: 1 + cx.rng.below(3000) as i32,
+                    partition_max_bytes: 1 + cx.rng.below(3000),
                     ..Default::default()
                 };
                 let topic = FetchTopic { topic_id: place.0, partitions: vec![partition], ..Default::default() };
                 let request = FetchRequest {
-                    max_wait_ms: if self.audit.is_some() { 0 } else { cx.rng.below(30) as i32 },
+                    max_wait_ms: if self.audit.is_some() { 0 } else { cx.rng.below(30) },
                     min_bytes: 1,
                     topics: vec![topic],
                     ..Default::default()

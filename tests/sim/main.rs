@@ -12,6 +12,11 @@
 
 #![allow(clippy::disallowed_methods, reason = "environment variables select the seeds")]
 
+#[path = "../support/node.rs"]
+pub mod node;
+#[path = "../support/rng.rs"]
+pub mod rng;
+
 mod admin;
 mod auditor;
 mod client;
@@ -23,7 +28,6 @@ mod member;
 mod oracle;
 mod producer;
 mod quorum;
-mod rng;
 mod storage;
 mod world;
 

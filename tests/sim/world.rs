@@ -11,20 +11,18 @@ use crate::auditor::Auditor;
 use crate::client::{Client, Cx, Topic};
 use crate::consumer::Consumer;
 use crate::member::Member;
+use crate::node::{new_node, parse_settings};
 use crate::oracle::{Cleanup, Durability, Oracle};
 use crate::producer::Producer;
 use crate::rng::Rng;
 use crate::storage::{Storage, StorageEvent};
 use kq::api::produce::ProduceResponse;
-use kq::broker::Endpoint;
-use kq::config::{BrokerSettings, parse_properties};
 use kq::event::{Effect, Input, Peer};
 use kq::log::memory::MemoryDisk;
-use kq::node::{Node, NodeConfig};
+use kq::node::Node;
 use kq::types::{ConnId, Millis, Uuid};
 use kq::wire::Chunk;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// Maximum number of events in a run. Exceeding it indicates a livelock.
 const EVENTS_MAX: u64 = 200_000;
@@ -149,19 +147,7 @@ pub enum Verbosity {
 
 const SETTINGS: &str = "node.id=1\nauto.create.topics.enable=false\nlog.retention.check.interval.ms=50\n\
     metadata.log.max.record.bytes.between.snapshots=1000\n";
-
-fn parse_settings(text: &str) -> Arc<BrokerSettings> {
-    Arc::new(BrokerSettings::load(&parse_properties(text).expect("properties")).expect("settings").0)
-}
-
-fn new_node(settings: Arc<BrokerSettings>, chance: &mut Rng) -> Node {
-    Node::new(NodeConfig {
-        settings,
-        cluster_id: Uuid([7; 16]),
-        endpoints: vec![Endpoint { host: "localhost".to_owned(), port: 9092 }],
-        seed: [chance.bits(), chance.bits()],
-    })
-}
+const CLUSTER_ID: Uuid = Uuid([7; 16]);
 
 impl World {
     fn new(seed: u64) -> World {
@@ -173,7 +159,7 @@ impl World {
         for index in 0..=chance.below(2) as usize {
             let promise = if chance.one_in(4) { Durability::PageCache } else { Durability::Disk };
             let cleanup = if chance.one_in(4) { Cleanup::Compact } else { Cleanup::Delete };
-            let partitions = 1 + chance.below(2) as i32;
+            let partitions = 1 + chance.below(2);
             topics.push(Topic {
                 name: format!("topic-{index}"),
                 id: None,
@@ -207,7 +193,7 @@ impl World {
         clients: Vec<(AnyClient, Option<Conn>)>,
         settings: String,
     ) -> World {
-        let node = new_node(parse_settings(&settings), &mut chance);
+        let node = new_node(&parse_settings(&settings), CLUSTER_ID, [chance.bits(), chance.bits()]);
         World {
             rng: chance,
             shape,

@@ -3,6 +3,9 @@
 //!
 //! The script runner stands in for storage, so every completion arrives exactly where the script puts it.
 
+#[path = "../support/node.rs"]
+pub mod node;
+
 mod script_runner;
 mod security;
 mod trio;

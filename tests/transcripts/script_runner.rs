@@ -1,11 +1,10 @@
 //! Script runner: turns script lines into inputs, and effects into transcript lines.
 
+use crate::node::{new_node, parse_settings};
 use kq::api::{create_topics::*, delete_records::*, delete_topics::*, fetch::*, produce::*};
-use kq::broker::Endpoint;
-use kq::config::{BrokerSettings, parse_properties};
 use kq::error::ErrorCode;
 use kq::event::*;
-use kq::node::{Node, NodeConfig};
+use kq::node::Node;
 use kq::record::builder::Builder;
 use kq::record::compress::Codec;
 use kq::types::*;
@@ -13,7 +12,6 @@ use kq::wire::header::{RequestHeader, decode_response};
 use kq::wire::{Chunk, Message, Reader, Records, Writer};
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::Arc;
 
 const CONN: ConnId = ConnId(1);
 
@@ -45,14 +43,8 @@ pub struct ScriptRunner {
 
 impl Default for ScriptRunner {
     fn default() -> Self {
-        let entries = parse_properties("node.id=1\nauto.create.topics.enable=false\n").expect("properties");
-        let (settings, _) = BrokerSettings::load(&entries).expect("settings");
-        let node = Node::new(NodeConfig {
-            settings: Arc::new(settings),
-            cluster_id: Uuid([1; 16]),
-            endpoints: vec![Endpoint { host: "localhost".to_owned(), port: 9092 }],
-            seed: [1, 2],
-        });
+        let settings = parse_settings("node.id=1\nauto.create.topics.enable=false\n");
+        let node = new_node(&settings, Uuid([1; 16]), [1, 2]);
         let mut teller = ScriptRunner {
             node,
             now: 0,

@@ -14,7 +14,7 @@ from typing import Self, TypeVar
 CURRENT = Path(os.environ.get("KQ_BIN", Path(__file__).parents[2] / "target/ci")).resolve()
 LAYOUTS = ("single", "raft", "zookeeper")
 TIMEOUT_S = 60
-ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
+ZOOKEEPER_SCRIPT = Path(__file__).resolve().parents[1] / "support/zookeeper.sh"
 # A fixture's metadata holds the addresses of its voters and brokers, and kqd connects to them at startup. Fixtures
 # therefore always run on the same ports, of a loopback address that no other test uses. Do not change these.
 FIXTURE_HOST = "127.75.81.1"
@@ -96,13 +96,7 @@ class ZooKeeper(Process):
         (self.port,) = free_ports(1)
 
     def start(self) -> None:
-        # The transaction log is preallocated in steps of 64 KiB, not 64 MiB, to keep the fixture small.
-        (self.directory / "zoo.cfg").write_text(
-            f"tickTime=250\ndataDir=data/zookeeper\nclientPort={self.port}\nclientPortAddress=127.0.0.1\n"
-            "admin.enableServer=false\npreAllocSize=64\n"
-        )
-        jvm = ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", ZOOKEEPER_JAR]
-        self.spawn([*jvm, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"])
+        self.spawn([str(ZOOKEEPER_SCRIPT), ".", f"clientPort={self.port}", "clientPortAddress=127.0.0.1"])
         eventually("ZooKeeper responds", self.responds)
 
     def responds(self) -> bool:

@@ -161,7 +161,7 @@ fn rule_21_a_crash_at_any_step_of_the_swap_is_harmless() {
             let crashed = compact(&mut model).is_err();
             for cut in 0..3 {
                 let mut chance = Rng(seed << 40 | n << 8 | cut);
-                let disk = if cut == 0 { model.disk.kill() } else { model.disk.power_cut(&mut || chance.next()) };
+                let disk = if cut == 0 { model.disk.kill() } else { model.disk.power_cut(&mut || chance.bits()) };
                 let found = model.reopen(disk, Opening { recovery_point: 1, ..Opening::default() });
                 assert_eq!((found.end, found.truncated_bytes), (end, 0), "{:?}", found.notes);
                 assert_eq!(latest_in_log(&mut model), expected, "seed {seed}, crash at change {n}");

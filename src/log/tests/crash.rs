@@ -86,7 +86,7 @@ impl Workload {
             }
             if let Some(sequence) = self.sequences.get_mut(id) {
                 builder.set_producer(id as i64, 0, *sequence);
-                *sequence += records as i32;
+                *sequence += records;
             }
             run.push(builder.finish());
             let header = BatchHeader::peek(run.last().unwrap()).unwrap();
@@ -151,7 +151,7 @@ fn what_was_synced_survives_a_power_cut_at_every_sync() {
             let frozen = (0..STEPS).any(|_| workload.step().is_err());
             for cut in 0..3 {
                 let mut chance = Rng(seed << 32 | n << 8 | cut);
-                let disk = workload.model.disk.power_cut(&mut || chance.next());
+                let disk = workload.model.disk.power_cut(&mut || chance.bits());
                 workload.recover(disk);
                 for _ in 0..20 {
                     workload.step().unwrap();
@@ -178,7 +178,7 @@ fn crashes_at_any_moment_again_and_again() {
             let disk = match workload.chance.below(3) {
                 0 => disk.kill(),
                 1 => disk.power_cut_all_lost(),
-                _ => disk.power_cut(&mut || workload.chance.next()),
+                _ => disk.power_cut(&mut || workload.chance.bits()),
             };
             workload.recover(disk);
         }
@@ -206,13 +206,13 @@ fn a_crash_while_recovering_changes_nothing() {
         for _ in 0..STEPS {
             workload.step().unwrap();
         }
-        let mut disk = workload.model.disk.power_cut(&mut || workload.chance.next());
+        let mut disk = workload.model.disk.power_cut(&mut || workload.chance.bits());
         for n in 1..12 {
             disk.freeze_at_change(n);
             let how = Opening { clean: false, recovery_point: 0, log_start: workload.saved_start };
             let opened = Log::open(disk.clone(), &name(), workload.model.config.clone(), how, 0);
             let opened = opened.is_ok();
-            disk = disk.power_cut(&mut || workload.chance.next());
+            disk = disk.power_cut(&mut || workload.chance.bits());
             if opened {
                 break;
             }

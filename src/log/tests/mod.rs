@@ -14,6 +14,7 @@ use super::{AppendBatch, DiskResult, Log, LogConfig, Opening, Recovered, exists}
 use crate::event::{LogName, Read};
 use crate::log::DiskFile;
 use crate::record::{BatchHeader, Builder, Codec};
+use crate::rng::Rng;
 use crate::types::{LogId, Millis, Offset, TopicId};
 use std::sync::Arc;
 
@@ -22,23 +23,6 @@ pub(super) const DIR: &str = "topic-0";
 
 pub(super) fn name() -> LogName {
     LogName { topic: "topic".into(), topic_id: TopicId::from_text("GWWRBfA4S5qG1yQbCgT5sg").unwrap(), partition: 0 }
-}
-
-/// A seeded random number generator (splitmix64).
-pub(super) struct Rng(pub u64);
-
-impl Rng {
-    pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ z >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ z >> 31
-    }
-
-    pub(super) fn below(&mut self, n: u64) -> u64 {
-        self.next() % n
-    }
 }
 
 /// A batch of records with these timestamps, keys and values.

@@ -72,7 +72,7 @@ impl Replica {
     }
 
     fn power_cut(&mut self, recovery_point: Offset, chance: &mut Rng) {
-        let disk = self.model.disk.power_cut(&mut || chance.next());
+        let disk = self.model.disk.power_cut(&mut || chance.bits());
         let found = self.model.reopen(disk, Opening { recovery_point, ..Opening::default() });
         self.model.forget_above(found.end);
         self.producers = found.producers;

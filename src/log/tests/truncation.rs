@@ -162,7 +162,7 @@ fn a_power_cut_at_any_change_leaves_a_first_part_of_what_was_there() {
             let disk = match workload.chance.below(3) {
                 0 => disk.kill(),
                 1 => disk.power_cut_all_lost(),
-                _ => disk.power_cut(&mut || workload.chance.next()),
+                _ => disk.power_cut(&mut || workload.chance.bits()),
             };
             if !workload.recover(disk) {
                 break;

@@ -3,6 +3,9 @@
 //! Each `check` panics if a property is violated. It returns whether kq accepted the input, which shows that a seed
 //! still gets past the parser.
 
+#[path = "../../support/node.rs"]
+pub mod node;
+
 pub mod batches;
 pub mod jaas;
 pub mod properties;

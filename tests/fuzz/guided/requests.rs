@@ -4,17 +4,17 @@
 //! Each part of the input is a byte of options and a frame. The lowest bit selects the listener, and the others are the
 //! seconds that pass first.
 
+use super::node::{new_node, parse_settings};
 use super::{contains, split};
 use kq::api::api_versions::ApiVersions;
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest, CreateTopicsResponse};
 use kq::api::sasl_authenticate::SaslAuthenticate;
 use kq::api::sasl_handshake::SaslHandshake;
 use kq::api::{self, Api, Visitor};
-use kq::broker::Endpoint;
-use kq::config::{BrokerSettings, parse_properties};
+use kq::config::BrokerSettings;
 use kq::event::{Effect, Input, Peer};
 use kq::log::memory::MemoryDisk;
-use kq::node::{Node, NodeConfig};
+use kq::node::Node;
 use kq::storage::{LogDir, LogManager, Pass};
 use kq::types::{ConnId, Millis, Uuid};
 use kq::wire::header::{RequestHeader, decode_response};
@@ -43,10 +43,7 @@ const TOPIC_ID: &[u8] = b"id-of-the-topic.";
 const START_TIME: Millis = 1_700_000_000_000;
 const STARTUP_MS_MAX: Millis = 30_000;
 
-static SETTINGS: LazyLock<Arc<BrokerSettings>> = LazyLock::new(|| {
-    let entries = parse_properties(PROPERTIES).expect("properties");
-    Arc::new(BrokerSettings::load(&entries).expect("settings").0)
-});
+static SETTINGS: LazyLock<Arc<BrokerSettings>> = LazyLock::new(|| parse_settings(PROPERTIES));
 
 pub fn check(input: &[u8]) -> bool {
     let disk = MemoryDisk::new();
@@ -103,12 +100,7 @@ struct Harness {
 impl Harness {
     fn start(disk: MemoryDisk, now: Millis, incarnation: u64) -> Harness {
         let dir = LogDir::load("/data".into(), disk, None).expect("a working disk");
-        let node = Node::new(NodeConfig {
-            settings: Arc::clone(&SETTINGS),
-            cluster_id: Uuid([1; 16]),
-            endpoints: [9092, 9094].map(|port| Endpoint { host: "n1".to_owned(), port }).to_vec(),
-            seed: [1, incarnation],
-        });
+        let node = new_node(&SETTINGS, Uuid([1; 16]), [1, incarnation]);
         let mut harness = Harness {
             node,
             logs: LogManager::new(vec![dir], Vec::new(), Vec::new(), &SETTINGS),

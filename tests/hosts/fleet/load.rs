@@ -1,6 +1,7 @@
 //! External producers that run while the hosts change: librdkafka and Apache Kafka's Java client. Each reports the
 //! result of every record.
 
+use crate::installed::installed;
 use crate::stage::Stage;
 use crate::verifiable::is_shutdown_error;
 use std::collections::BTreeMap;
@@ -22,11 +23,8 @@ pub struct Load {
 impl Load {
     /// Starts both producers, each with its own topic, and waits for their first acknowledgements.
     pub fn start(stage: &Stage, bootstrap: &str) -> [Load; 2] {
-        let place = |name: &str| {
-            std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: use tests/run, which sets it"))
-        };
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
-        let (python, jars) = (place("KQ_PYTHON"), format!("{}/*", place("KAFKA_JARS")));
+        let (python, jars) = (installed("KQ_PYTHON"), format!("{}/*", installed("KAFKA_JARS")));
         // VerifiableProducer disables retries by default. These settings restore the Java client's defaults.
         stage.write("java.properties", "retries=2147483647\nenable.idempotence=true\n");
         let mut librdkafka = stage.command(&python);

@@ -13,6 +13,13 @@ mod private;
 #[path = "../verifiable.rs"]
 mod verifiable;
 
+#[path = "../../support/installed.rs"]
+pub mod installed;
+#[path = "../../support/rng.rs"]
+pub mod rng;
+#[path = "../../support/zookeeper_server.rs"]
+pub mod zookeeper_server;
+
 mod boot;
 mod by_hand;
 mod check;

@@ -1,5 +1,6 @@
 //! Generates file trees and compares them byte for byte.
 
+use crate::rng::Rng;
 use std::ffi::OsStr;
 use std::fs::{self, File, FileTimes, Permissions};
 use std::io::Write;
@@ -10,16 +11,7 @@ use std::time::{Duration, SystemTime};
 
 /// Returns incompressible bytes determined by `seed`.
 pub fn noise(length: usize, seed: u64) -> Vec<u8> {
-    let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let mut out = Vec::with_capacity(length + 8);
-    while out.len() < length {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        out.extend_from_slice(&state.to_be_bytes());
-    }
-    out.truncate(length);
-    out
+    Rng::new(seed).bytes(length)
 }
 
 /// Creates `files` files with about `bytes` bytes in total. Each directory has a hundred files and a symlink.

@@ -17,7 +17,7 @@ const META: &str = "/var/lib/kq/meta.properties";
 
 fn lifecycle(stage: &mut Stage) {
     let ensemble = zookeeper::start(stage);
-    let empty = znode_count();
+    let empty = znode_count(&ensemble);
     import(stage, &ensemble);
     deploy(stage);
     operate(stage);
@@ -26,11 +26,11 @@ fn lifecycle(stage: &mut Stage) {
     stage.kq(&[&DESTROY[..], &["-N", "kq1"]].concat()).exits_with(0).prints("metadata stays in ZooKeeper");
     stage.kq(&["topic", "list", "-C", "prod"]).exits_with(0).prints("orders");
     stage.kq(&DESTROY).exits_with(0).prints("removed the znodes of cluster");
-    wait_until("only the chroot is left", || znode_count() == empty + 1);
+    wait_until("only the chroot is left", || znode_count(&ensemble) == empty + 1);
 
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0).prints("3 brokers, 0 partitions");
     keeps_the_znodes_of_another_cluster(stage);
-    assert!(znode_count() > empty + 1);
+    assert!(znode_count(&ensemble) > empty + 1);
 
     zookeeper::topology(stage, &ensemble, 3);
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
@@ -140,10 +140,10 @@ fn topology_text(stage: &Stage) -> String {
 }
 
 /// The number of znodes on the first server.
-fn znode_count() -> usize {
+fn znode_count(ensemble: &Ensemble) -> usize {
     let mut count = None;
     wait_until("ZooKeeper reports its znodes", || {
-        count = zookeeper::status(1).lines().find_map(|line| line.strip_prefix("Node count: ")?.parse().ok());
+        count = ensemble.servers[0].status().lines().find_map(|line| line.strip_prefix("Node count: ")?.parse().ok());
         count.is_some()
     });
     count.expect("a count")

@@ -3,15 +3,15 @@
 use super::invariants::First;
 use super::net::{Direction, Packet};
 use super::{Cluster, Event};
+use crate::node::{new_node, parse_settings};
 use crate::rng::Rng;
 use crate::storage::{Storage, StorageEvent};
 use crate::world::brief;
-use kq::broker::Endpoint;
-use kq::config::{BrokerSettings, parse_properties};
+use kq::config::BrokerSettings;
 use kq::event::{Effect, Input, Peer, PeerChannel, StorageQuery};
 use kq::log::checkpoint::{RECOVERY_POINTS, read_offsets};
 use kq::log::memory::MemoryDisk;
-use kq::node::{Node, NodeConfig};
+use kq::node::Node;
 use kq::record::batches;
 use kq::types::{ConnId, LogId, Millis, NodeId, Offset, Uuid};
 use std::collections::BTreeMap;
@@ -161,16 +161,15 @@ fn new_id(chance: &mut Rng) -> Uuid {
 }
 
 /// Settings of node `id` in ZooKeeper mode.
-fn settings_with_ensemble(id: usize, tuning: &str) -> BrokerSettings {
+fn settings_with_ensemble(id: usize, tuning: &str) -> Arc<BrokerSettings> {
     let text = format!(
         "node.id={id}\nlisteners=PLAINTEXT://node{id}:{DATA_PORT}\nzookeeper.connect=zookeeper:2181/kq\n{tuning}"
     );
-    let entries = parse_properties(&text).expect("properties");
-    BrokerSettings::load(&entries).expect("settings").0
+    parse_settings(&text)
 }
 
 /// Settings of node `id` in a quorum of `voters`.
-fn settings(id: usize, role: Role, voters: &[usize], tuning: &str) -> BrokerSettings {
+fn settings(id: usize, role: Role, voters: &[usize], tuning: &str) -> Arc<BrokerSettings> {
     let voters: Vec<String> = voters.iter().map(|n| format!("{n}@node{n}:{CONTROLLER_PORT}")).collect();
     let (data, control) =
         (format!("PLAINTEXT://node{id}:{DATA_PORT}"), format!("CONTROLLER://node{id}:{CONTROLLER_PORT}"));
@@ -185,8 +184,7 @@ fn settings(id: usize, role: Role, voters: &[usize], tuning: &str) -> BrokerSett
          controller.quorum.voters={}\n{tuning}",
         voters.join(",")
     );
-    let entries = parse_properties(&text).expect("properties");
-    BrokerSettings::load(&entries).expect("settings").0
+    parse_settings(&text)
 }
 
 impl Cluster {
@@ -200,23 +198,14 @@ impl Cluster {
         if differ {
             tuning.push_str(&format!("min.insync.replicas={}\n", 1 + (h as u64 + self.hosts[h].incarnation) % 2));
         }
-        let known = self.hosts[h].settings.take().filter(|_| !differ).unwrap_or_else(|| {
-            Arc::new(match self.zookeeper {
-                Some(_) => settings_with_ensemble(id, &tuning),
-                None => settings(id, self.hosts[h].role, &self.first_voters(), &tuning),
-            })
+        let known = self.hosts[h].settings.take().filter(|_| !differ).unwrap_or_else(|| match self.zookeeper {
+            Some(_) => settings_with_ensemble(id, &tuning),
+            None => settings(id, self.hosts[h].role, &self.first_voters(), &tuning),
         });
         self.hosts[h].settings = Some(known.clone());
         let placeholder = known.cluster.new_cluster_id().filter(|_| self.hosts[h].cluster_id.is_none());
-        let mut node = Node::new(NodeConfig {
-            settings: known.clone(),
-            cluster_id: self.hosts[h].cluster_id.or(placeholder).unwrap_or(Uuid([7; 16])),
-            endpoints: match self.hosts[h].role {
-                Role::Controller => Vec::new(),
-                _ => vec![Endpoint { host: format!("node{id}"), port: DATA_PORT }],
-            },
-            seed: [self.rng.bits(), self.rng.bits()],
-        });
+        let cluster_id = self.hosts[h].cluster_id.or(placeholder).unwrap_or(Uuid([7; 16]));
+        let mut node = new_node(&known, cluster_id, [self.rng.bits(), self.rng.bits()]);
         if placeholder.is_some() {
             node.mark_cluster_id_as_placeholder();
         }

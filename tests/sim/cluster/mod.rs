@@ -202,7 +202,7 @@ impl Cluster {
         people.extend((0..=chance.below(2)).map(|id| AnyClient::Committer(Committer::new(id))));
         for index in 0..=chance.below(2) as usize {
             let cleanup = if chance.one_in(6) { Cleanup::Compact } else { Cleanup::Delete };
-            let partitions = 1 + chance.below(2) as i32;
+            let partitions = 1 + chance.below(2);
             topics.push(topic(index, partitions, cleanup));
             for partition in 0..partitions {
                 for _ in 0..=chance.below(2) {

@@ -1,7 +1,8 @@
 //! Restart cycle of the single-node simulation. Each incarnation ends with a crash or a clean shutdown, and the last
 //! one reads back all remaining data.
 
-use super::{AnyClient, CHECKPOINT_MS, Event, SETTLE_MS_MAX, Summary, Verbosity, World, new_node, parse_settings};
+use super::{AnyClient, CHECKPOINT_MS, CLUSTER_ID, Event, SETTLE_MS_MAX, Summary, Verbosity, World};
+use crate::node::{new_node, parse_settings};
 use crate::oracle::Durability;
 use crate::storage::Storage;
 use kq::event::Input;
@@ -141,7 +142,7 @@ impl World {
     pub(super) fn start(&mut self) -> bool {
         let mut shape = self.shape.clone();
         let settings = parse_settings(&self.settings);
-        self.node = new_node(settings.clone(), &mut self.rng);
+        self.node = new_node(&settings, CLUSTER_ID, [self.rng.bits(), self.rng.bits()]);
         let mut disks = self.disks.clone();
         let mut ids: Vec<Uuid> = (1..=disks.len()).map(|dir| Uuid([dir as u8; 16])).collect();
         if self.unmounted && self.rng.one_in(2) {

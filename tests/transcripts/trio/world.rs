@@ -1,16 +1,14 @@
 //! In-memory cluster with lossless, instant connections and disks. Time advances only to the nodes' deadlines.
 
 use super::disk::Disk;
+use crate::node::{new_node, parse_settings};
 use kq::api::Api;
-use kq::broker::Endpoint;
-use kq::config::{BrokerSettings, parse_properties};
 use kq::event::*;
-use kq::node::{Node, NodeConfig};
+use kq::node::Node;
 use kq::types::*;
 use kq::wire::header::{RequestHeader, decode_response};
 use kq::wire::{Message, Reader, Writer};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 /// The listener for clients and brokers, and the one for controllers.
 const PLAINTEXT: usize = 0;
@@ -127,19 +125,13 @@ impl World {
             if self.nodes.len() > 1 { 2 } else { 1 },
             self.properties
         );
-        let entries = parse_properties(&text).expect("properties");
-        let (settings, _) = BrokerSettings::load(&entries).expect("settings");
+        let settings = parse_settings(&text);
         let place = self.nodes.get_mut(&id).expect("a known node");
         place.incarnation += 1;
         place.stopped = false;
         place.has_authorizer = settings.security.authorizer.is_some();
         place.disk.open(&settings);
-        let mut node = Node::new(NodeConfig {
-            settings: Arc::new(settings),
-            cluster_id: Uuid([1; 16]),
-            endpoints: vec![Endpoint { host: format!("n{id}"), port: 9092 }],
-            seed: [id as u64, place.incarnation],
-        });
+        let mut node = new_node(&settings, Uuid([1; 16]), [id as u64, place.incarnation]);
         node.set_log_dirs(vec![Uuid([id as u8; 16])]);
         let mut effects = Vec::new();
         node.start(&mut effects);

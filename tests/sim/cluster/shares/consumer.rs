@@ -109,15 +109,15 @@ impl ShareConsumer {
         let acknowledgement_batches = ranges(&acknowledgements).map(batch).collect();
         let partitions = vec![FetchPartition { partition_index: self.partition, acknowledgement_batches }];
         let is_incremental = self.session_epoch != INITIAL_EPOCH && acknowledgements.is_empty();
-        let max_records = 1 + cx.rng.below(if self.only_accepts { 200 } else { 16 }) as i32;
+        let max_records = 1 + cx.rng.below(if self.only_accepts { 200 } else { 16 });
         let is_strict = self.version >= 2 && cx.rng.one_in(2);
         let request = ShareFetchRequest {
             group_id: Some(GROUP.into()),
             member_id: Some(self.member_id().into()),
             share_session_epoch: self.session_epoch,
-            max_wait_ms: 10 + cx.rng.below(80) as i32,
+            max_wait_ms: 10 + cx.rng.below(80),
             min_bytes: 1,
-            max_bytes: 1 + cx.rng.below(8_000) as i32,
+            max_bytes: 1 + cx.rng.below(8_000),
             max_records,
             batch_size: max_records,
             share_acquire_mode: if is_strict { RECORD_LIMIT } else { 0 },

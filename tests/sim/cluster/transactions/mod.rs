@@ -67,7 +67,7 @@ fn new_cluster(seed: u64) -> Cluster {
     let brokers = if rng.one_in(8) { 5 } else { 3 };
     let profile = FaultProfile::of_transactions(seed);
     let cleanup = if rng.one_in(2) { Cleanup::Compact } else { Cleanup::Delete };
-    let topics = vec![topic(0, 1 + rng.below(2) as i32, Cleanup::Delete), topic(1, 1, cleanup)];
+    let topics = vec![topic(0, 1 + rng.below(2), Cleanup::Delete), topic(1, 1, cleanup)];
     let mut clients = vec![AnyClient::Admin(Admin::creating_only()), AnyClient::Observer(Observer::default())];
     for index in 0..2 + rng.below(2) {
         let protocol = if index == 0 || (index == 2 && rng.one_in(2)) { Protocol::V1 } else { Protocol::V2 };

@@ -70,7 +70,7 @@ impl TxnReader {
 
     fn fetch(&mut self, cx: &mut Cx<'_>, topic_id: TopicId, fetch_offset: Offset) {
         let (max_wait_ms, partition_max_bytes) = match self.audits.is_empty() {
-            true => (10 + cx.rng.below(50) as i32, 1 + cx.rng.below(3000) as i32),
+            true => (10 + cx.rng.below(50), 1 + cx.rng.below(3000)),
             false => (0, AUDIT_FETCH_BYTES),
         };
         let partition =

@@ -1,0 +1,20 @@
+//! Builds a [`Node`] from the text of a configuration file. Each caller performs its effects in its own way.
+
+use kq::broker::Endpoint;
+use kq::config::{BrokerSettings, parse_properties};
+use kq::node::{Node, NodeConfig};
+use kq::types::Uuid;
+use std::sync::Arc;
+
+/// Parses valid broker properties.
+pub fn parse_settings(properties: &str) -> Arc<BrokerSettings> {
+    let entries = parse_properties(properties).expect("valid properties");
+    Arc::new(BrokerSettings::load(&entries).expect("valid settings").0)
+}
+
+/// A node that advertises its client listeners and is not started yet.
+pub fn new_node(settings: &Arc<BrokerSettings>, cluster_id: Uuid, seed: [u64; 2]) -> Node {
+    let listeners = settings.listeners.iter();
+    let endpoints = listeners.map(|listener| Endpoint { host: listener.host.clone(), port: listener.port }).collect();
+    Node::new(NodeConfig { settings: Arc::clone(settings), cluster_id, endpoints, seed })
+}
