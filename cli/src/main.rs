@@ -21,6 +21,10 @@ mod time;
 mod units;
 mod web;
 
+#[cfg(test)]
+#[path = "../../tests/support/rng.rs"]
+pub mod rng;
+
 use std::process::ExitCode;
 
 /// The first argument that runs this executable as the broker daemon. Used by `kq playground`.

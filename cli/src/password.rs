@@ -3,8 +3,8 @@
 
 use crate::failure::Failure;
 use crate::report::Reporter;
-use kq::config::security::Secret;
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
+use kq::config::security::Secret;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;

@@ -2,7 +2,7 @@
 
 use super::{ZkMetadataLog, ZkMetadataLogConfig, znodes};
 use crate::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
-use crate::meta::splitmix;
+use crate::rng::Rng;
 use crate::types::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 use tree::Tree;
@@ -393,8 +393,8 @@ fn what_cannot_be_read_stops_the_node() {
 #[test]
 fn randomized_faults() {
     for seed in 0..3_000u64 {
-        let mut state = seed;
-        let mut below = |n: u64| splitmix(&mut state) % n;
+        let mut rng = Rng(seed);
+        let mut below = |n: u64| rng.below(n);
         let mut world = World::new(3);
         let mut number = 0u32;
         for _ in 0..400 {

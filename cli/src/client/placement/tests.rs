@@ -2,18 +2,10 @@
 
 use super::layout::Layout;
 use super::{Assignments, CandidateBroker, Sizes, balance, balance_replicas, drain, spread};
-use kq::meta::splitmix;
+use crate::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 const GIB: u64 = 1 << 30;
-
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, limit: usize) -> usize {
-        (splitmix(&mut self.0) % limit as u64) as usize
-    }
-}
 
 /// The kind of cluster to generate.
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +32,7 @@ fn broker(id: usize, rack: Option<usize>) -> CandidateBroker {
 impl Case {
     /// Generates a skewed cluster, usually with both empty and drained brokers.
     fn generate(seed: u64, shape: Shape) -> Case {
-        let mut rng = Rng(seed);
+        let mut rng = Rng::new(seed);
         let (brokers_max, topics_max, partitions_max) = shape.limits;
         let count = 2 + rng.below(brokers_max - 1);
         let (drained, used) = (rng.below(3), 1 + rng.below(count));
@@ -311,7 +303,7 @@ fn a_cluster_without_partitions_needs_no_plan() {
 #[test]
 fn a_hundred_thousand_partitions_are_balanced_with_the_fewest_moves() {
     let mut before = Case::round_robin(&[(100, 3); 1_000], 9, 10);
-    let mut rng = Rng(1);
+    let mut rng = Rng::new(1);
     before.sizes = before.current.keys().map(|name| (name.clone(), (rng.below(1_000) as u64) << 20)).collect();
     let after = before.balanced();
     assert_eq!((after.replicas(), after.leaders()), (vec![30_000; 10], vec![10_000; 10]));

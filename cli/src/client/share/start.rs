@@ -51,6 +51,8 @@ fn start_from_beginning(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str)
     }
     let changes = [(Change::Set, RESET.to_owned(), Some(EARLIEST.to_owned()))];
     kafka.alter_configs(&entity, &changes, ValidateOnly::No).map_err(explain)?;
-    reporter.note(&format!("Set {RESET}={EARLIEST} for group {group}; it applies to partitions that the group has not read"));
+    reporter.note(&format!(
+        "Set {RESET}={EARLIEST} for group {group}; it applies to partitions that the group has not read"
+    ));
     Ok(())
 }

@@ -178,14 +178,7 @@ impl DeltaEncoder {
 mod tests {
     use super::*;
     use crate::fleet::sync::op::unpacked;
-
-    fn noise(length: usize, mut seed: u64) -> Vec<u8> {
-        let next = || {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) as u8
-        };
-        std::iter::repeat_with(next).take(length).collect()
-    }
+    use crate::rng::Rng;
 
     /// Rebuilds `new` from `old` as a host would. Returns the bytes sent and whether the files were identical.
     fn check(old: &[u8], new: &[u8]) -> (usize, bool) {
@@ -213,7 +206,7 @@ mod tests {
 
     #[test]
     fn only_what_is_new_goes_over() {
-        let old = noise(1_000_000, 1);
+        let old = Rng::new(1).bytes(1_000_000);
         assert_eq!(check(&old, &old), (0, true));
         let appended = [&old[..], b"more"].concat();
         assert!(check(&old, &appended).0 < 9_000, "an append costs one block");
@@ -230,7 +223,7 @@ mod tests {
 
     #[test]
     fn whatever_the_sizes_the_new_file_comes_out() {
-        let noise = noise(200_000, 2);
+        let noise = Rng::new(2).bytes(200_000);
         for length in [0, 1, 8191, 8192, 8193, 16_384, 20_000, 199_999] {
             for other in [0, 1, 8192, 16_385, 200_000] {
                 check(&noise[..length], &noise[..other]);

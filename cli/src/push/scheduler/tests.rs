@@ -3,6 +3,7 @@
 use super::AcknowledgeType::{Accept, Reject, Release};
 use super::Outcome::{Accepted, Failed, Refused, Unavailable, Unreachable};
 use super::*;
+use crate::rng::Rng;
 
 const HOUR_S: u64 = 3600;
 /// The number of offsets that can be acquired, from the first unacknowledged one.
@@ -85,11 +86,8 @@ fn an_outage_costs_no_record_of_a_batch() {
 
 #[test]
 fn frequent_random_failures_cost_no_record() {
-    let mut random = 1_u64;
-    let run = run(LIMITS, &mut |_, _| {
-        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        if random >> 62 == 0 { Accepted } else { Failed }
-    });
+    let mut rng = Rng::new(1);
+    let run = run(LIMITS, &mut |_, _| if rng.one_in(4) { Accepted } else { Failed });
     assert!(run.results.contains(&Some(Accept)) && !run.results.contains(&Some(Reject)));
 }
 

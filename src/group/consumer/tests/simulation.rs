@@ -14,6 +14,7 @@ use crate::group::consumer::member::{each_held, without_epochs};
 use crate::group::consumer::record;
 use crate::group::consumer::*;
 use crate::group::{Alarm, Cx, NO_OVERRIDES, Refusal, Topics};
+use crate::rng::Rng;
 use crate::types::{Epoch, Millis, TopicId, Uuid};
 use crate::wire::consumer_protocol::ConsumerProtocolAssignment;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,22 +28,6 @@ const REBALANCE_MS: i32 = 60_000;
 /// Heartbeat interval once the faults have stopped.
 const HEARTBEAT_INTERVAL_MS: i64 = 4_000;
 const TOPICS: [&str; 4] = ["a1", "a2", "b1", "b2"];
-
-/// A seeded random number generator (splitmix64).
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ z >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((z ^ z >> 31) % n as u64) as usize
-    }
-    fn one_in(&mut self, n: usize) -> bool {
-        self.below(n) == 0
-    }
-}
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Kind {
@@ -145,7 +130,7 @@ impl Simulation {
 
     fn make_topic(&mut self, name: &str) {
         self.next_topic += 1;
-        let partitions = 1 + self.rng.below(9) as i32;
+        let partitions = 1 + self.rng.below(9);
         self.topics.put(name, Uuid([self.next_topic; 16]), partitions);
     }
 
@@ -217,7 +202,7 @@ impl Simulation {
     }
 
     fn subscribe(&mut self, at: usize) {
-        let (use_regex, names) = (self.rng.one_in(3), self.rng.below(1 << TOPICS.len()));
+        let (use_regex, names) = (self.rng.one_in(3), self.rng.below(1_usize << TOPICS.len()));
         let client = &mut self.clients[at];
         client.names.clear();
         client.regex.clear();

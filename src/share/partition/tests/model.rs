@@ -2,18 +2,10 @@
 //! completed in any order, and one that fails may be stored too.
 
 use super::*;
+use crate::rng::Rng;
 
 const OFFSETS: usize = 60;
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
-
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % bound
-    }
-}
 
 #[derive(Clone, Copy)]
 struct Record {
