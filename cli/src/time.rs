@@ -1,10 +1,21 @@
 //! Parsing and formatting of durations and timestamps.
 
-use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+use kq::config::duration::duration_ms;
 use kq::config::excerpt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Parses a duration that is not negative, in milliseconds: as Java does, and otherwise in the further forms that jiff
+/// reads, such as `P1W`, `PT1.5H` and `1h`.
+pub fn iso_age_ms(text: &str) -> Option<i64> {
+    let further = || {
+        let duration = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+        i64::try_from(duration.as_millis()).ok()
+    };
+    duration_ms(text).or_else(further).filter(|ms| *ms >= 0)
+}
 
 /// Parses `30s`, `500ms`, `2m`, `1h` or `7d`. A bare number is in seconds.
 ///

@@ -11,7 +11,6 @@ use crate::failure::Failure;
 use crate::output::Ui;
 use crate::signal::{graceful_stop_flag_on, stop_flag};
 use clap::Args;
-use kq::config::java_regex::Regex;
 use kq::error::ErrorCode;
 use signal_hook::consts::SIGTERM;
 use std::collections::BTreeMap;
@@ -87,7 +86,7 @@ pub fn client_settings(ui: &Ui, connect: &ConnectArgs, properties: &[String]) ->
 pub fn partition_counts(
     kafka: &mut Kafka,
     topic: Option<&str>,
-    include: Option<&Regex>,
+    selects: &dyn Fn(&str) -> bool,
 ) -> Result<BTreeMap<String, usize>, Failure> {
     let is_disabled = |name: &str| kafka.settings().get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"));
     let (creates, reads_internal) = (!is_disabled("allow.auto.create.topics"), is_disabled("exclude.internal.topics"));
@@ -105,11 +104,14 @@ pub fn partition_counts(
         .topics
         .values()
         .filter(|topic| topic.error.is_none() && (reads_internal || !topic.internal))
-        .filter(|topic| include.is_some_and(|pattern| pattern.is_match(&topic.name)))
+        .filter(|topic| selects(&topic.name))
         .map(|topic| (topic.name.clone(), topic.partitions.len()))
         .collect();
     if counts.is_empty() {
-        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), "no topic matches --include"));
+        return Err(Failure::new(
+            ErrorCode::UnknownTopicOrPartition.name(),
+            "no topic matches --include, or --blacklist leaves none",
+        ));
     }
     Ok(counts)
 }

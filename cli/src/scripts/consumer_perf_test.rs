@@ -97,6 +97,10 @@ struct Options {
 }
 
 impl Options {
+    fn includes(&self, topic: &str) -> bool {
+        self.include.as_ref().is_some_and(|pattern| pattern.is_match(topic))
+    }
+
     fn records(&self) -> u64 {
         self.num_records.or(self.messages).unwrap_or_default()
     }
@@ -184,7 +188,7 @@ impl Test<'_> {
         let timeout = Duration::from_millis(options.timeout);
         let found = retry(ui, self.signals, self.started.checked_add(timeout), || {
             kafka.reset_deadline();
-            partition_counts(kafka, options.topic.as_deref(), options.include.as_ref())
+            partition_counts(kafka, options.topic.as_deref(), &|name| options.includes(name))
         });
         let topics = match found {
             Err(failure) if is_transient(&failure) => return Ok(None),
@@ -208,7 +212,7 @@ impl Test<'_> {
             let before = self.total.records;
             let total = &mut self.total;
             let mut lookup =
-                |kafka: &mut Kafka| partition_counts(kafka, options.topic.as_deref(), options.include.as_ref());
+                |kafka: &mut Kafka| partition_counts(kafka, options.topic.as_deref(), &|name| options.includes(name));
             let mut count = |fetched: Fetched<'_>| -> Result<Next, Failure> {
                 let [key, value] = [fetched.record.key, fetched.record.value].map(Option::unwrap_or_default);
                 total.bytes += (key.len() + value.len()) as u64;

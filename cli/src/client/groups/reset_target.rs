@@ -1,7 +1,6 @@
 //! Parses the `--to` target of `kq group seek`.
 
-use crate::time::parse_time;
-use kq::config::duration::duration_ms;
+use crate::time::{iso_age_ms, parse_time};
 use std::path::PathBuf;
 
 /// The position to reset offsets to.
@@ -53,7 +52,9 @@ impl Target {
         if text.starts_with('@') {
             return parse_time(text, now_ms).map(Target::Time);
         }
-        if let Some(ms) = duration_ms(text.strip_prefix('-').unwrap_or(text)).filter(|ms| *ms >= 0) {
+        if let Some(ms) =
+            Some(text.strip_prefix('-').unwrap_or(text)).filter(|age| age.starts_with('P')).and_then(iso_age_ms)
+        {
             return Ok(Target::Time(now_ms.saturating_sub(ms).max(0)));
         }
         let digits = text.trim_start_matches(['+', '-']);
@@ -84,6 +85,7 @@ mod tests {
         assert_eq!(target("@1000"), Ok(Target::Time(1000)));
         assert_eq!(target("-PT1H"), Ok(Target::Time(now - 3_600_000)));
         assert_eq!(target("PT1H"), Ok(Target::Time(now - 3_600_000)));
+        assert_eq!([target("-P1W"), target("-PT1.5H")], [target("-P7D"), target("-PT90M")]);
         assert_eq!(target("-P1DT2M0.5S"), Ok(Target::Time(now - 86_520_500)));
         assert_eq!(target("group:g2"), Ok(Target::Group("g2".into())));
         assert_eq!(target("file:a.csv"), Ok(Target::File("a.csv".into())));

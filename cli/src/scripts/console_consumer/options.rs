@@ -10,9 +10,8 @@ use crate::failure::Failure;
 use crate::output::Ui;
 use crate::scripts::console_shared::{ClientOptions, refuse_setting};
 use crate::scripts::topic_filter::TopicFilter;
-use crate::time::now_ms;
+use crate::time::{iso_age_ms, now_ms};
 use clap::Parser;
-use kq::config::duration::by_duration_ms;
 use kq::config::java_regex::{Regex, compile_whole};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
@@ -215,7 +214,7 @@ pub fn offset_reset(settings: &Settings) -> Result<OutOfRange, Failure> {
         "earliest" => Ok(OutOfRange::Reset(Point::Start)),
         "latest" => Ok(OutOfRange::Reset(Point::End)),
         "none" => Ok(OutOfRange::Fail),
-        other => by_duration_ms(other).map(reset_to_age).ok_or_else(|| {
+        other => other.strip_prefix("by_duration:").and_then(iso_age_ms).map(reset_to_age).ok_or_else(|| {
             Failure::usage(format!("auto.offset.reset={other}: expected earliest, latest, none or by_duration:PT1H"))
         }),
     }

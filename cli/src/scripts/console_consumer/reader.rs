@@ -34,7 +34,7 @@ impl Reader {
         stop: &Arc<AtomicBool>,
     ) -> Result<Reader, Failure> {
         kafka.reset_deadline();
-        let topics = partition_counts(kafka, options.topic.as_deref(), options.include.as_ref())?;
+        let topics = partition_counts(kafka, options.topic.as_deref(), &|name| options.selects(name))?;
         if let (Some(topic), Some(index)) = (&options.topic, options.partition) {
             if let Err(code) = kafka.cluster.leader(topic, index) {
                 return Err(Failure::from_error_code(code, format!("{topic}-{index}"), None));
@@ -81,7 +81,9 @@ impl Reader {
             Reader::Group(member, topics) => {
                 // The subscription stays the same while the lookup fails.
                 let mut lookup = |kafka: &mut Kafka| -> Result<BTreeMap<String, usize>, Failure> {
-                    if let Ok(current) = partition_counts(kafka, options.topic.as_deref(), options.include.as_ref()) {
+                    if let Ok(current) =
+                        partition_counts(kafka, options.topic.as_deref(), &|name| options.selects(name))
+                    {
                         *topics = current;
                     }
                     Ok(topics.clone())
