@@ -17,6 +17,8 @@ use crate::types::{ConnId, Epoch, Millis, Partition, TopicId, Uuid};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+mod deprecated;
+
 pub use crate::broker::MetricsCursor;
 
 /// Startup parameters of a node.
@@ -320,7 +322,7 @@ impl Node {
         self.broker.route(out);
         api::peer::pump(&mut self.broker, now, out);
         let broker = &mut self.broker;
-        broker.connections.release_answered(earlier, out);
+        broker.connections.release_completed(earlier, out);
         api::finish_replies(broker, earlier, out);
         broker.counters.count_errors(broker.state.log_level, earlier, out);
         broker.state.flush_changes(now, out);
@@ -359,27 +361,5 @@ impl Node {
             broker.state.flush_changes(Millis::MAX, out);
             out.push(Effect::Stopped);
         }
-    }
-}
-
-impl Node {
-    #[deprecated(note = "renamed to `mark_log_dirs_incomplete`")]
-    pub fn lacks_log_dirs(&mut self) {
-        self.mark_log_dirs_incomplete()
-    }
-
-    #[deprecated(note = "renamed to `logs_loaded`")]
-    pub fn is_whole(&self) -> bool {
-        self.logs_loaded()
-    }
-
-    #[deprecated(note = "renamed to `deferred_request_bytes`")]
-    pub fn kept_bytes(&self) -> usize {
-        self.deferred_request_bytes()
-    }
-
-    #[deprecated(note = "renamed to `coordinator_stats`")]
-    pub fn groups_kept(&self) -> CoordinatorStats {
-        self.coordinator_stats()
     }
 }

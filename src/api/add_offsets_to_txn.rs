@@ -2,7 +2,7 @@
 //!
 //! Producers that use the protocol of KIP-890 do not send it: TxnOffsetCommit adds the partition.
 
-use super::dispatch::take_turn;
+use super::dispatch::release_ordering;
 use super::txn_errors::fenced_error;
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, GroupCoordinator, OrderingClass, ReplyTo, cx, respond};
@@ -53,7 +53,7 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     if request.transactional_id.is_empty() {
-        return answer(to, ErrorCode::InvalidRequest, out);
+        return send_response(to, ErrorCode::InvalidRequest, out);
     }
     let bytes = request.transactional_id.len() + request.group_id.len();
     broker.connections.acquire(OrderingClass::Produce, to.conn, to.slot, bytes);
@@ -80,22 +80,22 @@ struct DelayedAddOffsets {
 impl Delayed<()> for DelayedAddOffsets {
     fn complete(self: Box<Self>, broker: &mut Broker, (): (), out: &mut Vec<Effect<'_>>) {
         let DelayedAddOffsets { to, transactional_id, group_id, producer_id, epoch } = *self;
-        if !take_turn(broker, to, out) {
+        if !release_ordering(broker, to, out) {
             return;
         }
         let count =
             broker.state.image.topic(OFFSETS_TOPIC).and_then(|topic| i32::try_from(topic.partitions.len()).ok());
-        let Some(count) = count else { return answer(to, ErrorCode::CoordinatorNotAvailable, out) };
+        let Some(count) = count else { return send_response(to, ErrorCode::CoordinatorNotAvailable, out) };
         let partitions = vec![(OFFSETS_TOPIC.to_owned(), partition_of(&group_id, count))];
         let request = AddPartitions { producer_id, epoch, partitions, verify_only: false, protocol: Protocol::V1 };
         let then = move |_: &Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>| {
-            answer(to, codes.first().copied().unwrap_or(ErrorCode::UnknownServerError), out);
+            send_response(to, codes.first().copied().unwrap_or(ErrorCode::UnknownServerError), out);
         };
         broker.txns.add_partitions(cx!(broker, out), &mut broker.replicas, &transactional_id, request, respond(then));
     }
 }
 
-fn answer(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+fn send_response(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
     let error_code = fenced_error(code, to.version >= FENCED_FROM).code();
     to.send(&AddOffsetsToTxnResponse { error_code, ..Default::default() }, out);
 }

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entity_gets_all_of_its_changes_or_none() {
+    fn changes_to_an_entity_are_atomic() {
         let entry = |user: &'static str, ops: &[(&'static str, f64)]| EntryData {
             entity: vec![EntityData { entity_type: "user".into(), entity_name: Some(user.into()) }],
             ops: ops.iter().map(|&(key, value)| OpData { key: key.into(), value, remove: false }).collect(),

@@ -70,18 +70,18 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterPartitionRequest, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let mut parts = Vec::new();
-    let mut asked: Vec<(Uuid, Vec<Partition>)> = Vec::new();
+    let mut requested: Vec<(Uuid, Vec<Partition>)> = Vec::new();
     for topic in request.topics {
-        asked.push((topic.topic_id, topic.partitions.iter().map(|part| part.partition_index).collect()));
+        requested.push((topic.topic_id, topic.partitions.iter().map(|part| part.partition_index).collect()));
         parts.extend(topic.partitions.into_iter().map(|part| proposal(topic.topic_id, part)));
     }
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Altered(results)) => {
                 let mut results = results.into_iter();
-                let topics = asked.into_iter().map(|(topic_id, partitions)| TopicResult {
+                let topics = requested.into_iter().map(|(topic_id, partitions)| TopicResult {
                     topic_id,
-                    partitions: partitions.into_iter().zip(&mut results).map(one).collect(),
+                    partitions: partitions.into_iter().zip(&mut results).map(partition_result).collect(),
                 });
                 AlterPartitionResponse { topics: topics.collect(), ..Default::default() }
             }
@@ -107,7 +107,9 @@ fn proposal(topic: Uuid, part: PartitionData) -> IsrChange {
     }
 }
 
-fn one((index, result): (Partition, Result<crate::meta::PartitionState, crate::error::ErrorCode>)) -> PartitionResult {
+fn partition_result(
+    (index, result): (Partition, Result<crate::meta::PartitionState, crate::error::ErrorCode>),
+) -> PartitionResult {
     match result {
         Ok(state) => PartitionResult {
             partition_index: index,

@@ -68,16 +68,23 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ApiVersionsR
     };
     // kafka-python's `api_versions()` raises an error for a key that Kafka does not have.
     let own = if request.client_software_name == "kafka-python" { &[] } else { OWN };
-    answer(broker, cx.to, cx.peer.listener, code, own, out);
+    send_response(broker, cx.to, cx.peer.listener, code, own, out);
 }
 
 /// Responds to an unsupported version with the version ranges (KIP-511).
 pub(super) fn refuse(broker: &Broker, to: ReplyTo, listener: usize, out: &mut Vec<Effect<'_>>) {
-    answer(broker, to, listener, ErrorCode::UnsupportedVersion, &[], out);
+    send_response(broker, to, listener, ErrorCode::UnsupportedVersion, &[], out);
 }
 
-fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &[Row], out: &mut Vec<Effect<'_>>) {
-    let here = match broker.state.settings.is_controller_listener(listener) {
+fn send_response(
+    broker: &Broker,
+    to: ReplyTo,
+    listener: usize,
+    code: ErrorCode,
+    own: &[Row],
+    out: &mut Vec<Effect<'_>>,
+) {
+    let is_served = match broker.state.settings.is_controller_listener(listener) {
         true => Row::is_for_nodes,
         false => Row::is_for_clients,
     };
@@ -86,12 +93,12 @@ fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &
         _ => TABLE
             .iter()
             .chain(own)
-            .filter(|row| here(row))
+            .filter(|row| is_served(row))
             .map(|row| ApiVersion { api_key: row.key, min_version: row.advertised_min, max_version: row.served.1 })
             .collect(),
     };
     // Java clients 3.3 to 3.8 fail on a minimum level of 0 (KAFKA-17011). Clients that support it send v4.
-    let is_told = |f: &Feature| to.version >= 4 || f.min > 0;
+    let is_advertised = |f: &Feature| to.version >= 4 || f.min > 0;
     let supported = |f: Feature| SupportedFeatureKey { name: f.name.into(), min_version: f.min, max_version: f.max };
     let finalized = |f: Feature| {
         let level = f.level(&broker.state.image);
@@ -100,7 +107,7 @@ fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &
     let response = ApiVersionsResponse {
         error_code: code.code(),
         api_keys,
-        supported_features: SUPPORTED.iter().copied().filter(is_told).map(supported).collect(),
+        supported_features: SUPPORTED.iter().copied().filter(is_advertised).map(supported).collect(),
         finalized_features_epoch: broker.metadata.metadata_end(),
         finalized_features: SUPPORTED.iter().copied().map(finalized).filter(|f| f.max_version_level > 0).collect(),
         ..Default::default()

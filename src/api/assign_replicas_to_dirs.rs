@@ -67,15 +67,16 @@ type Grouped<T> = BTreeMap<Uuid, BTreeMap<TopicId, Vec<T>>>;
 
 fn group<T>(items: impl Iterator<Item = (DirectoryAssignment, T)>) -> Grouped<T> {
     let mut grouped = Grouped::new();
-    for (placing, item) in items {
-        grouped.entry(placing.directory).or_default().entry(placing.topic).or_default().push(item);
+    for (assignment, item) in items {
+        grouped.entry(assignment.directory).or_default().entry(assignment.topic).or_default().push(item);
     }
     grouped
 }
 
 /// Builds the request for these replicas.
 pub fn request(broker: i32, epoch: i64, replicas: &[DirectoryAssignment]) -> AssignReplicasToDirsRequest {
-    let part = |placing: &DirectoryAssignment| (*placing, PartitionData { partition_index: placing.partition });
+    let part =
+        |assignment: &DirectoryAssignment| (*assignment, PartitionData { partition_index: assignment.partition });
     let topic = |(topic_id, partitions)| TopicData { topic_id, partitions };
     let directories = group(replicas.iter().map(part)).into_iter();
     AssignReplicasToDirsRequest {
@@ -94,11 +95,12 @@ pub fn results(replicas: &[DirectoryAssignment], response: AssignReplicasToDirsR
         error_codes
             .extend(topic.partitions.iter().map(|part| ((topic.topic_id, part.partition_index), part.error_code)));
     }
-    let one = |placing: &DirectoryAssignment| match error_codes.get(&(placing.topic, placing.partition)).copied() {
-        Some(0) => Ok(()),
-        Some(code) => Err(ErrorCode::from_code(code)),
-        None => Err(ErrorCode::UnknownServerError),
-    };
+    let one =
+        |assignment: &DirectoryAssignment| match error_codes.get(&(assignment.topic, assignment.partition)).copied() {
+            Some(0) => Ok(()),
+            Some(code) => Err(ErrorCode::from_code(code)),
+            None => Err(ErrorCode::UnknownServerError),
+        };
     replicas.iter().map(one).collect()
 }
 
@@ -111,16 +113,16 @@ pub(super) fn handle(
     let mut replicas = Vec::new();
     for DirectoryData { id: directory, topics } in request.directories {
         for TopicData { topic_id: topic, partitions } in topics {
-            let placing =
+            let assignment =
                 |part: PartitionData| DirectoryAssignment { topic, partition: part.partition_index, directory };
-            replicas.extend(partitions.into_iter().map(placing));
+            replicas.extend(partitions.into_iter().map(assignment));
         }
     }
-    let (to, asked) = (cx.to, replicas.clone());
+    let (to, requested) = (cx.to, replicas.clone());
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Assigned(results)) => {
-                AssignReplicasToDirsResponse { directories: directories(&asked, &results), ..Default::default() }
+                AssignReplicasToDirsResponse { directories: directories(&requested, &results), ..Default::default() }
             }
             other => AssignReplicasToDirsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
@@ -131,9 +133,9 @@ pub(super) fn handle(
 }
 
 fn directories(replicas: &[DirectoryAssignment], results: &[Result<(), ErrorCode>]) -> Vec<DirectoryResult> {
-    let part = |(placing, result): (&DirectoryAssignment, &Result<(), ErrorCode>)| {
+    let part = |(assignment, result): (&DirectoryAssignment, &Result<(), ErrorCode>)| {
         let error_code = result.err().unwrap_or(ErrorCode::None).code();
-        (*placing, PartitionResult { partition_index: placing.partition, error_code })
+        (*assignment, PartitionResult { partition_index: assignment.partition, error_code })
     };
     let topic = |(topic_id, partitions)| TopicResult { topic_id, partitions };
     let grouped = group(replicas.iter().zip(results).map(part)).into_iter();

@@ -82,22 +82,23 @@ pub(super) fn handle(
     let to = cx.to;
     let names = dedup_names(request.group_ids);
     if !broker.state.settings.groups.consumer_protocol || feature::GROUP.level(&broker.state.image) == 0 {
-        let groups = names.into_iter().map(|name| one(broker, name, Err(ErrorCode::UnsupportedVersion))).collect();
+        let groups =
+            names.into_iter().map(|name| described_group(broker, name, Err(ErrorCode::UnsupportedVersion))).collect();
         return to.send(&ConsumerGroupDescribeResponse { groups, ..Default::default() }, out);
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), Command::DescribeConsumer)).collect();
     let then = move |broker: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
-        let groups = names
-            .into_iter()
-            .zip(results)
-            .map(|(name, result)| DescribedGroup { authorized_operations: operations, ..one(broker, name, result) });
+        let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
+            authorized_operations: operations,
+            ..described_group(broker, name, result)
+        });
         to.send(&ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
     };
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }
 
-fn one(broker: &Broker, name: String, result: GroupResult) -> DescribedGroup<'static> {
+fn described_group(broker: &Broker, name: String, result: GroupResult) -> DescribedGroup<'static> {
     let group_id = name.into();
     let group = match result {
         Ok(Reply::Consumers(group)) => group,

@@ -51,13 +51,13 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: CreateAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if let Err(refusal) = security_changes::check_authorizer(broker) {
-        return answer(to, vec![Err(refusal); request.creations.len()], out);
+        return send_response(to, vec![Err(refusal); request.creations.len()], out);
     }
     let mut changes = Vec::new();
     let add = |creation: AclCreation<'_>| parse(creation).map(|acl| changes.push(SecurityChange::AddAcl(acl)));
     let results: Vec<_> = request.creations.into_iter().map(add).collect();
     let then = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
-        answer(to, results.into_iter().map(|result| result.and_then(|()| outcome.clone())).collect(), out);
+        send_response(to, results.into_iter().map(|result| result.and_then(|()| outcome.clone())).collect(), out);
     };
     security_changes::submit(broker, changes, then, out);
 }
@@ -79,7 +79,7 @@ fn parse(creation: AclCreation<'_>) -> Result<Acl, Refusal> {
     Ok(acl)
 }
 
-fn answer(to: ReplyTo, results: Vec<Result<(), Refusal>>, out: &mut Vec<Effect<'_>>) {
+fn send_response(to: ReplyTo, results: Vec<Result<(), Refusal>>, out: &mut Vec<Effect<'_>>) {
     let results = results.into_iter().map(error_fields);
     let results = results.map(|(error_code, error_message)| AclCreationResult { error_code, error_message }).collect();
     to.send(&CreateAclsResponse { results, ..Default::default() }, out);

@@ -96,26 +96,29 @@ pub(super) fn handle(
     let to = cx.to;
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let (topics, throttled) = throttle::admit_new_topics(broker, to, topics, dry_run);
-    let asked: BTreeMap<String, Vec<(String, Option<String>)>> =
+    let requested_configs: BTreeMap<String, Vec<(String, Option<String>)>> =
         topics.iter().map(|topic| (topic.name.clone(), topic.configs.clone())).collect();
     let then = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let results = match reply {
             Some(Reply::Topics(results)) => results,
             other => {
                 let refusal = Refusal::of(other);
-                asked.keys().map(|name| (name.clone(), Err(refusal.clone()))).collect()
+                requested_configs.keys().map(|name| (name.clone(), Err(refusal.clone()))).collect()
             }
         };
-        let topics =
-            results.into_iter().chain(throttled).map(|(name, result)| one(broker, &asked, name, result)).collect();
+        let topics = results
+            .into_iter()
+            .chain(throttled)
+            .map(|(name, result)| topic_result(broker, &requested_configs, name, result))
+            .collect();
         to.send(&CreateTopicsResponse { topics, ..Default::default() }, out);
     };
     broker.command(Command::CreateTopics { topics, dry_run }, respond(then), out);
 }
 
-fn one(
+fn topic_result(
     broker: &Broker,
-    asked: &BTreeMap<String, Vec<(String, Option<String>)>>,
+    requested_configs: &BTreeMap<String, Vec<(String, Option<String>)>>,
     name: String,
     result: Result<Created, Refusal>,
 ) -> CreatableTopicResult<'static> {
@@ -128,7 +131,7 @@ fn one(
             ..Default::default()
         },
         Ok(created) => {
-            let overrides = asked.get(&name).into_iter().flatten();
+            let overrides = requested_configs.get(&name).into_iter().flatten();
             let overrides = overrides.filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
             let configs = config::describe_topic(&broker.state.settings, &overrides);
             CreatableTopicResult {

@@ -78,7 +78,7 @@ struct Budget {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DeleteAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if let Err(refusal) = security_changes::check_authorizer(broker) {
-        return answer(to, vec![Err(refusal); request.filters.len()], out);
+        return send_response(to, vec![Err(refusal); request.filters.len()], out);
     }
     let acls = security_changes::latest_image(broker, out).acls();
     let mut budget = Budget::default();
@@ -86,7 +86,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DeleteAclsRe
     let changes = results.iter().flatten().flatten().cloned().map(SecurityChange::RemoveAcl).collect();
     let then = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
         let results = results.into_iter().map(|result| result.and_then(|acls| outcome.clone().map(|()| acls)));
-        answer(to, results.collect(), out);
+        send_response(to, results.collect(), out);
     };
     security_changes::submit(broker, changes, then, out);
 }
@@ -122,7 +122,7 @@ fn select(acls: &Acls, filter: &DeleteAclsFilter<'_>, budget: &mut Budget) -> Re
     Ok(found.into_iter().cloned().collect())
 }
 
-fn answer(to: ReplyTo, results: Vec<Result<Vec<Acl>, Refusal>>, out: &mut Vec<Effect<'_>>) {
+fn send_response(to: ReplyTo, results: Vec<Result<Vec<Acl>, Refusal>>, out: &mut Vec<Effect<'_>>) {
     let matching = |acl: Acl| DeleteAclsMatchingAcl {
         error_code: 0,
         error_message: None,

@@ -85,11 +85,11 @@ pub(super) fn handle(
         return cx.to.send(&response, out);
     }
 
-    let places: Vec<(usize, usize)> = waits.iter().map(|(_, _, place)| *place).collect();
+    let positions: Vec<(usize, usize)> = waits.iter().map(|(_, _, position)| *position).collect();
     let is_local = waits.iter().any(|(log, ..)| broker.replicas.is_only_in_sync_replica(*log));
     let deadline = cx.now.saturating_add(wait_ms(request.timeout_ms, is_local));
     let offsets = waits.iter().map(|(log, start, _)| (*log, WaitFor::LogStart(*start)));
-    let delayed = Box::new(DelayedDeleteRecords { to: cx.to, response, places });
+    let delayed = Box::new(DelayedDeleteRecords { to: cx.to, response, positions });
     broker.replicas.delay_until_all(cx!(broker, out), offsets, deadline, delayed);
     for (log, start, _) in waits {
         if broker.replicas.leader_at(log, -1).is_ok_and(|leader| leader.start() < start) {
@@ -103,13 +103,13 @@ struct DelayedDeleteRecords {
     to: ReplyTo,
     response: DeleteRecordsResponse<'static>,
     /// The topic and partition index in the response of each waiting partition.
-    places: Vec<(usize, usize)>,
+    positions: Vec<(usize, usize)>,
 }
 
 impl Delayed<Vec<PartitionStatus>> for DelayedDeleteRecords {
     fn complete(self: Box<Self>, _: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
-        let DelayedDeleteRecords { to, mut response, places } = *self;
-        for (part, (t, p)) in parts.into_iter().zip(places) {
+        let DelayedDeleteRecords { to, mut response, positions } = *self;
+        for (part, (t, p)) in parts.into_iter().zip(positions) {
             let code = match part {
                 PartitionStatus::Done => continue,
                 PartitionStatus::Open => ErrorCode::RequestTimedOut,

@@ -57,13 +57,14 @@ const CONTROLLERS: i8 = 2;
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClusterRequest, out: &mut Vec<Effect<'_>>) {
     let mut response = DescribeClusterResponse { endpoint_type: request.endpoint_type, ..Default::default() };
-    let here = if broker.state.settings.is_controller_listener(cx.peer.listener) { CONTROLLERS } else { BROKERS };
+    let listener_type =
+        if broker.state.settings.is_controller_listener(cx.peer.listener) { CONTROLLERS } else { BROKERS };
     if broker.metadata.awaits_cluster_id() {
         response.error_code = ErrorCode::NotController.code();
         response.error_message = Some("The cluster has not formed yet.".into());
-    } else if request.endpoint_type == here {
+    } else if request.endpoint_type == listener_type {
         response.cluster_id = broker.state.cluster_id.clone().into();
-        (response.controller_id, response.brokers) = match here {
+        (response.controller_id, response.brokers) = match listener_type {
             CONTROLLERS => controllers(broker),
             _ => brokers(broker, cx.peer.listener, request.include_fenced_brokers),
         };
@@ -71,7 +72,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClus
             response.cluster_authorized_operations = CLUSTER_OPERATIONS;
         }
     } else {
-        let (is, wanted) = if here == CONTROLLERS { ("CONTROLLER", "BROKER") } else { ("BROKER", "CONTROLLER") };
+        let (is, wanted) =
+            if listener_type == CONTROLLERS { ("CONTROLLER", "BROKER") } else { ("BROKER", "CONTROLLER") };
         let message =
             format!("The request was sent to an endpoint of type {is}, but we wanted an endpoint of type {wanted}");
         response.error_code = ErrorCode::MismatchedEndpointType.code();

@@ -85,7 +85,7 @@ pub(super) fn handle(
         };
         // An empty list of keys means all of them, as null does.
         let keys = resource.configuration_keys.unwrap_or_default();
-        let known = settings.into_iter().map(|setting| one(setting, synonyms, docs));
+        let known = settings.into_iter().map(|setting| config_result(setting, synonyms, docs));
         let custom = custom_configs(broker, resource.resource_type, &resource.resource_name).filter(|_| code.is_none());
         let configs = known.chain(custom).filter(|config| keys.is_empty() || keys.contains(&config.name)).collect();
         DescribeConfigsResult {
@@ -178,7 +178,7 @@ fn cluster_wide(mut setting: Described, cluster: &crate::meta::Overrides) -> Opt
 
 /// A value from the configuration file can be too long for the protocol. It is hidden like a secret, so that the other
 /// settings can still be read.
-fn one(setting: Described, synonyms: bool, docs: bool) -> DescribeConfigsResourceResult<'static> {
+fn config_result(setting: Described, synonyms: bool, docs: bool) -> DescribeConfigsResourceResult<'static> {
     let fits = |value: &String| value.len() <= STRING_BYTES_MAX;
     let is_sensitive = setting.sensitive || !setting.value.iter().all(fits);
     let synonyms = setting.synonyms.into_iter().filter(|_| synonyms).map(|synonym| DescribeConfigsSynonym {

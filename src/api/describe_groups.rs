@@ -68,14 +68,14 @@ pub(super) fn handle(
     let then = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
         let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
             authorized_operations: operations,
-            ..one(name, result, to.version)
+            ..described_group(name, result, to.version)
         });
         to.send(&DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
     };
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }
 
-fn one(name: String, result: GroupResult, version: i16) -> DescribedGroup<'static> {
+fn described_group(name: String, result: GroupResult, version: i16) -> DescribedGroup<'static> {
     let group_id = name.into();
     match result {
         Ok(Reply::Described(group)) => {

@@ -96,14 +96,14 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeL
     let mut topics: Vec<DescribeLogDirsTopic<'static>> = Vec::new();
     // The progress of a future replica is unknown, so it is reported as empty.
     let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
-    let coming = dir.coming.into_iter().map(|log| (log, 0, true));
-    for (log, size, is_future_key) in dir.logs.into_iter().map(|(log, size)| (log, size, false)).chain(coming) {
+    let future_logs = dir.coming.into_iter().map(|log| (log, 0, true));
+    for (log, size, is_future_key) in dir.logs.into_iter().map(|(log, size)| (log, size, false)).chain(future_logs) {
         let Some(hosted) = broker.replicas.hosted(log) else { continue };
         let name = &hosted.name;
-        let asked = wanted.as_ref().is_none_or(|wanted| {
+        let is_requested = wanted.as_ref().is_none_or(|wanted| {
             wanted.get(&name.topic).is_some_and(|partitions| partitions.contains(&name.partition))
         });
-        if !asked {
+        if !is_requested {
             continue;
         }
         let partition = DescribeLogDirsPartition {

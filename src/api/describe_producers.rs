@@ -65,14 +65,14 @@ pub(super) fn handle(
     let topics = request.topics.into_iter().map(|topic| {
         let mut named = BTreeSet::new();
         let once = topic.partition_indexes.iter().filter(|index| named.insert(**index));
-        let partitions = once.map(|index| one(broker, &topic.name, *index)).collect();
+        let partitions = once.map(|index| partition_response(broker, &topic.name, *index)).collect();
         TopicResponse { name: topic.name, partitions }
     });
     let response = DescribeProducersResponse { topics: topics.collect(), ..Default::default() };
     cx.to.send(&response, out);
 }
 
-fn one(broker: &Broker, topic: &str, partition_index: i32) -> PartitionResponse<'static> {
+fn partition_response(broker: &Broker, topic: &str, partition_index: i32) -> PartitionResponse<'static> {
     let log = broker.cache().log_of_name(topic, partition_index);
     match log.and_then(|log| broker.replicas.replica_at(broker.state.node, log, -1)) {
         Err(code) => PartitionResponse { partition_index, error_code: code.code(), ..Default::default() },

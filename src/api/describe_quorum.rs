@@ -125,16 +125,16 @@ fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData)
     result.leader_id = leader.unwrap_or(-1);
     result.leader_epoch = i32::try_from(status.term).unwrap_or(i32::MAX);
     result.high_watermark = i64::try_from(status.committed).unwrap_or(i64::MAX).saturating_add(1);
-    let state = |standing: NodeProgress| ReplicaState {
-        replica_id: standing.node,
-        replica_directory_id: standing.directory,
+    let state = |progress: NodeProgress| ReplicaState {
+        replica_id: progress.node,
+        replica_directory_id: progress.directory,
         // The log end offset is one past the last entry. A leader does not know it before the node's first message.
-        log_end_offset: standing
+        log_end_offset: progress
             .end
-            .filter(|_| standing.heard.is_some() || Some(standing.node) == leader)
+            .filter(|_| progress.heard.is_some() || Some(progress.node) == leader)
             .map_or(-1, |end| i64::try_from(end).unwrap_or(i64::MAX).saturating_add(1)),
-        last_fetch_timestamp: standing.heard.unwrap_or(-1),
-        last_caught_up_timestamp: standing.caught_up.unwrap_or(if Some(standing.node) == leader { cx.now } else { -1 }),
+        last_fetch_timestamp: progress.heard.unwrap_or(-1),
+        last_caught_up_timestamp: progress.caught_up.unwrap_or(if Some(progress.node) == leader { cx.now } else { -1 }),
     };
     result.current_voters = status.voters.into_iter().map(state).collect();
     result.observers = status.observers.into_iter().map(state).collect();

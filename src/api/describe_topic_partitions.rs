@@ -81,18 +81,18 @@ pub(super) fn handle(
 ) {
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(&broker.state, &caller).for_request(DescribeTopicPartitions::NAME, cx.peer.listener);
-    let response = answer(broker, &access, &request, &broker.cache().live_brokers(cx.peer.listener));
+    let response = build_response(broker, &access, &request, &broker.cache().live_brokers(cx.peer.listener));
     cx.to.send(&response, out);
 }
 
-fn answer(
+fn build_response(
     broker: &Broker,
     access: &Access<'_>,
     request: &DescribeTopicPartitionsRequest<'_>,
     live_brokers: &[LiveBroker],
 ) -> DescribeTopicPartitionsResponse<'static> {
     let limit = broker.state.settings.max_request_partition_size_limit.max(1);
-    let mut left = request.response_partition_limit.clamp(1, limit) as usize;
+    let mut remaining = request.response_partition_limit.clamp(1, limit) as usize;
     let (from_topic, from_partition) = match &request.cursor {
         Some(cursor) => (cursor.topic_name.to_string(), cursor.partition_index.max(0) as usize),
         None => (String::new(), 0),
@@ -101,7 +101,7 @@ fn answer(
         let all = broker.state.image.topics_from(&from_topic).map(|topic| &topic.name);
         // Each topic but the cursor's takes at least one partition of the limit, and one more is the next cursor.
         all.filter(|name| access.permits(Operation::Describe, ResourceKind::Topic, name))
-            .take(left + 2)
+            .take(remaining + 2)
             .cloned()
             .collect()
     } else {
@@ -115,7 +115,7 @@ fn answer(
 
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names {
-        if left == 0 {
+        if remaining == 0 {
             response.next_cursor = Some(ResponseCursor { topic_name: name.into(), partition_index: 0 });
             break;
         }
@@ -129,9 +129,9 @@ fn answer(
             continue;
         };
         let first = if name == from_topic { from_partition } else { 0 };
-        let last = topic.partitions.len().min(first.saturating_add(left));
+        let last = topic.partitions.len().min(first.saturating_add(remaining));
         response.topics.push(describe(broker, access, topic, first..last, live_brokers));
-        left -= last.saturating_sub(first);
+        remaining -= last.saturating_sub(first);
         if last < topic.partitions.len() {
             response.next_cursor = Some(ResponseCursor { topic_name: name.into(), partition_index: last as i32 });
             break;
@@ -153,17 +153,17 @@ fn describe(
     live_brokers: &[LiveBroker],
 ) -> DescribeTopicPartitionsResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).take(range.end).skip(range.start).map(|(index, partition)| {
-        let seen = broker.cache().partition_metadata(topic, index, partition, live_brokers);
+        let metadata = broker.cache().partition_metadata(topic, index, partition, live_brokers);
         DescribeTopicPartitionsResponsePartition {
-            error_code: seen.code.code(),
+            error_code: metadata.code.code(),
             partition_index: index,
-            leader_id: seen.leader,
+            leader_id: metadata.leader,
             leader_epoch: partition.leader_epoch,
             replica_nodes: partition.replicas.clone(),
             isr_nodes: partition.isr.clone(),
             eligible_leader_replicas: Some(partition.elr.clone()),
             last_known_elr: Some(partition.last_known_elr.clone()),
-            offline_replicas: seen.offline,
+            offline_replicas: metadata.offline,
         }
     });
     DescribeTopicPartitionsResponseTopic {

@@ -265,7 +265,11 @@ fn order(broker: &mut Broker, request: &Request<'_>, out: &mut Vec<Effect<'_>>) 
     if class == OrderingClass::Controller {
         broker.connections.acquire(class, frame.conn, frame.slot, frame.bytes.len());
     } else if is_immediate || (key != produce::Produce::KEY && broker.connections.is_orphaned(frame.conn)) {
-        return if take_turn(broker, request.to, out) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) };
+        return if release_ordering(broker, request.to, out) {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        };
     }
     ControlFlow::Continue(())
 }
@@ -273,7 +277,7 @@ fn order(broker: &mut Broker, request: &Request<'_>, out: &mut Vec<Effect<'_>>) 
 /// Releases the ordering class of a transactional request, which must then take effect in this step. Returns false if
 /// the request must be dropped because its connection has closed: the writes before it may have been dropped too, and
 /// the client may have moved on to its next transaction.
-pub(super) fn take_turn(broker: &mut Broker, to: ReplyTo, out: &mut Vec<Effect<'_>>) -> bool {
+pub(super) fn release_ordering(broker: &mut Broker, to: ReplyTo, out: &mut Vec<Effect<'_>>) -> bool {
     let is_orphaned = broker.connections.is_orphaned(to.conn);
     broker.connections.release(to.conn, to.slot, out);
     !is_orphaned

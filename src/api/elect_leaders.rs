@@ -70,11 +70,11 @@ pub(super) fn handle(
             return to.send(&refused(refusal, chosen.unwrap_or_default()), out);
         }
     };
-    let asked = chosen.clone().unwrap_or_default();
+    let requested = chosen.clone().unwrap_or_default();
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Elected(results)) => elected(results),
-            other => refused(Refusal::of(other), asked),
+            other => refused(Refusal::of(other), requested),
         };
         to.send(&response, out);
     };
@@ -82,9 +82,9 @@ pub(super) fn handle(
 }
 
 /// v0 has no top-level error code, so the error is also set on each partition.
-fn refused(refusal: Refusal, asked: Vec<(String, i32)>) -> ElectLeadersResponse<'static> {
+fn refused(refusal: Refusal, requested: Vec<(String, i32)>) -> ElectLeadersResponse<'static> {
     let error_code = refusal.code.code();
-    let each = asked.into_iter().map(|(topic, index)| (topic, index, Err(refusal.clone())));
+    let each = requested.into_iter().map(|(topic, index)| (topic, index, Err(refusal.clone())));
     ElectLeadersResponse { error_code, ..elected(each.collect()) }
 }
 

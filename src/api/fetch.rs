@@ -280,9 +280,9 @@ struct LocatingFetch {
 }
 
 impl Delayed<QueryResult> for LocatingFetch {
-    fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: QueryResult, out: &mut Vec<Effect<'_>>) {
         let LocatingFetch { fetch, mut plans } = *self;
-        let QueryResult::Located(found) = answer else { return respond_or_delay(broker, fetch, plans, out) };
+        let QueryResult::Located(found) = result else { return respond_or_delay(broker, fetch, plans, out) };
         // File ranges from an earlier generation of a log must not be read.
         if plans.iter().any(|c| c.is_stale(broker)) {
             return attempt(broker, fetch, out);
@@ -328,9 +328,9 @@ fn check(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey, part: &Session
     data.last_stable_offset = replica.last_stable_offset();
     data.log_start_offset = replica.start();
     if let ReplicaView::Leader(leader) = replica
-        && let Some(nearer) = preferred_read_replica(broker, fetch, leader, part)
+        && let Some(read_replica) = preferred_read_replica(broker, fetch, leader, part)
     {
-        data.preferred_read_replica = nearer;
+        data.preferred_read_replica = read_replica;
         return PartitionPlan::without_read(data);
     }
     if let Some((epoch, end_offset)) = diverging(replica, part) {
@@ -392,20 +392,20 @@ fn preferred_read_replica(
     leader: &Leader,
     part: &SessionPart,
 ) -> Option<NodeId> {
-    let asks = fetch.to.version >= FOLLOWER_FETCH_MIN_VERSION && !fetch.rack.is_empty();
-    let chooses = broker.state.settings.cluster.replica.selector == ReplicaSelector::RackAware;
+    let has_rack = fetch.to.version >= FOLLOWER_FETCH_MIN_VERSION && !fetch.rack.is_empty();
+    let is_rack_aware = broker.state.settings.cluster.replica.selector == ReplicaSelector::RackAware;
     // The leader must report an out-of-range offset itself: clients treat that error from a follower as the follower's
     // fault.
-    let is_there = part.fetch_offset >= leader.start();
-    if !asks || !chooses || !is_there || broker.state.settings.rack.as_ref() == Some(&fetch.rack) {
+    let is_in_range = part.fetch_offset >= leader.start();
+    if !has_rack || !is_rack_aware || !is_in_range || broker.state.settings.rack.as_ref() == Some(&fetch.rack) {
         return None;
     }
-    let there =
+    let same_rack =
         broker.state.image.brokers().filter(|other| other.is_active() && other.rack.as_ref() == Some(&fetch.rack));
-    let has = there.filter_map(|other| Some((leader.in_sync_range(other.id)?, other.id)));
+    let candidates = same_rack.filter_map(|other| Some((leader.in_sync_range(other.id)?, other.id)));
     // Retention may have deleted more on that replica.
-    let has = has.filter(|((start, end), _)| (*start..=*end).contains(&part.fetch_offset));
-    has.map(|((_, end), id)| (end, id)).max().map(|(_, id)| id)
+    let candidates = candidates.filter(|((start, end), _)| (*start..=*end).contains(&part.fetch_offset));
+    candidates.map(|((_, end), id)| (end, id)).max().map(|(_, id)| id)
 }
 
 /// The log of a partition that the consumer may read. A denied name gets the same error whether it exists or not.
@@ -466,7 +466,7 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<Partiti
         || fetch.min_bytes == 0
         || broker.state.now >= fetch.deadline
     {
-        return answer(broker, fetch, plans, out);
+        return send_response(broker, fetch, plans, out);
     }
     // Records committed during the storage query did not wake this fetch.
     let has_more = |c: &PartitionPlan| {
@@ -490,7 +490,7 @@ fn bytes_of(data: &PartitionData<'_>) -> u64 {
     }
 }
 
-fn answer(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
+fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
     let mut response = FetchResponse::default();
     let now = broker.state.now;
     if let SessionMode::Continue(id) = fetch.session {
@@ -579,5 +579,4 @@ fn add(response: &mut FetchResponse<'static>, key: SessionKey, data: PartitionDa
     }
 }
 
-#[deprecated(note = "renamed to `completes_fetch`")]
-pub use self::completes_fetch as ends_ask;
+pub use super::deprecated::ends_ask;

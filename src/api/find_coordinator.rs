@@ -82,7 +82,7 @@ pub(super) fn handle(
     };
     if let Some((code, message)) = refused {
         let one = |key| Coordinator { error_message: Some(message.into()), ..error_coordinator(key, code) };
-        return answer(to, keys.into_iter().map(one).collect(), out);
+        return send_response(to, keys.into_iter().map(one).collect(), out);
     }
     let then = move |broker: &Broker, (), out: &mut Vec<Effect<'_>>| {
         let live_brokers = broker.cache().live_brokers(listener);
@@ -95,7 +95,7 @@ pub(super) fn handle(
                 ..error_coordinator(key, ErrorCode::CoordinatorNotAvailable)
             },
         };
-        answer(to, keys.into_iter().map(one).collect(), out);
+        send_response(to, keys.into_iter().map(one).collect(), out);
     };
     // The first request creates the coordinator's topic.
     match key_type {
@@ -127,7 +127,7 @@ fn find_share_coordinators(
                 Coordinator { error_message: message.map(Str::Owned), ..error_coordinator(key, code) }
             }
         };
-        answer(to, keys.into_iter().map(one).collect(), out);
+        send_response(to, keys.into_iter().map(one).collect(), out);
     };
     ShareCoordinator::ensure_topic(cx!(broker, out), respond(then));
 }
@@ -158,7 +158,7 @@ pub(super) fn error_coordinator(key: String, code: ErrorCode) -> Coordinator<'st
     Coordinator { key: key.into(), node_id: -1, port: -1, error_code: code.code(), ..Default::default() }
 }
 
-fn answer(to: ReplyTo, coordinators: Vec<Coordinator<'_>>, out: &mut Vec<Effect<'_>>) {
+fn send_response(to: ReplyTo, coordinators: Vec<Coordinator<'_>>, out: &mut Vec<Effect<'_>>) {
     if to.version >= 4 {
         return to.send(&FindCoordinatorResponse { coordinators, ..Default::default() }, out);
     }

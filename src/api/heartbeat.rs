@@ -42,9 +42,9 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if request.group_id.is_empty() {
-        return answer(to, ErrorCode::InvalidGroupId, out);
+        return send_response(to, ErrorCode::InvalidGroupId, out);
     }
-    let who = Identity {
+    let identity = Identity {
         member_id: request.member_id.into_owned(),
         instance_id: request.group_instance_id.map(|id| id.into_owned()),
         generation: request.generation_id,
@@ -55,17 +55,17 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatReq
             ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,
             code => code,
         };
-        answer(to, code, out);
+        send_response(to, code, out);
     };
     broker.groups.submit(
         cx!(broker, out),
         &mut broker.replicas,
         &request.group_id,
-        Command::Heartbeat(who),
+        Command::Heartbeat(identity),
         respond(then),
     );
 }
 
-fn answer(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+fn send_response(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
     to.send(&HeartbeatResponse { error_code: code.code(), ..Default::default() }, out);
 }

@@ -264,9 +264,9 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
                 }
             }
             // Cluster-wide defaults must also be valid without this broker's overrides.
-            let nothing = Overrides::new();
+            let no_overrides = Overrides::new();
             let (cluster, own) = match layer {
-                Layer::Cluster => (&after, &nothing),
+                Layer::Cluster => (&after, &no_overrides),
                 Layer::Broker => (broker.cache().latest_image().overrides(kind, ""), &after),
             };
             let settings = broker.state.file_settings.with_dynamic(cluster, own).map_err(|e| invalid(e.to_string()))?;
@@ -278,8 +278,8 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
     }
     let set = after.iter().filter(|(name, value)| before.get(*name) != Some(*value));
     let set = set.map(|(name, value)| (name.clone(), Some(value.clone())));
-    let gone = before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name.clone(), None));
-    Ok(ConfigChange { resource: kind, name: change.name.clone(), values: set.chain(gone).collect() })
+    let removed = before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name.clone(), None));
+    Ok(ConfigChange { resource: kind, name: change.name.clone(), values: set.chain(removed).collect() })
 }
 
 fn check_cordoned(broker: &Broker, id: &str, value: &str, is_direct: bool) -> Result<(), Refusal> {

@@ -86,7 +86,7 @@ pub(super) fn handle(
     }
     let (node, epoch) = (broker.state.node, broker.status().broker_epoch);
     let deadline = cx.now.saturating_add(broker.state.settings.cluster.request_timeout_ms.max(1));
-    broker.ask_controller(
+    broker.send_to_controller(
         deadline,
         Command::AllocateProducerIds { broker: node, epoch },
         Box::new(DelayedAllocation(to)),

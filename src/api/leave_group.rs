@@ -53,7 +53,7 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if request.group_id.is_empty() {
-        return answer(to, ErrorCode::InvalidGroupId, Vec::new(), out);
+        return send_response(to, ErrorCode::InvalidGroupId, Vec::new(), out);
     }
     let leavers: Vec<Leaver> = if to.version <= 2 {
         vec![Leaver { member_id: request.member_id.into_owned(), instance_id: None }]
@@ -64,17 +64,17 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
         };
         request.members.into_iter().map(leaver).collect()
     };
-    let asked = leavers.clone();
+    let requested = leavers.clone();
     let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| match result {
         Ok(Reply::Leave(codes)) => {
-            let members = asked.into_iter().zip(codes).map(|(leaver, code)| MemberResponse {
+            let members = requested.into_iter().zip(codes).map(|(leaver, code)| MemberResponse {
                 member_id: leaver.member_id.into(),
                 group_instance_id: leaver.instance_id.map(Into::into),
                 error_code: code.code(),
             });
-            answer(to, ErrorCode::None, members.collect(), out);
+            send_response(to, ErrorCode::None, members.collect(), out);
         }
-        other => answer(to, code_of(&other), Vec::new(), out),
+        other => send_response(to, code_of(&other), Vec::new(), out),
     };
     broker.groups.submit(
         cx!(broker, out),
@@ -85,7 +85,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
     );
 }
 
-fn answer(to: ReplyTo, code: ErrorCode, members: Vec<MemberResponse<'_>>, out: &mut Vec<Effect<'_>>) {
+fn send_response(to: ReplyTo, code: ErrorCode, members: Vec<MemberResponse<'_>>, out: &mut Vec<Effect<'_>>) {
     // Up to v2 the single member's error is the top-level error.
     let one = members.first().filter(|_| to.version <= 2).map(|member| member.error_code);
     let error_code = one.unwrap_or(code.code());

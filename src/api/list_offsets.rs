@@ -75,7 +75,7 @@ struct Lookups {
     to: ReplyTo,
     response: ListOffsetsResponse<'static>,
     /// The remaining queries, each with its topic and partition index in the response. The last runs next.
-    questions: Vec<((usize, usize), LogId, StorageQuery)>,
+    queries: Vec<((usize, usize), LogId, StorageQuery)>,
 }
 
 /// The replica id that tools use to query any replica, leader or not.
@@ -88,19 +88,19 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
         _ => Reader::Consumer,
     };
     let committed_only = request.isolation_level == 1;
-    let mut lookups = Lookups { to: cx.to, response: ListOffsetsResponse::default(), questions: Vec::new() };
+    let mut lookups = Lookups { to: cx.to, response: ListOffsetsResponse::default(), queries: Vec::new() };
     let mut named = BTreeSet::new();
     let possible = request.topics.into_iter().filter(|topic| topic.name.len() <= TOPIC_NAME_BYTES_MAX);
     for (t, topic) in possible.enumerate() {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (p, wanted) in topic.partitions.iter().enumerate() {
             // Timestamp lookups can be expensive, so duplicate partitions are rejected.
-            let (answer, question) = match named.insert((topic.name.to_string(), wanted.partition_index)) {
-                true => one(broker, cx.to.version, reader, committed_only, &topic.name, wanted),
+            let (answer, query) = match named.insert((topic.name.to_string(), wanted.partition_index)) {
+                true => list_partition_offset(broker, cx.to.version, reader, committed_only, &topic.name, wanted),
                 false => (refused(wanted, ErrorCode::InvalidRequest), None),
             };
             partitions.push(answer);
-            lookups.questions.extend(question.map(|(log, question)| ((t, p), log, question)));
+            lookups.queries.extend(query.map(|(log, query)| ((t, p), log, query)));
         }
         lookups.response.topics.push(ListOffsetsTopicResponse { name: topic.name.into_owned().into(), partitions });
     }
@@ -109,22 +109,22 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
 
 /// Runs the next query, or responds if none remain.
 fn next(broker: &mut Broker, mut lookups: Lookups, out: &mut Vec<Effect<'_>>) {
-    let Some(((t, p), log, question)) = lookups.questions.pop() else {
+    let Some(((t, p), log, query)) = lookups.queries.pop() else {
         return lookups.to.send(&lookups.response, out);
     };
-    broker.query_storage(question, Box::new(DelayedListOffsets { lookups, place: (t, p), log }), out);
+    broker.query_storage(query, Box::new(DelayedListOffsets { lookups, position: (t, p), log }), out);
 }
 
 /// A request that waits for the lookup of the partition at `place` in the response.
 struct DelayedListOffsets {
     lookups: Lookups,
-    place: (usize, usize),
+    position: (usize, usize),
     log: LogId,
 }
 
 impl Delayed<QueryResult> for DelayedListOffsets {
     fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
-        let DelayedListOffsets { mut lookups, place: (t, p), log } = *self;
+        let DelayedListOffsets { mut lookups, position: (t, p), log } = *self;
         let partition = &mut lookups.response.topics[t].partitions[p];
         match answer {
             QueryResult::Found(Ok(Some((offset, timestamp)))) => {
@@ -149,7 +149,7 @@ fn refused(wanted: &ListOffsetsPartition, code: ErrorCode) -> ListOffsetsPartiti
     }
 }
 
-fn one(
+fn list_partition_offset(
     broker: &Broker,
     version: i16,
     reader: Reader,
@@ -199,7 +199,7 @@ fn one(
         answer.error_code = code.code();
         return (answer, None);
     }
-    let question = match wanted.timestamp {
+    let query = match wanted.timestamp {
         LATEST => {
             (answer.offset, answer.leader_epoch) = (upto, current_epoch);
             None
@@ -214,5 +214,5 @@ fn one(
         MAX_TIMESTAMP => Some(StorageQuery::MaxTimestamp { log, upto }),
         timestamp => Some(StorageQuery::FindTime { log, timestamp, upto }),
     };
-    (answer, question.map(|question| (log, question)))
+    (answer, query.map(|query| (log, query)))
 }

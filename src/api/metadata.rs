@@ -125,7 +125,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         .filter(|name| broker.state.image.topic(name).is_none() && !is_internal(name) && check_topic_name(name).is_ok())
         .filter(|name| auto_create && may_create(&access, name))
         .collect();
-    let asked = MetadataParams {
+    let params = MetadataParams {
         listener: cx.peer.listener,
         caller,
         auto_create,
@@ -136,7 +136,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
     };
     let to = cx.to;
     if missing.is_empty() {
-        let response = answer(broker, &asked, &[]);
+        let response = build_response(broker, &params, &[]);
         return to.send(&response, out);
     }
     let mut missing = missing;
@@ -161,11 +161,11 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
                 }
             }
         }
-        let response = answer(broker, &asked, &refused);
+        let response = build_response(broker, &params, &refused);
         to.send(&response, out);
     };
     let (command, until) = (Command::CreateTopics { topics, dry_run: DryRun::No }, cx.now.saturating_add(CREATION_MS));
-    broker.ask_controller(until, command, respond(then), out);
+    broker.send_to_controller(until, command, respond(then), out);
 }
 
 /// Whether the topic may be auto-created. Denials are audited when the response is built.
@@ -174,28 +174,32 @@ fn may_create(access: &Access<'_>, name: &str) -> bool {
     permits(Operation::Describe) && (access.permits_cluster(Operation::Create) || permits(Operation::Create))
 }
 
-fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode)]) -> MetadataResponse<'static> {
-    let live_brokers = broker.cache().live_brokers(asked.listener);
-    let access = Access::new(&broker.state, &asked.caller).for_request(Metadata::NAME, asked.listener);
-    let topics: Vec<MetadataResponseTopic<'static>> = match &asked.topics {
+fn build_response(
+    broker: &Broker,
+    params: &MetadataParams,
+    refused: &[(String, ErrorCode)],
+) -> MetadataResponse<'static> {
+    let live_brokers = broker.cache().live_brokers(params.listener);
+    let access = Access::new(&broker.state, &params.caller).for_request(Metadata::NAME, params.listener);
+    let topics: Vec<MetadataResponseTopic<'static>> = match &params.topics {
         None => {
             let is_visible =
                 |topic: &&TopicImage| access.permits(Operation::Describe, ResourceKind::Topic, &topic.name);
             let visible = broker.state.image.topics().filter(is_visible);
-            visible.map(|topic| describe(broker, &access, asked, topic, &live_brokers)).collect()
+            visible.map(|topic| describe(broker, &access, params, topic, &live_brokers)).collect()
         }
         Some(topics) => topics
             .iter()
-            .map(|(id, name)| one(broker, &access, asked, *id, name.as_deref(), refused, &live_brokers))
+            .map(|(id, name)| requested_topic(broker, &access, params, *id, name.as_deref(), refused, &live_brokers))
             .collect(),
     };
     let controller_id = broker.cache().advertised_controller(&live_brokers);
     let mut listed = live_brokers;
-    if asked.topics.is_some() {
+    if params.topics.is_some() {
         // If one response moves a partition and omits its old leader, librdkafka 2.16 loses the new leader
         // for a second. Kafka lists a failed broker for longer, until its session expires.
         let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
-        let failed = broker.cache().just_failed_brokers(asked.listener).into_iter();
+        let failed = broker.cache().recently_failed_brokers(params.listener).into_iter();
         listed.extend(failed.filter(|failed| partitions().any(|one| one.replica_nodes.contains(&failed.id))));
     }
     let brokers = listed.into_iter().map(|broker| MetadataResponseBroker {
@@ -204,7 +208,7 @@ fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode
         port: i32::from(broker.endpoint.port),
         rack: broker.rack.map(Into::into),
     });
-    let cluster_authorized_operations = match asked.cluster_operations {
+    let cluster_authorized_operations = match params.cluster_operations {
         true if access.allows_cluster(Operation::Describe) => access.operations(ResourceKind::Cluster, CLUSTER_NAME),
         true => 0,
         false => i32::MIN,
@@ -219,17 +223,17 @@ fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode
     }
 }
 
-fn one(
+fn requested_topic(
     broker: &Broker,
     access: &Access<'_>,
-    asked: &MetadataParams,
+    params: &MetadataParams,
     id: Uuid,
     name: Option<&str>,
     refused: &[(String, ErrorCode)],
     live_brokers: &[LiveBroker],
 ) -> MetadataResponseTopic<'static> {
     // The name of a topic id may be null only from v12.
-    let nameless = if asked.version >= 12 { None } else { Some("".into()) };
+    let missing_name = if params.version >= 12 { None } else { Some("".into()) };
     let by_name = name.filter(|_| id.is_zero());
     let found = match by_name {
         Some(name) => broker.state.image.topic(name),
@@ -239,19 +243,19 @@ fn one(
     if resource.is_some_and(|name| !access.allows(Operation::Describe, ResourceKind::Topic, name)) {
         return MetadataResponseTopic {
             error_code: ErrorCode::TopicAuthorizationFailed.code(),
-            name: by_name.map_or(nameless, |name| Some(name.to_owned().into())),
+            name: by_name.map_or(missing_name, |name| Some(name.to_owned().into())),
             topic_id: id,
             ..Default::default()
         };
     }
     if let Some(topic) = found {
-        return describe(broker, access, asked, topic, live_brokers);
+        return describe(broker, access, params, topic, live_brokers);
     }
     let is_creation_denied = |name: &str| {
         !access.permits_cluster(Operation::Create) && !access.allows(Operation::Create, ResourceKind::Topic, name)
     };
     let code = match by_name {
-        Some(name) if asked.auto_create && is_creation_denied(name) => ErrorCode::TopicAuthorizationFailed,
+        Some(name) if params.auto_create && is_creation_denied(name) => ErrorCode::TopicAuthorizationFailed,
         Some(name) => {
             let refusal = refused.iter().find(|(refused, _)| refused == name).map(|(_, code)| *code);
             let unknown = refusal.unwrap_or(ErrorCode::UnknownTopicOrPartition);
@@ -261,7 +265,7 @@ fn one(
     };
     MetadataResponseTopic {
         error_code: code.code(),
-        name: name.map_or(nameless, |name| Some(name.to_owned().into())),
+        name: name.map_or(missing_name, |name| Some(name.to_owned().into())),
         topic_id: id,
         is_internal: name.is_some_and(is_internal),
         ..Default::default()
@@ -271,20 +275,20 @@ fn one(
 fn describe(
     broker: &Broker,
     access: &Access<'_>,
-    asked: &MetadataParams,
+    params: &MetadataParams,
     topic: &TopicImage,
     live_brokers: &[LiveBroker],
 ) -> MetadataResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).map(|(index, partition)| {
-        let seen = broker.cache().partition_metadata(topic, index, partition, live_brokers);
+        let metadata = broker.cache().partition_metadata(topic, index, partition, live_brokers);
         MetadataResponsePartition {
-            error_code: seen.code.code(),
+            error_code: metadata.code.code(),
             partition_index: index,
-            leader_id: seen.leader,
+            leader_id: metadata.leader,
             leader_epoch: partition.leader_epoch,
             replica_nodes: partition.replicas.clone(),
             isr_nodes: partition.isr.clone(),
-            offline_replicas: seen.offline,
+            offline_replicas: metadata.offline,
         }
     });
     MetadataResponseTopic {
@@ -293,7 +297,7 @@ fn describe(
         topic_id: topic.id,
         is_internal: is_internal(&topic.name),
         partitions: partitions.collect(),
-        topic_authorized_operations: match asked.topic_operations {
+        topic_authorized_operations: match params.topic_operations {
             true => access.operations(ResourceKind::Topic, &topic.name),
             false => i32::MIN,
         },

@@ -39,6 +39,7 @@ pub mod delete_records;
 pub mod delete_share_group_offsets;
 pub mod delete_share_group_state;
 pub mod delete_topics;
+mod deprecated;
 pub mod describe_acls;
 pub mod describe_client_quotas;
 pub mod describe_cluster;
@@ -384,8 +385,7 @@ pub fn find(key: i16) -> Option<&'static Row> {
     TABLE.binary_search_by_key(&key, |row| row.key).ok().map(|at| &TABLE[at]).or_else(own)
 }
 
-#[deprecated(note = "renamed to `ServedBy`")]
-pub use self::ServedBy as At;
+pub use deprecated::At;
 
 #[cfg(test)]
 mod tests {
@@ -403,10 +403,10 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_nodes_among_each_other_are_not_for_clients() {
+    fn inter_node_apis_are_not_served_to_clients() {
         let at = |key: i16| find(key).map(|row| (row.is_for_clients(), row.is_for_nodes()));
-        for everybody in [18, 60, 19, 44] {
-            assert_eq!(at(everybody), Some((true, true)), "{everybody}");
+        for key in [18, 60, 19, 44] {
+            assert_eq!(at(key), Some((true, true)), "{key}");
         }
         for clients in [0, 1, 3, 10] {
             assert_eq!(at(clients), Some((true, false)), "{clients}");
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn visit_goes_to_the_key() {
+    fn visit_selects_the_api_by_key() {
         struct Name;
         impl Visitor for Name {
             type Output = &'static str;
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn produce_advertises_what_it_refuses() {
+    fn produce_advertises_versions_below_the_supported_range() {
         let row = find(0).unwrap();
         assert_eq!((row.advertised_min, row.served), (0, (3, 13)));
     }

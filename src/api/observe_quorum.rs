@@ -15,6 +15,7 @@ message! {
         observer: i64 [0..],
         messages: Vec<Said<'a>> [0..],
     }
+    /// A Raft message from the observer.
     struct Said<'a> {
         message: Bytes<'a> [0..],
     }
@@ -25,6 +26,7 @@ message! {
     struct ObserveQuorumResponse<'a> {
         messages: Vec<Told<'a>> [0..],
     }
+    /// A Raft message for the observer.
     struct Told<'a> {
         message: Bytes<'a> [0..],
     }
@@ -80,7 +82,7 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
             .try_for_each(|received| broker.metadata.on_quorum_message(cx!(broker, out), &received.message))
             .map_err(|e| e.to_string())
     });
-    if let Err(why) = received {
-        broker.on_invalid_response(node, PeerChannel::Observe, &why, out);
+    if let Err(reason) = received {
+        broker.on_invalid_response(node, PeerChannel::Observe, &reason, out);
     }
 }

@@ -95,7 +95,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
     let mut answers = Vec::with_capacity(groups.len());
     let mut commands = Vec::with_capacity(groups.len());
     for group in groups {
-        let asked_all = group.topics.is_none();
+        let wants_all_topics = group.topics.is_none();
         let mut answer = OffsetFetchResponseGroup { group_id: group.group_id.to_string().into(), ..Default::default() };
         let mut wanted = Vec::new();
         for topic in group.topics.into_iter().flatten() {
@@ -127,7 +127,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         let command = Command::FetchOffsets(FetchOffsets {
             member_id: group.member_id.map(|id| id.into_owned()),
             member_epoch: group.member_epoch,
-            topics: (!asked_all).then_some(wanted),
+            topics: (!wants_all_topics).then_some(wanted),
         });
         let unstable = match request.require_stable {
             true => broker.groups.unstable_partitions(&broker.state.image, &group.group_id),
@@ -138,8 +138,9 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
     }
     let then = move |broker: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
         let groups = answers.into_iter().zip(results);
-        let groups: Vec<_> =
-            groups.map(|((answer, unstable), result)| one(broker, to.version, answer, &unstable, result)).collect();
+        let groups: Vec<_> = groups
+            .map(|((answer, unstable), result)| group_response(broker, to.version, answer, &unstable, result))
+            .collect();
         if to.version >= 8 {
             return to.send(&OffsetFetchResponse { groups, ..Default::default() }, out);
         }
@@ -149,7 +150,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }
 
-fn one(
+fn group_response(
     broker: &Broker,
     version: i16,
     mut answer: OffsetFetchResponseGroup<'static>,

@@ -60,14 +60,14 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let topics = request.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|wanted| one(broker, &topic.topic, wanted)).collect();
+        let partitions = topic.partitions.iter().map(|wanted| epoch_end_offset(broker, &topic.topic, wanted)).collect();
         OffsetForLeaderTopicResult { topic: topic.topic, partitions }
     });
     let response = OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() };
     cx.to.send(&response, out);
 }
 
-fn one(broker: &Broker, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {
+fn epoch_end_offset(broker: &Broker, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {
     let answer = EpochEndOffset { partition: wanted.partition, ..Default::default() };
     let log = broker.cache().log_of_name(topic, wanted.partition);
     match log.and_then(|log| broker.replicas.leader_at(log, wanted.current_leader_epoch)) {

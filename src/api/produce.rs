@@ -102,7 +102,7 @@ struct Wait {
     /// The offset that the log has to reach.
     until: Offset,
     /// The indexes of its topic and partition in the request.
-    place: (usize, usize),
+    position: (usize, usize),
     batch: Option<SequenceRange>,
 }
 
@@ -197,7 +197,7 @@ fn append_and_respond<'a>(
                             None => broker.replicas.append_produced(cx, log, acks, bytes, validation),
                         }
                     });
-                    appended.map(|info| (info, Wait { log, until: info.end, place: (t, p), batch }))
+                    appended.map(|info| (info, Wait { log, until: info.end, position: (t, p), batch }))
                 }
             };
             let partition = match result {
@@ -335,7 +335,7 @@ fn respond_after_wait(
     parts: Vec<PartitionStatus>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    for (part, &Wait { log, place: (t, p), batch, .. }) in parts.into_iter().zip(waits) {
+    for (part, &Wait { log, position: (t, p), batch, .. }) in parts.into_iter().zip(waits) {
         let code = match part {
             PartitionStatus::Done => continue,
             // The batch is in the log and may still be committed once the ISR recovers.

@@ -42,7 +42,7 @@ pub(super) fn before_handler(broker: &mut Broker, cx: &Context<'_>, row: &Row, b
     let caller = broker.security.caller(to.conn, to.slot, cx.peer);
     // Clients can imitate a node's request, so the exemption needs a node's rights too.
     let is_node = || {
-        looks_like_node(broker, cx, row, body)
+        is_inter_node_request(broker, cx, row, body)
             && Access::new(&broker.state, &caller).permits_cluster(Operation::ClusterAction)
     };
     let is_exempt = match broker.security.forwarded(to.conn, to.slot) {
@@ -108,7 +108,7 @@ fn awaits_login(broker: &Broker, cx: &Context<'_>) -> bool {
 }
 
 /// Whether the request is one that nodes send each other, on a listener that they use.
-fn looks_like_node(broker: &Broker, cx: &Context<'_>, row: &Row, body: &[u8]) -> bool {
+fn is_inter_node_request(broker: &Broker, cx: &Context<'_>, row: &Row, body: &[u8]) -> bool {
     let (settings, listener, to) = (&broker.state.settings, cx.peer.listener, cx.to);
     if settings.is_controller_listener(listener) {
         return !broker.connections.is_controller_client(to.conn);

@@ -3,7 +3,7 @@
 //! v2 adds the leader epoch (KIP-320), and v3 the member's identity (KIP-447). From v5 the request also adds the
 //! group's partition of `__consumer_offsets` to the transaction (KIP-890).
 
-use super::dispatch::take_turn;
+use super::dispatch::release_ordering;
 use super::offset_commit::{check_offsets, fill_pending};
 use super::txn_errors::verification_error;
 use super::{Api, Context};
@@ -201,7 +201,7 @@ impl Delayed<Vec<ErrorCode>> for PendingCommit {
     fn complete(self: Box<Self>, broker: &mut Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>) {
         let pending = *self;
         let to = pending.response.to;
-        if !take_turn(broker, to, out) {
+        if !release_ordering(broker, to, out) {
             return;
         }
         let code = codes.first().copied().unwrap_or(ErrorCode::UnknownServerError);

@@ -75,26 +75,26 @@ pub(super) fn handle(
     let updates = request.feature_updates.into_iter().map(update).collect();
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        to.send(&answer(to, reply), out);
+        to.send(&build_response(to, reply), out);
     };
     broker.command(Command::UpdateFeatures { updates, dry_run }, respond(then), out);
 }
 
-fn answer(to: ReplyTo, reply: Option<Reply>) -> UpdateFeaturesResponse<'static> {
-    let whole = |refusal: Refusal| UpdateFeaturesResponse {
+fn build_response(to: ReplyTo, reply: Option<Reply>) -> UpdateFeaturesResponse<'static> {
+    let top_level_error = |refusal: Refusal| UpdateFeaturesResponse {
         error_code: refusal.code.code(),
         error_message: Some(refusal.message.into()),
         ..Default::default()
     };
     let results = match reply {
         Some(Reply::Features(results)) => results,
-        other => return whole(Refusal::of(other)),
+        other => return top_level_error(Refusal::of(other)),
     };
     let refused = results.iter().find_map(|(_, result)| result.as_ref().err()).cloned();
     match refused {
         Some(Refusal { code, message }) if to.version > LAST_WITH_RESULTS => {
-            let why = "The update failed for all features since the following feature had an error: ";
-            whole(Refusal::new(code, format!("{why}{message}")))
+            let prefix = "The update failed for all features since the following feature had an error: ";
+            top_level_error(Refusal::new(code, format!("{prefix}{message}")))
         }
         _ => {
             let result = |(name, result): (String, Result<(), Refusal>)| {

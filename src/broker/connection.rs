@@ -190,7 +190,7 @@ impl Connections {
     }
 
     /// Releases the requests that are answered in `out[from..]`.
-    pub fn release_answered(&mut self, from: usize, out: &mut Vec<Effect<'_>>) {
+    pub fn release_completed(&mut self, from: usize, out: &mut Vec<Effect<'_>>) {
         if self.queue_count == 0 {
             return;
         }

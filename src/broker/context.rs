@@ -196,7 +196,7 @@ pub enum Event {
     /// The broker is unfenced for the first time.
     Ready,
     /// Shutdown needs another node to lead the quorum.
-    HandOverQuorum,
+    TransferQuorumLeadership,
     /// Controlled shutdown has ended.
     ShutDown,
 }
@@ -318,15 +318,15 @@ impl<'s, 'a> Cx<'s, 'a> {
     }
 
     /// Sends a command to the active controller, with the default timeout.
-    pub fn ask_controller(&mut self, command: Command, call: ControllerCall) {
-        self.ask_controller_until(
+    pub fn send_to_controller(&mut self, command: Command, call: ControllerCall) {
+        self.send_to_controller_until(
             self.now.saturating_add(self.settings.cluster.request_timeout_ms.max(1)),
             command,
             call,
         );
     }
 
-    pub fn ask_controller_until(&mut self, deadline: Millis, command: Command, call: ControllerCall) {
+    pub fn send_to_controller_until(&mut self, deadline: Millis, command: Command, call: ControllerCall) {
         self.emit(Event::ControllerCommand(Box::new((deadline, command, call))));
     }
 }

@@ -164,6 +164,6 @@ pub struct DelayedCreate(pub Vec<(Token, Reply)>);
 
 impl Delayed<Vec<PartitionStatus>> for DelayedCreate {
     fn complete(self: Box<Self>, broker: &mut Broker, _: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
-        broker.metadata.answer_commands(cx!(broker, out), self.0);
+        broker.metadata.complete_commands(cx!(broker, out), self.0);
     }
 }

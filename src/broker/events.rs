@@ -24,7 +24,7 @@ impl Broker {
             Event::PartitionsCompleted(operation, parts) => operation.complete(self, parts, out),
             Event::ControllerCommand(call) => {
                 let (deadline, command, call) = *call;
-                self.ask_controller(deadline, command, Box::new(call), out);
+                self.send_to_controller(deadline, command, Box::new(call), out);
             }
             Event::LogsLoaded => {
                 self.metadata.enter_controller_election();
@@ -99,7 +99,7 @@ impl Broker {
                 self.replicas.begin_retention(cx!(self, out));
                 self.groups.activate_loaded(cx!(self, out), &mut self.replicas);
             }
-            Event::HandOverQuorum => self.metadata.hand_over_quorum(cx!(self, out)),
+            Event::TransferQuorumLeadership => self.metadata.transfer_quorum_leadership(cx!(self, out)),
             Event::ShutDown => self.cluster.channel.fail_controller_requests(cx!(self, out)),
         }
     }
@@ -120,7 +120,7 @@ impl Broker {
     }
 
     /// Sends a command to the active controller, local or remote. `operation` gets the reply, or `None` on timeout.
-    pub(crate) fn ask_controller(
+    pub(crate) fn send_to_controller(
         &mut self,
         deadline: Millis,
         command: Command,
@@ -156,10 +156,10 @@ impl Broker {
         &mut self,
         node: NodeId,
         channel: PeerChannel,
-        why: &str,
+        reason: &str,
         out: &mut Vec<Effect<'_>>,
     ) {
-        let message = format!("invalid response from node {node} ({why}); reconnecting");
+        let message = format!("invalid response from node {node} ({reason}); reconnecting");
         out.push(Effect::Note { level: Level::Warn, message });
         self.reset_channel(node, channel, out);
     }

@@ -185,11 +185,12 @@ fn report_setting(state: &NodeState, r: &ConfigRecord<'_>) {
     if old == r.value.as_deref() {
         return;
     }
-    let shown = |value: Option<&str>| value.map_or("[default]", |v| if is_secret { "[hidden]" } else { v }).to_owned();
+    let display_value =
+        |value: Option<&str>| value.map_or("[default]", |v| if is_secret { "[hidden]" } else { v }).to_owned();
     let name = if r.resource_name.is_empty() { "[default]" } else { &*r.resource_name };
     state.log_change(Change::info("setting changed", &name, ""), |line| {
         let line = line.field("resource", kind).field("name", name).field("setting", &r.name);
-        line.field("from", shown(old)).field("to", shown(r.value.as_deref()))
+        line.field("from", display_value(old)).field("to", display_value(r.value.as_deref()))
     });
 }
 

@@ -9,6 +9,7 @@ mod connection;
 mod context;
 mod continuation;
 mod coordinator;
+mod deprecated;
 mod events;
 mod fetch;
 mod inputs;
@@ -27,6 +28,7 @@ pub use crate::types::META_LOG;
 pub use cluster::{AfterRestart, BeforeRestart, LiveBroker, PartitionMetadata, PartitionSample};
 pub use connection::{DeferredRequest, OrderingClass};
 pub use coordinator::GroupResult;
+pub use deprecated::*;
 pub use fetch::{
     FetchPosition, Session, SessionKey, SessionPart, Sessions, diverging_epoch, is_prefix_of_leader, next_epoch,
 };
@@ -241,28 +243,3 @@ fn random_uuid(seed: &mut [u64; 2]) -> Uuid {
     id.0[8] = id.0[8] & 0x3f | 0x80;
     id
 }
-
-#[deprecated(note = "renamed to `LiveBroker`")]
-pub type Living = LiveBroker;
-#[deprecated(note = "renamed to `PartitionMetadata`")]
-pub type Seen = PartitionMetadata;
-#[deprecated(note = "renamed to `DeferredRequest`")]
-pub type KeptFrame = DeferredRequest;
-#[deprecated(note = "renamed to `TopicRef`")]
-pub use self::TopicRef as Named;
-#[deprecated(note = "renamed to `FetchPosition`")]
-pub type Ask = FetchPosition;
-#[deprecated(note = "renamed to `diverging_epoch`")]
-pub use self::diverging_epoch as parting;
-#[deprecated(note = "renamed to `is_prefix_of_leader`")]
-pub use self::is_prefix_of_leader as agrees;
-#[deprecated(note = "renamed to `RejectedSequences`")]
-pub type Gaps = RejectedSequences;
-#[deprecated(note = "renamed to `SequenceRange`")]
-pub type Sequenced = SequenceRange;
-#[deprecated(note = "renamed to `HostedPartition`")]
-pub type Hosted = HostedPartition;
-#[deprecated(note = "renamed to `PartitionSample`")]
-pub type Places = PartitionSample;
-#[deprecated(note = "renamed to `OrderingClass`")]
-pub use self::OrderingClass as Line;

@@ -18,7 +18,7 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 pub trait PeerCall {
     type Output: Send + 'static;
     /// Whether a call may be sent before an earlier one that did not fit into the request.
-    const MAY_OVERTAKE: bool = false;
+    const ALLOWS_REORDERING: bool = false;
 
     /// The result if the connection is lost.
     fn lost(&self) -> Self::Output;
@@ -72,7 +72,7 @@ impl<T: PeerCall> PeerQueue<T> {
         let (mut skipped, mut bytes) = (Vec::new(), 0);
         while calls.len() + skipped.len() < BATCH_CALLS_MAX
             && bytes < BATCH_BYTES_MAX
-            && (T::MAY_OVERTAKE || skipped.is_empty())
+            && (T::ALLOWS_REORDERING || skipped.is_empty())
             && let Some((call, operation)) = peer.queued.pop_front()
         {
             if calls.iter().any(|(other, _)| other.conflicts_with(&call)) {

@@ -80,7 +80,7 @@ impl Broker {
             opening.extend(self.apply_record(record, out));
         }
         self.apply_configs(&records[configured..], out);
-        self.answer_when_open(opening, replies, out);
+        self.reply_when_open(opening, replies, out);
     }
 
     fn record_failure(&mut self, record: &Record) {
@@ -166,7 +166,7 @@ impl Broker {
         self.cluster.lifecycle.expedite_heartbeat(self.state.now);
         self.groups.topics_changed();
         self.brokers_changed(out);
-        self.replicas.step_down_deposed(cx!(self, out));
+        self.replicas.resign_lost_leaderships(cx!(self, out));
         self.route(out);
         // Apply configs before the remaining partition changes, which were based on them.
         self.apply_all_configs(out);
@@ -176,13 +176,13 @@ impl Broker {
 
     /// Delays replies that create partitions until the logs are open, so that they are writable immediately. The wait
     /// is bounded, because other brokers' heartbeats may be queued behind the reply.
-    fn answer_when_open(&mut self, mut opening: Vec<LogId>, replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
+    fn reply_when_open(&mut self, mut opening: Vec<LogId>, replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
         // A topic may be created and deleted in one batch.
         opening.retain(|log| self.replicas.hosted(*log).is_some());
         let waits = |reply: &Reply| !opening.is_empty() && matches!(reply, Reply::Topics(_) | Reply::Partitions(_));
         let (delayed, immediate): (Vec<_>, Vec<_>) = replies.into_iter().partition(|(_, reply)| waits(reply));
         let cx = cx!(self, out);
-        self.metadata.answer_commands(cx, immediate);
+        self.metadata.complete_commands(cx, immediate);
         if !delayed.is_empty() {
             let deadline =
                 cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms / SESSION_TIMEOUT_DIVISOR);

@@ -72,6 +72,7 @@ pub struct Join {
 /// A SyncGroup request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Sync {
+    /// The member's id, instance id and generation.
     pub who: Identity,
     /// The protocol type that the member expects (KIP-559).
     pub protocol_type: Option<String>,
@@ -92,6 +93,7 @@ pub struct Leaver {
 /// An OffsetCommit request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Commit {
+    /// The member's id, instance id and generation.
     pub who: Identity,
     /// Retention time of the offsets, or -1 for the broker's default.
     pub retention_ms: Millis,

@@ -20,9 +20,9 @@ pub struct Loaded {
 }
 
 impl Loaded {
-    fn skip(&mut self, offset: Offset, why: impl std::fmt::Display) {
+    fn skip(&mut self, offset: Offset, reason: impl std::fmt::Display) {
         self.skipped += 1;
-        self.first.get_or_insert_with(|| format!("at offset {offset}: {why}"));
+        self.first.get_or_insert_with(|| format!("at offset {offset}: {reason}"));
     }
 }
 

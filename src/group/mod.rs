@@ -34,6 +34,7 @@ mod any;
 pub mod classic;
 pub mod command;
 pub mod consumer;
+mod deprecated;
 mod load;
 pub mod offsets;
 mod pending;
@@ -43,6 +44,8 @@ mod shard;
 pub(crate) mod share;
 
 pub use command::{Command, Reply, Token};
+#[allow(deprecated, reason = "the released paths")]
+pub use deprecated::{Kept, NO_OWN, OwnSettings};
 pub use load::{Loaded, replay_batches};
 pub use record::Record;
 pub use shard::Shard;
@@ -194,10 +197,3 @@ pub fn partition_of(group: &str, partitions: i32) -> Partition {
 
 #[cfg(test)]
 mod tests;
-
-#[deprecated(note = "renamed to `GroupOverrides`")]
-pub type OwnSettings = GroupOverrides;
-#[deprecated(note = "renamed to `NO_OVERRIDES`")]
-pub const NO_OWN: &GroupOverrides = NO_OVERRIDES;
-#[deprecated(note = "renamed to `CoordinatorStats`")]
-pub type Kept = CoordinatorStats;

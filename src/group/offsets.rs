@@ -266,12 +266,4 @@ pub fn tombstone(group: &str, topic: &str, partition: Partition) -> Record<'stat
     Record::Offset(key, None)
 }
 
-#[deprecated(note = "renamed to `tombstone`")]
-pub use self::tombstone as gone;
-
-impl Stored {
-    #[deprecated(note = "renamed to `to_committed`")]
-    pub fn told(&self) -> Committed {
-        self.to_committed()
-    }
-}
+pub use super::deprecated::gone;

@@ -151,8 +151,12 @@ impl Shard {
                 return all;
             }
             (Command::Sync(request), Some(Group::Consumer(_))) => self.sync_mixed(cx, &id, request, &mut all),
-            (Command::Heartbeat(who), Some(Group::Classic(group))) => group.heartbeat(cx, &who, &mut out).into(),
-            (Command::Heartbeat(who), Some(Group::Consumer(_))) => self.heartbeat_mixed(cx, &id, who, &mut all),
+            (Command::Heartbeat(identity), Some(Group::Classic(group))) => {
+                group.heartbeat(cx, &identity, &mut out).into()
+            }
+            (Command::Heartbeat(identity), Some(Group::Consumer(_))) => {
+                self.heartbeat_mixed(cx, &id, identity, &mut all)
+            }
             (Command::Sync(_) | Command::Heartbeat(_), Some(Group::Share(_)) | None)
             | (Command::Leave(_), Some(Group::Share(_))) => refused(ErrorCode::UnknownMemberId),
             (Command::Leave(leavers), Some(Group::Classic(group))) => Reply::Leave(group.leave(cx, &leavers, &mut out)),
@@ -221,9 +225,9 @@ impl Shard {
             match group {
                 Group::Classic(group) => {
                     let subscribed = |topic: &str| group.is_subscribed(topic);
-                    let bare = self.offsets.expire(now, retention_ms, id, group.expiry(), subscribed, records);
+                    let all_expired = self.offsets.expire(now, retention_ms, id, group.expiry(), subscribed, records);
                     let is_unused = !self.offsets.has(id) && !self.offsets.pending().has_group(id);
-                    if group.is_vacant() && (bare || is_unused) {
+                    if group.is_vacant() && (all_expired || is_unused) {
                         records.push(classic_group_tombstone(id));
                     }
                 }
@@ -234,8 +238,8 @@ impl Shard {
                         true => Expiry::SinceEmpty(group.empty_since),
                         false => Expiry::SinceCommit,
                     };
-                    let bare = self.offsets.expire(now, retention_ms, id, expiry, subscribed, records);
-                    if group.is_empty() && bare {
+                    let all_expired = self.offsets.expire(now, retention_ms, id, expiry, subscribed, records);
+                    if group.is_empty() && all_expired {
                         records.extend(group.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
                     }
                 }
@@ -363,16 +367,4 @@ fn not_found(id: &GroupId) -> Refusal {
 
 fn not_a_consumer_group(id: &str) -> Refusal {
     Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a consumer group."))
-}
-
-impl Shard {
-    #[deprecated(note = "renamed to `extend_sessions_after_pause`")]
-    pub fn slept(&mut self, cx: &Cx<'_>) -> Outcome {
-        self.extend_sessions_after_pause(cx)
-    }
-
-    #[deprecated(note = "renamed to `stats`")]
-    pub fn kept(&self) -> CoordinatorStats {
-        self.stats()
-    }
 }

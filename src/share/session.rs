@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_incremental_and_partitions_take_turns() {
+    fn requests_are_incremental_and_partitions_rotate() {
         let (mut sessions, a) = opened();
         sessions.update(&a, 1, &partitions([3]), &partitions([1, 9])).unwrap();
         let session = sessions.get_mut(&a).unwrap();

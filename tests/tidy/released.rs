@@ -5,6 +5,14 @@
 use kq::error::ErrorCode;
 use kq::parked::{Parked, Part, Then, Waiting};
 
+/// Fails to compile if an alias of the API, the broker or the group coordinator leaves its released path.
+#[allow(unused_imports, reason = "the paths are the subject")]
+mod broker_aliases {
+    use kq::api::{At, fetch::ends_ask};
+    use kq::broker::{Ask, Gaps, Hosted, KeptFrame, Line, Living, Named, Places, Seen, Sequenced, agrees, parting};
+    use kq::group::{Kept, NO_OWN, OwnSettings, offsets::gone};
+}
+
 fn ignore<T: 'static>() -> Then<T> {
     Box::new(|_, _, _| {})
 }

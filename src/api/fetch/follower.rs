@@ -148,7 +148,7 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
         return; // the connection closed, or the follower started a new session
     }
     let mut reads: Vec<Read> = Vec::new();
-    let mut places: Vec<usize> = Vec::new();
+    let mut part_indexes: Vec<usize> = Vec::new();
     for (log, open) in broker.fetch.followers.take_due(node) {
         let (data, read) = check(broker, node, &open.position);
         let (allowed_at, quota_bytes) = broker.replicas.follower_quota(cx!(broker, out), log, node);
@@ -163,7 +163,7 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
                 max_bytes: read.max_bytes.min(fetch.request.max_bytes).min(quota_bytes),
                 ..read
             });
-            places.push(fetch.parts.len());
+            part_indexes.push(fetch.parts.len());
         }
         let generation = broker.replicas.hosted(log).map_or(0, |hosted| hosted.generation);
         fetch.parts.push(PartitionResult { log, generation, pending: open, data, more });
@@ -173,20 +173,24 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
     }
     broker.fetch.followers.mark_follower_fetch_busy(node);
     let max_bytes = fetch.request.max_bytes;
-    broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(LocatingFetch { fetch, places }), out);
+    broker.query_storage(
+        StorageQuery::Locate { reads, max_bytes },
+        Box::new(LocatingFetch { fetch, part_indexes }),
+        out,
+    );
 }
 
 /// A fetch that waits for storage to locate the records of the partitions at `places`.
 struct LocatingFetch {
     fetch: DelayedFollowerFetch,
-    places: Vec<usize>,
+    part_indexes: Vec<usize>,
 }
 
 impl Delayed<QueryResult> for LocatingFetch {
-    fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
-        let LocatingFetch { mut fetch, places } = *self;
-        if let QueryResult::Located(found) = answer {
-            fill(broker, &mut fetch, &places, found);
+    fn complete(self: Box<Self>, broker: &mut Broker, result: QueryResult, out: &mut Vec<Effect<'_>>) {
+        let LocatingFetch { mut fetch, part_indexes } = *self;
+        if let QueryResult::Located(found) = result {
+            fill(broker, &mut fetch, &part_indexes, found);
         }
         respond_or_delay(broker, fetch, out);
     }
@@ -194,10 +198,10 @@ impl Delayed<QueryResult> for LocatingFetch {
 
 type Located = Vec<Result<Option<crate::types::FileRange>, crate::event::StorageError>>;
 
-fn fill(broker: &Broker, fetch: &mut DelayedFollowerFetch, places: &[usize], found: Located) {
+fn fill(broker: &Broker, fetch: &mut DelayedFollowerFetch, part_indexes: &[usize], found: Located) {
     let (mut total, max) = (0u64, u64::from(fetch.request.max_bytes));
-    for (place, found) in places.iter().zip(found) {
-        let part = &mut fetch.parts[*place];
+    for (part_index, found) in part_indexes.iter().zip(found) {
+        let part = &mut fetch.parts[*part_index];
         match found {
             // File ranges must not be read from a log that has since been truncated, reopened or deleted.
             _ if broker.replicas.hosted(part.log).is_none_or(|hosted| hosted.generation != part.generation) => {
@@ -267,7 +271,7 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut 
     let has_error = !fetch.refused.is_empty()
         || fetch.parts.iter().any(|p| completes_fetch(&p.data) && super::bytes_of(&p.data) == 0);
     if bytes >= fetch.request.min_bytes.max(1) || has_error || broker.state.now >= fetch.request.deadline {
-        answer(broker, fetch, out);
+        send_response(broker, fetch, out);
     } else {
         wait(broker, fetch, out);
     }
@@ -302,7 +306,7 @@ fn known_offsets(data: &PartitionData<'_>) -> (Offset, Offset) {
     (data.high_watermark, data.log_start_offset)
 }
 
-fn answer(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
+fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
     let mut response = FetchResponse { session_id: fetch.session, ..Default::default() };
     let node = fetch.request.node;
     for (position, code) in fetch.refused {

@@ -24,7 +24,7 @@ pub(super) fn start(
     let is_foreign =
         caller.is_some_and(|caller| broker.fetch.sessions.is_foreign(request.session_id, &caller.principal));
     let possible = request.topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_BYTES_MAX);
-    let named = possible.flat_map(|topic| {
+    let requested = possible.flat_map(|topic| {
         let (name, id) = (topic.topic.clone().into_owned(), topic.topic_id);
         topic.partitions.iter().map(move |wanted| (key(&name, id, wanted.partition), part(wanted)))
     });
@@ -35,7 +35,7 @@ pub(super) fn start(
         let wanted: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
         let opens = request.session_epoch == 0 && cx.to.version >= 7 && wanted <= SESSION_PARTS_MAX;
         let session = if opens { SessionMode::Open } else { SessionMode::None };
-        let parts = named.enumerate().map(|(order, (key, part))| (key, SessionPart { turn: order as u64, ..part }));
+        let parts = requested.enumerate().map(|(order, (key, part))| (key, SessionPart { turn: order as u64, ..part }));
         let mut parts: Vec<_> = parts.collect();
         // Deduplicate, or a repeated partition would be checked once per occurrence on every append.
         parts.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -55,7 +55,7 @@ pub(super) fn start(
         return Err(ErrorCode::FetchSessionTopicIdError);
     }
     session.epoch = next_epoch(session.epoch);
-    for (key, wanted) in named {
+    for (key, wanted) in requested {
         let order = session.next_order();
         let known = session.parts.entry(key).or_insert(SessionPart { turn: order, ..wanted });
         *known = SessionPart {

@@ -81,7 +81,7 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
             return on_response(broker, now, node, pending, inner, out);
         }
         Ok(refusal) => ErrorCode::from_code(refusal.error_code),
-        Err(why) => return complete(broker, now, node, pending, Err(why), out),
+        Err(reason) => return complete(broker, now, node, pending, Err(reason), out),
     };
     match code {
         ErrorCode::NotController => complete(broker, now, node, pending, Ok(DecodedReply::NotController), out),
@@ -138,8 +138,8 @@ fn complete(
             broker.cluster.channel.complete_controller_request(cx!(broker, out), pending, reply)
         }
         Ok(DecodedReply::NotController) => broker.cluster.channel.retry_controller_request(now, pending),
-        Err(why) => {
-            broker.on_invalid_response(node, PeerChannel::Control, &why, out);
+        Err(reason) => {
+            broker.on_invalid_response(node, PeerChannel::Control, &reason, out);
             broker.cluster.channel.retry_controller_request(now, pending);
         }
     }
@@ -333,12 +333,12 @@ fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<DecodedReply, 
 }
 
 /// The reply built by `done`, unless `error_code` is an error.
-fn reply_or_error(error_code: i16, what: &str, done: impl FnOnce() -> Reply) -> DecodedReply {
+fn reply_or_error(error_code: i16, api_name: &str, done: impl FnOnce() -> Reply) -> DecodedReply {
     match ErrorCode::from_code(error_code) {
         ErrorCode::None => DecodedReply::Reply(done()),
         ErrorCode::NotController => DecodedReply::NotController,
         ErrorCode::ClusterAuthorizationFailed => DecodedReply::Denied,
-        code => DecodedReply::Reply(Reply::Refused(Refusal::new(code, format!("{what} failed with {code}")))),
+        code => DecodedReply::Reply(Reply::Refused(Refusal::new(code, format!("{api_name} failed with {code}")))),
     }
 }
 

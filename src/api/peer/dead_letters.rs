@@ -29,7 +29,7 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
     let channel = PeerChannel::DeadLetters;
     let (code, message) = match decode(broker.dead_letters.peers().expected(node), bytes) {
         Ok(outcome) => outcome,
-        Err(why) => return broker.on_invalid_response(node, channel, &why, out),
+        Err(reason) => return broker.on_invalid_response(node, channel, &reason, out),
     };
     if code == ErrorCode::TopicAuthorizationFailed {
         broker.security.report_peer_denial(broker.state.now, node, channel, out);

@@ -43,7 +43,7 @@ pub(super) fn is_response(bytes: &[u8]) -> bool {
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
     let decoded = match response::<OffsetForLeaderEpoch>(CORRELATION_ID, bytes) {
         Ok(decoded) => decoded,
-        Err(why) => return broker.on_invalid_response(node, PeerChannel::Markers, &why, out),
+        Err(reason) => return broker.on_invalid_response(node, PeerChannel::Markers, &reason, out),
     };
     let mut ends = Vec::new();
     for result in &decoded.topics {

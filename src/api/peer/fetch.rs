@@ -68,8 +68,8 @@ pub(super) fn reply<'a>(broker: &mut Broker, now: Millis, node: NodeId, bytes: &
     let Some(sent) = broker.fetch.fetcher.take_sent_fetch(now, node) else {
         return broker.on_invalid_response(node, PeerChannel::Fetch, "no request is in flight", out);
     };
-    if let Err(why) = handle_response(broker, now, node, &sent, bytes, out) {
-        broker.on_invalid_response(node, PeerChannel::Fetch, &why, out);
+    if let Err(reason) = handle_response(broker, now, node, &sent, bytes, out) {
+        broker.on_invalid_response(node, PeerChannel::Fetch, &reason, out);
     }
 }
 

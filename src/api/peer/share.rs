@@ -25,7 +25,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
     let mut results = match match_results(broker.persister.peers(), node, bytes) {
         Ok(results) => results.into_iter(),
-        Err(why) => return broker.on_invalid_response(node, PeerChannel::Share, &why, out),
+        Err(reason) => return broker.on_invalid_response(node, PeerChannel::Share, &reason, out),
     };
     let mut is_denied = false;
     let cx = cx!(broker, out);

@@ -65,7 +65,7 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, channel: PeerChannel, byt
     match handled {
         Ok(Outcome::Served) => {}
         Ok(Outcome::Denied) => broker.security.report_peer_denial(broker.state.now, node, channel, out),
-        Err(why) => broker.on_invalid_response(node, channel, &why, out),
+        Err(reason) => broker.on_invalid_response(node, channel, &reason, out),
     }
 }
 

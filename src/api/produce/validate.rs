@@ -73,7 +73,7 @@ pub(super) fn validate_and_append<'a>(
         // The client has disconnected, and may have sent later records on another connection.
         return broker.connections.release(to.conn, to.slot, out);
     }
-    let (mut places, mut validator, mut copied) = (Vec::new(), LogValidator::default(), 0);
+    let (mut positions, mut validator, mut copied) = (Vec::new(), LogValidator::default(), 0);
     let mut budget = INLINE_BYTES_MAX;
     for (t, topic) in request.topic_data.iter().enumerate() {
         let id = checks.topic_of(broker, to.version, t, topic);
@@ -100,13 +100,13 @@ pub(super) fn validate_and_append<'a>(
                     continue;
                 }
                 copied += batch.len();
-                places.push((t, p));
+                positions.push((t, p));
                 validator.0.push((batch.to_vec(), rules));
             }
         }
     }
-    checks.decompressed_bytes += if places.is_empty() { INLINE_BYTES_MAX - budget } else { INLINE_BYTES_MAX };
-    if places.is_empty() || broker.connections.is_overloaded() {
+    checks.decompressed_bytes += if positions.is_empty() { INLINE_BYTES_MAX - budget } else { INLINE_BYTES_MAX };
+    if positions.is_empty() || broker.connections.is_overloaded() {
         // A summary is of no use to a client whose batches are rewritten or rejected.
         let is_unchanged = checks.validated.values().all(|result| matches!(result, Ok(None)));
         broker.connections.set_decompressed_bytes(to.conn, if is_unchanged { checks.decompressed_bytes } else { 0 });
@@ -115,7 +115,7 @@ pub(super) fn validate_and_append<'a>(
         return broker.connections.release(to.conn, to.slot, out);
     }
     broker.connections.acquire(OrderingClass::Produce, to.conn, to.slot, request_bytes(&request) + copied);
-    let delayed = DelayedValidation { sender, request: owned(request), checks, places };
+    let delayed = DelayedValidation { sender, request: owned(request), checks, positions };
     broker.query_storage(StorageQuery::Inspect(validator), Box::new(delayed), out);
 }
 
@@ -124,16 +124,16 @@ struct DelayedValidation {
     sender: Sender,
     request: ProduceRequest<'static>,
     checks: Checks,
-    places: Vec<(usize, usize)>,
+    positions: Vec<(usize, usize)>,
 }
 
 impl Delayed<QueryResult> for DelayedValidation {
     fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
-        let DelayedValidation { sender, request, mut checks, places } = *self;
+        let DelayedValidation { sender, request, mut checks, positions } = *self;
         let QueryResult::Inspected(found) = answer else {
             unreachable!("a validation query returns validation results")
         };
-        checks.validated.extend(places.into_iter().zip(found));
+        checks.validated.extend(positions.into_iter().zip(found));
         // This node may have become the leader of more of the request's partitions meanwhile.
         validate_and_append(broker, sender, request, checks, out);
     }

@@ -72,7 +72,7 @@ pub(super) fn verify<'a>(
     }
     let Some(TxnProducer { id: producer_id, epoch, .. }) = writer else { return Some((request, checks)) };
     if broker.connections.is_overloaded() {
-        checks.verified.extend(guards.into_iter().map(|(place, _)| (place, Err(ErrorCode::NotEnoughReplicas))));
+        checks.verified.extend(guards.into_iter().map(|(position, _)| (position, Err(ErrorCode::NotEnoughReplicas))));
         return Some((request, checks));
     }
     let verification = Verification {
@@ -108,8 +108,8 @@ impl Delayed<Vec<ErrorCode>> for DelayedVerification {
             | ErrorCode::NetworkException => ErrorCode::NotEnoughReplicas,
             other => other,
         };
-        for ((place, guard), code) in guards.into_iter().zip(codes) {
-            checks.verified.insert(place, if code.is_none() { Ok(guard) } else { Err(error(code)) });
+        for ((position, guard), code) in guards.into_iter().zip(codes) {
+            checks.verified.insert(position, if code.is_none() { Ok(guard) } else { Err(error(code)) });
         }
         validate_and_append(broker, sender, request, checks, out);
     }

@@ -68,7 +68,7 @@ impl LeadershipChecks {
         let (logs, parts) = logs.iter().filter_map(|log| Some((*log, part(log)?))).unzip();
         let command = Command::AlterPartition { broker: cx.node, epoch: cx.status.broker_epoch, parts };
         let deadline = cx.now.saturating_add(LEADER_CHECK_TIMEOUT_MS);
-        cx.ask_controller_until(deadline, command, ControllerCall::PartitionLeadership { logs, operation });
+        cx.send_to_controller_until(deadline, command, ControllerCall::PartitionLeadership { logs, operation });
     }
 
     /// Handles the controller's reply to [`LeadershipChecks::confirm_partitions`].

@@ -82,7 +82,7 @@ enum ShutdownState {
         /// The overall deadline.
         until: Millis,
         /// The deadline for the controller's next response.
-        silent_at: Millis,
+        response_deadline: Millis,
     },
     /// Quorum leadership is being transferred.
     TransferringQuorum { until: Millis },
@@ -151,9 +151,9 @@ impl BrokerLifecycle {
         if !waits || self.epoch < 0 {
             return self.finish_shutdown(cx, node);
         }
-        let (until, silent_at) =
+        let (until, response_deadline) =
             (cx.now.saturating_add(SHUTDOWN_TIMEOUT_MS), cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS));
-        self.shutdown = ShutdownState::MovingLeaders { until, silent_at };
+        self.shutdown = ShutdownState::MovingLeaders { until, response_deadline };
         self.due = cx.now;
     }
 
@@ -192,13 +192,13 @@ impl BrokerLifecycle {
         let until = match self.shutdown {
             ShutdownState::Done => return None,
             ShutdownState::TransferringQuorum { until } => return Some(until),
-            ShutdownState::MovingLeaders { until, silent_at } => Some(until.min(silent_at)),
+            ShutdownState::MovingLeaders { until, response_deadline } => Some(until.min(response_deadline)),
             ShutdownState::Running => None,
         };
         let due = (!self.request_in_flight && is_broker).then_some(self.due);
-        let note = (self.start == StartupState::Joining).then_some(self.log_at);
+        let log_at = (self.start == StartupState::Joining).then_some(self.log_at);
         match self.start {
-            StartupState::Joining | StartupState::Ready => [until, due, note].into_iter().flatten().min(),
+            StartupState::Joining | StartupState::Ready => [until, due, log_at].into_iter().flatten().min(),
             _ => None,
         }
     }
@@ -229,8 +229,8 @@ impl BrokerLifecycle {
         if self.start == StartupState::Joining {
             self.check_unfenced(cx, node);
         }
-        if let ShutdownState::MovingLeaders { until, silent_at } = self.shutdown
-            && until.min(silent_at) <= cx.now
+        if let ShutdownState::MovingLeaders { until, response_deadline } = self.shutdown
+            && until.min(response_deadline) <= cx.now
         {
             let message = match until <= cx.now {
                 true => format!("controlled shutdown did not complete within {SHUTDOWN_TIMEOUT_MS} ms"),
@@ -262,14 +262,14 @@ impl BrokerLifecycle {
         self.own_registration(cx).is_some() && !node.replicas.is_opening_logs()
     }
 
-    fn begin_to_serve(&mut self, cx: &mut Cx<'_, '_>) {
+    fn start_serving(&mut self, cx: &mut Cx<'_, '_>) {
         self.start = StartupState::Ready;
         cx.emit(Event::Ready);
     }
 
     fn check_unfenced(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
         if self.own_registration(cx).is_some_and(|known| !known.fenced) && self.may_serve(cx, node) {
-            return self.begin_to_serve(cx);
+            return self.start_serving(cx);
         }
         if !self.unfence_requested && self.may_serve(cx, node) {
             self.unfence_requested = true;
@@ -318,7 +318,7 @@ impl BrokerLifecycle {
         };
         self.request_in_flight = true;
         let deadline = cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms.max(1));
-        cx.ask_controller_until(deadline, Command::RegisterBroker(registration), ControllerCall::Registration);
+        cx.send_to_controller_until(deadline, Command::RegisterBroker(registration), ControllerCall::Registration);
     }
 
     pub fn on_registration_response(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>, reply: Option<Reply>) {
@@ -350,7 +350,7 @@ impl BrokerLifecycle {
         if cx.settings.cluster.is_cluster() || self.start != StartupState::Joining {
             return;
         }
-        self.begin_to_serve(cx);
+        self.start_serving(cx);
         let message = match node.stopped_cleanly() {
             true => "cannot record this broker's registration; serving existing partitions anyway",
             false => {
@@ -375,7 +375,7 @@ impl BrokerLifecycle {
         };
         (self.request_in_flight, self.expedite) = (true, false);
         let deadline = cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms.max(1));
-        cx.ask_controller_until(
+        cx.send_to_controller_until(
             deadline,
             Command::Heartbeat(heartbeat),
             ControllerCall::Heartbeat { wants_shutdown: stops },
@@ -386,7 +386,7 @@ impl BrokerLifecycle {
         &mut self,
         cx: &mut Cx<'_, '_>,
         node: NodeView<'_>,
-        asked_to_stop: bool,
+        requested_shutdown: bool,
         reply: Option<Reply>,
     ) {
         let interval_ms = cx.settings.cluster.broker_heartbeat_interval_ms.max(1);
@@ -395,26 +395,29 @@ impl BrokerLifecycle {
             matches!(reply, Some(Reply::Heartbeat { .. })) && node.metadata.is_zookeeper_unresponsive(cx);
         match reply {
             Some(Reply::Heartbeat { fenced, should_shutdown, .. }) => {
-                if asked_to_stop && should_shutdown {
+                if requested_shutdown && should_shutdown {
                     return self.finish_shutdown(cx, node);
                 }
                 let mut stops = false;
-                if let ShutdownState::MovingLeaders { silent_at, .. } = &mut self.shutdown {
-                    *silent_at = cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS);
+                if let ShutdownState::MovingLeaders { response_deadline, .. } = &mut self.shutdown {
+                    *response_deadline = cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS);
                     stops = true;
                 }
                 // A broker that was fenced for missing heartbeats is unfenced once it has caught up on metadata.
                 let returns =
                     fenced && (self.start != StartupState::Joining || self.unfence_requested) && !self.metadata_stalled;
-                let again = if stops || returns { FAST_HEARTBEAT_MS } else { interval_ms };
+                let delay_ms = if stops || returns { FAST_HEARTBEAT_MS } else { interval_ms };
                 if !fenced && !cx.settings.cluster.is_cluster() {
                     // A standalone node needs no heartbeats to its own controller.
                     self.due = Millis::MAX;
                     return;
                 }
                 // Shutdown may have started while this heartbeat was in flight, and needs a new one immediately.
-                let due =
-                    if (stops && !asked_to_stop) || self.expedite { cx.now } else { cx.now.saturating_add(again) };
+                let due = if (stops && !requested_shutdown) || self.expedite {
+                    cx.now
+                } else {
+                    cx.now.saturating_add(delay_ms)
+                };
                 self.due = due;
             }
             Some(Reply::Refused(refusal))
@@ -442,11 +445,11 @@ impl BrokerLifecycle {
     /// Finishes shutdown. Quorum leadership moves last, because the controller moves the partition leaderships.
     fn finish_shutdown(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
         let others = node.metadata.quorum_status().is_none_or(|status| status.voters.iter().any(|v| v.node != cx.node));
-        let hands_over = others || cx.settings.cluster.zookeeper.is_some();
-        if cx.settings.cluster.is_cluster() && hands_over && cx.status.controller == Some(cx.node) {
+        let transfers_leadership = others || cx.settings.cluster.zookeeper.is_some();
+        if cx.settings.cluster.is_cluster() && transfers_leadership && cx.status.controller == Some(cx.node) {
             self.shutdown =
                 ShutdownState::TransferringQuorum { until: cx.now.saturating_add(QUORUM_TRANSFER_TIMEOUT_MS) };
-            return cx.emit(Event::HandOverQuorum);
+            return cx.emit(Event::TransferQuorumLeadership);
         }
         self.shutdown = ShutdownState::Done;
         cx.emit(Event::ShutDown);

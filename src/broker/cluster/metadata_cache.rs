@@ -11,7 +11,7 @@ use crate::types::{Epoch, Millis, NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
 
 /// How long a broker counts as just failed. librdkafka asks about a lost leader once a second.
-const JUST_FAILED_MS: Millis = 2_000;
+const RECENT_FAILURE_MS: Millis = 2_000;
 
 /// A read-only view of the cluster for request handlers.
 #[derive(Clone, Copy, Debug)]
@@ -60,8 +60,9 @@ impl LeaderHints<'_> {
         let cache = self.cache;
         let partition = cache.state.image.partition(topic, index)?;
         let live = self.live_brokers.get_or_insert_with(|| cache.live_brokers(self.listener));
-        let is_there = partition.leader != cache.state.node && live.iter().any(|other| other.id == partition.leader);
-        is_there.then(|| {
+        let is_leader_live =
+            partition.leader != cache.state.node && live.iter().any(|other| other.id == partition.leader);
+        is_leader_live.then(|| {
             self.referenced.insert(partition.leader);
             (partition.leader, partition.leader_epoch)
         })
@@ -69,8 +70,8 @@ impl LeaderHints<'_> {
 
     /// The brokers returned by `leader_of` so far.
     pub fn referenced(self) -> impl Iterator<Item = LiveBroker> {
-        let named = self.referenced;
-        self.live_brokers.into_iter().flatten().filter(move |broker| named.contains(&broker.id))
+        let referenced = self.referenced;
+        self.live_brokers.into_iter().flatten().filter(move |broker| referenced.contains(&broker.id))
     }
 }
 
@@ -148,8 +149,8 @@ impl<'a> MetadataCache<'a> {
     }
 
     /// The fenced brokers with this listener that have just failed, sorted by id.
-    pub(crate) fn just_failed_brokers(self, listener: usize) -> Vec<LiveBroker> {
-        let is_recent = |at: &Millis| self.state.now - at < JUST_FAILED_MS;
+    pub(crate) fn recently_failed_brokers(self, listener: usize) -> Vec<LiveBroker> {
+        let is_recent = |at: &Millis| self.state.now - at < RECENT_FAILURE_MS;
         if !self.state.failed_at.values().any(is_recent) {
             return Vec::new();
         }
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_alone_is_there_before_it_is_registered() {
+    fn a_single_node_is_live_before_it_is_registered() {
         let broker = broker();
         let live = broker.cache().live_brokers(0);
         assert_eq!(ids(&live), [1]);
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_of_those_that_live_and_have_their_listener() {
+    fn only_live_brokers_with_the_clients_listener_are_listed() {
         let mut broker = broker();
         register(&mut broker, 3, "PLAINTEXT");
         register(&mut broker, 0, "PLAINTEXT");
@@ -259,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_led_where_its_leader_lives() {
+    fn a_partition_has_a_leader_only_if_that_broker_is_live() {
         let mut broker = broker();
         register(&mut broker, 1, "PLAINTEXT");
         register(&mut broker, 2, "PLAINTEXT");
@@ -267,7 +268,7 @@ mod tests {
         broker.state.image.replay(&Record::topic("t", id));
         broker.state.image.replay(&Record::partition(id, 0, vec![2, 1]));
         broker.state.image.replay(&Record::partition(id, 1, vec![1, 2]));
-        let see = |broker: &Broker, index: Partition| {
+        let metadata_of = |broker: &Broker, index: Partition| {
             let topic = broker.state.image.topic_by_id(id).unwrap();
             broker.cache().partition_metadata(
                 topic,
@@ -276,10 +277,10 @@ mod tests {
                 &broker.cache().live_brokers(0),
             )
         };
-        assert_eq!(see(&broker, 0), PartitionMetadata { code: ErrorCode::None, leader: 2, offline: vec![] });
+        assert_eq!(metadata_of(&broker, 0), PartitionMetadata { code: ErrorCode::None, leader: 2, offline: vec![] });
         // This node is the leader but has not opened the log.
         assert_eq!(
-            see(&broker, 1),
+            metadata_of(&broker, 1),
             PartitionMetadata { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![1] }
         );
         let hints = |broker: &Broker, index: Partition| {
@@ -291,7 +292,7 @@ mod tests {
         assert_eq!(hints(&broker, 1), (None, vec![]), "this broker is the leader");
         broker.state.image.replay(&Record::fence(2, 2));
         assert_eq!(
-            see(&broker, 0),
+            metadata_of(&broker, 0),
             PartitionMetadata { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![2] }
         );
         assert_eq!(hints(&broker, 0), (None, vec![]), "the leader is fenced");

@@ -39,8 +39,8 @@ impl PeerAddresses {
                 self.publish_address(cx, node, channel, None);
             }
         }
-        let me = cx.node;
-        for (node, address) in controllers.iter().filter(|(node, _)| **node != me) {
+        let local_node = cx.node;
+        for (node, address) in controllers.iter().filter(|(node, _)| **node != local_node) {
             for channel in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
                 self.publish_address(cx, *node, channel, Some(address.clone()));
             }
@@ -80,9 +80,9 @@ impl PeerAddresses {
             Some(_) => &[Fetch, Verify, Markers, Share, DeadLetters, Control],
             None => &[Fetch, Verify, Markers, Share, DeadLetters],
         };
-        let gone =
+        let removed =
             self.published.keys().filter(|(node, channel)| channels.contains(channel) && !current.contains_key(node));
-        for (node, channel) in gone.copied().collect::<Vec<_>>() {
+        for (node, channel) in removed.copied().collect::<Vec<_>>() {
             self.publish_address(cx, node, channel, None);
         }
         for (node, address) in current {

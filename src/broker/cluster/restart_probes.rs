@@ -64,23 +64,23 @@ impl MetadataCache<'_> {
     /// Checks whether this broker can be stopped safely, according to its metadata.
     pub fn before_restart(&self) -> BeforeRestart {
         let mut found = BeforeRestart { broker: self.state.node, ..BeforeRestart::default() };
-        let me = self.state.node;
+        let local_node = self.state.node;
         for topic in self.state.image.topics() {
-            let mine = topic.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&me));
+            let hosted = topic.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&local_node));
             let mut min_isr = None;
-            for (index, partition) in mine {
-                found.leaders += usize::from(partition.leader == me);
+            for (index, partition) in hosted {
+                found.leaders += usize::from(partition.leader == local_node);
                 if partition.replicas.len() == 1 {
                     found.single_replica.add(&topic.name, index);
                     continue;
                 }
-                if !partition.isr.contains(&me) {
+                if !partition.isr.contains(&local_node) {
                     continue;
                 }
                 let min_isr =
                     *min_isr.get_or_insert_with(|| self.state.topic_settings(&topic.name).min_insync_replicas);
                 let min_isr = partition.effective_min_isr(usize::try_from(min_isr).unwrap_or(1));
-                let rest = partition.isr.iter().filter(|id| **id != me && self.is_up(**id)).count();
+                let rest = partition.isr.iter().filter(|id| **id != local_node && self.is_up(**id)).count();
                 if rest == 0 {
                     found.unavailable.add(&topic.name, index);
                 } else if rest < min_isr {
@@ -139,8 +139,8 @@ impl MetadataCache<'_> {
 
     /// Without a controller, the state of the other brokers is unknown.
     fn no_controller_reason(&self) -> Option<String> {
-        let blind = self.metadata.controller(self.state.node).is_none();
-        blind.then(|| "no controller is reachable, so the state of the other brokers is unknown".to_owned())
+        let has_no_controller = self.metadata.controller(self.state.node).is_none();
+        has_no_controller.then(|| "no controller is reachable, so the state of the other brokers is unknown".to_owned())
     }
 
     /// A node with a replaced disk has fully rejoined the voters only once its old voter entry is removed.
@@ -160,8 +160,8 @@ impl MetadataCache<'_> {
         if voters.len() < 2 || !voters.contains(&self.state.node) {
             return None;
         }
-        let is_there = |id: NodeId| self.state.image.broker(id).is_none() || self.is_up(id);
-        let rest = voters.iter().filter(|id| **id != self.state.node && is_there(**id)).count();
+        let is_available = |id: NodeId| self.state.image.broker(id).is_none() || self.is_up(id);
+        let rest = voters.iter().filter(|id| **id != self.state.node && is_available(**id)).count();
         let all = voters.len();
         // A quorum of two cannot lose either voter, so it is enough that the other one is available.
         (rest <= all / 2 && rest + 1 < all)
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_may_stop_where_the_others_have_everything() {
+    fn a_restart_is_safe_if_other_replicas_are_in_sync() {
         let mut broker = broker(&[&[1, 2, 3], &[2, 3, 1], &[2, 3], &[1]]);
         assert_eq!(before(&broker), [vec![], vec![], vec!["t-3".to_owned()]]);
         assert_eq!(broker.cache().before_restart().leaders, 2);
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn in_sync_and_down_does_not_help() {
+    fn a_fenced_isr_member_does_not_count_as_available() {
         let mut broker = broker(&[&[1, 2]]);
         assert_eq!(before(&broker)[0], [""; 0]);
         broker.state.image.replay(&Record::fence(2, 2));
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn acks_all_counts() {
+    fn partitions_that_would_fall_below_min_isr_are_reported() {
         let mut broker = broker(&[&[1, 2, 3]]);
         let two = Record::config(ResourceType::Topic, "t", "min.insync.replicas".into(), Some("2".into()));
         broker.state.image.replay(&two);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn many_are_counted_and_some_named() {
+    fn all_partitions_are_counted_and_a_sample_is_named() {
         let assignments: Vec<&[NodeId]> = vec![&[1]; SAMPLE_NAMES_MAX + 5];
         let found = broker(&assignments).cache().before_restart().single_replica;
         assert_eq!((found.count, found.names.len()), (SAMPLE_NAMES_MAX + 5, SAMPLE_NAMES_MAX));

@@ -178,7 +178,7 @@ impl GroupCoordinator {
             ..NewTopic::default()
         };
         let command = meta::Command::CreateTopics { topics: vec![topic], dry_run: meta::DryRun::No };
-        cx.ask_controller(command, ControllerCall::InternalTopic(operation));
+        cx.send_to_controller(command, ControllerCall::InternalTopic(operation));
     }
 
     /// The partition and log of a group, if this broker can take a request for it now.

@@ -113,15 +113,15 @@ impl<S: Shard> ShardState<S> {
     /// The number of records for the next batch. The records of one operation must be written atomically, so an
     /// operation is split only if it is too large for any batch.
     fn count_for_batch(&self, max_bytes: usize) -> usize {
-        let (mut bytes, mut whole) = (0, 0);
+        let (mut bytes, mut complete_records) = (0, 0);
         for (index, QueuedRecord { key, value, ends_operation: ends }) in self.queued.iter().enumerate() {
             bytes += Builder::size_of(Some(key), value.as_deref(), &[]);
             if bytes > max_bytes && index > 0 {
-                return if whole > 0 { whole } else { index };
+                return if complete_records > 0 { complete_records } else { index };
             }
-            whole = if *ends { index + 1 } else { whole };
+            complete_records = if *ends { index + 1 } else { complete_records };
         }
-        whole
+        complete_records
     }
 
     /// Purges replies to expired requests. With too few in-sync replicas nothing is committed, and client retries would

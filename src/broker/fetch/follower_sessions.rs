@@ -288,12 +288,12 @@ pub fn diverging_epoch(leader: &Leader, position: &FetchPosition) -> Option<(Epo
     // The follower's last records are not known to be committed, and the leader has deleted that range with its epochs.
     // If the records differed, the follower would later treat producer retries as duplicates and acknowledge records
     // that no replica has.
-    let is_in_doubt = position.offset == leader.start()
+    let is_unverifiable = position.offset == leader.start()
         && position.known_offsets.0 < position.offset
         && leader.epochs().end_of(position.last_epoch, leader.end()).is_none();
     leader
         .diverging(position.last_epoch, position.offset)
-        .or(is_in_doubt.then_some((position.last_epoch, position.offset)))
+        .or(is_unverifiable.then_some((position.last_epoch, position.offset)))
 }
 
 /// Whether a follower's log is a prefix of the leader's.

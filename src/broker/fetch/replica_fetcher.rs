@@ -139,8 +139,8 @@ impl LeaderFetchState {
     /// Whether another fetch may be sent.
     fn can_send(&self) -> bool {
         // A second request needs the session id from the first response.
-        let most = if self.session.0 == 0 { 1 } else { FETCHES_MAX };
-        self.not_before == 0 && self.sent.len() < most
+        let in_flight_max = if self.session.0 == 0 { 1 } else { FETCHES_MAX };
+        self.not_before == 0 && self.sent.len() < in_flight_max
     }
 }
 

@@ -61,7 +61,7 @@ pub struct Sessions {
     slots: usize,
     by_id: BTreeMap<i32, Session>,
     /// While the cache is full, no session is old enough for eviction before this time.
-    held_until: Millis,
+    next_eviction_at: Millis,
     random: u64,
 }
 
@@ -73,7 +73,7 @@ pub fn next_epoch(epoch: i32) -> i32 {
 impl Sessions {
     /// Creates an empty cache. `seed` makes session ids hard for other clients to guess.
     pub fn new(slots: usize, seed: u64) -> Self {
-        Sessions { slots, by_id: BTreeMap::new(), held_until: 0, random: seed | 1 }
+        Sessions { slots, by_id: BTreeMap::new(), next_eviction_at: 0, random: seed | 1 }
     }
 
     /// Changes the limit. Existing sessions are kept.
@@ -97,20 +97,20 @@ impl Sessions {
         parts: impl FnOnce() -> BTreeMap<SessionKey, SessionPart>,
     ) -> Option<i32> {
         if self.by_id.len() >= self.slots {
-            if now < self.held_until {
+            if now < self.next_eviction_at {
                 return None;
             }
             let (oldest, used_at) = self.by_id.iter().map(|(id, s)| (*id, s.used_at)).min_by_key(|(_, at)| *at)?;
-            self.held_until = used_at.saturating_add(EVICTION_AGE_MS);
-            if now < self.held_until {
+            self.next_eviction_at = used_at.saturating_add(EVICTION_AGE_MS);
+            if now < self.next_eviction_at {
                 return None;
             }
             self.by_id.remove(&oldest);
         }
         let parts = parts();
         let id = self.new_id();
-        let turns = parts.len() as u64;
-        self.by_id.insert(id, Session { epoch: 1, parts, conn, owner: None, used_at: now, last_order: turns });
+        let last_order = parts.len() as u64;
+        self.by_id.insert(id, Session { epoch: 1, parts, conn, owner: None, used_at: now, last_order });
         Some(id)
     }
 
@@ -140,7 +140,7 @@ impl Sessions {
     pub fn disconnected(&mut self, conn: ConnId) {
         for session in self.by_id.values_mut().filter(|session| session.conn == conn) {
             session.used_at = 0;
-            self.held_until = 0;
+            self.next_eviction_at = 0;
         }
     }
 
@@ -158,19 +158,12 @@ impl Sessions {
     }
 }
 
-impl Session {
-    #[deprecated(note = "renamed to `next_order`")]
-    pub fn next_turn(&mut self) -> u64 {
-        self.next_order()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_slot_comes_free_by_age_or_with_its_connection() {
+    fn a_slot_is_freed_by_eviction_or_disconnect() {
         let mut sessions = Sessions::new(1, 7);
         let first = sessions.open(1, ConnId(1), BTreeMap::new).unwrap();
         assert_eq!(sessions.open(2, ConnId(2), BTreeMap::new), None);

@@ -241,7 +241,7 @@ impl MetadataLog {
     }
 
     /// Transfers quorum leadership to another node before shutdown.
-    pub fn hand_over_quorum(&mut self, cx: &mut Cx<'_, '_>) {
+    pub fn transfer_quorum_leadership(&mut self, cx: &mut Cx<'_, '_>) {
         if let Some(log) = &mut self.log {
             log.hand_over();
             cx.emit(Event::DriveQuorum);
@@ -423,8 +423,8 @@ impl MetadataLog {
             // The controller cannot be active until the logs are open, which may take a long time.
             quorum.hand_over_in_time();
         }
-        let hands_over = matches!(&self.log, Some(MetaLog::Quorum(quorum)) if quorum.is_handing_over());
-        if self.active.is_none() && hands_over {
+        let is_transferring = matches!(&self.log, Some(MetaLog::Quorum(quorum)) if quorum.is_handing_over());
+        if self.active.is_none() && is_transferring {
             // Its proposals would be rejected.
             return;
         }
@@ -478,7 +478,7 @@ impl MetadataLog {
             if records.is_empty() {
                 let end = self.metadata_end();
                 let (_, replies) = self.controller.committed(end).expect("a batch was just taken");
-                self.answer_commands(cx, replies);
+                self.complete_commands(cx, replies);
                 continue;
             }
             let data = meta::record::encode_batch(cx.now, records);
@@ -555,7 +555,7 @@ impl MetadataLog {
         }
     }
 
-    pub fn answer_commands(&mut self, cx: &mut Cx<'_, '_>, replies: Vec<(Token, Reply)>) {
+    pub fn complete_commands(&mut self, cx: &mut Cx<'_, '_>, replies: Vec<(Token, Reply)>) {
         for (token, reply) in replies {
             self.submitted_requests.remove(&token);
             cx.complete_command(token, Some(reply));

@@ -76,8 +76,8 @@ impl MetadataLog {
         });
         let (opened, marked) = match read {
             Ok(read) => read,
-            Err(why) => {
-                return cx.out.push(Effect::Fatal { reason: format!("cannot use the metadata log: {why}") });
+            Err(error) => {
+                return cx.out.push(Effect::Fatal { reason: format!("cannot use the metadata log: {error}") });
             }
         };
         // A directory without the marker is new, so any earlier data of this node is lost.

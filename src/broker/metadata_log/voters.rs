@@ -66,7 +66,7 @@ struct PendingVoterChange {
     token: Token,
     change: VoterChange,
     /// The quorum has started the change.
-    begun: bool,
+    started: bool,
 }
 
 impl VoterChanges {
@@ -87,10 +87,10 @@ impl MetadataLog {
         if self.voter_changes.waiting.len() == CHANGES_MAX || self.quorum_mut().is_none() {
             return cx.complete(operation, None);
         }
-        let most = cx.settings.cluster.broker_session_timeout_ms / SESSION_TIMEOUT_DIVISOR;
-        let until = cx.now.saturating_add(timeout_ms.min(most).max(1));
+        let timeout_ms_max = cx.settings.cluster.broker_session_timeout_ms / SESSION_TIMEOUT_DIVISOR;
+        let until = cx.now.saturating_add(timeout_ms.min(timeout_ms_max).max(1));
         let token = cx.purgatory.put(Waiting::Controller(operation), Some(until));
-        self.voter_changes.waiting.push(PendingVoterChange { token, change, begun: false });
+        self.voter_changes.waiting.push(PendingVoterChange { token, change, started: false });
         cx.emit(Event::DriveQuorum);
     }
 
@@ -117,13 +117,14 @@ impl MetadataLog {
     /// Alternates between an unreachable voter's advertised and configured addresses. All voters may have moved at
     /// once, with no leader to record the new addresses.
     pub fn switch_voter_address(&mut self, cx: &Cx<'_, '_>, node: NodeId, channel: PeerChannel) {
-        let (votes, is_led) = (self.quorum_mut().is_some_and(|quorum| quorum.votes()), cx.status.controller.is_some());
+        let (votes, has_leader) =
+            (self.quorum_mut().is_some_and(|quorum| quorum.votes()), cx.status.controller.is_some());
         let changes = &mut self.voter_changes;
         let uses_configured = changes.unreachable.contains_key(&node);
         // The other channels fail a moment later and must not switch again. With a leader, addresses are correct or get
         // corrected.
         if channel != if votes { PeerChannel::Quorum } else { PeerChannel::Observe }
-            || (is_led && !uses_configured)
+            || (has_leader && !uses_configured)
             || changes.switched.get(&node).is_some_and(|at| cx.now < at.saturating_add(SWITCH_MS))
         {
             return;
@@ -187,15 +188,15 @@ impl MetadataLog {
     /// Advances a change, and returns its reply once it has finished.
     fn advance_voter_change(&mut self, pending: &mut PendingVoterChange) -> Option<Reply> {
         let QuorumStatus { leader, voters, .. } = self.quorum_status()?;
-        let is_there = |id: NodeId, directory: Uuid| {
+        let is_voter = |id: NodeId, directory: Uuid| {
             voters.iter().any(|v| v.node == id && (directory.is_zero() || v.directory == directory))
         };
         let done = match &pending.change {
-            VoterChange::Add { id, directory, .. } => is_there(*id, *directory),
-            VoterChange::Remove { id, directory } => !is_there(*id, *directory),
+            VoterChange::Add { id, directory, .. } => is_voter(*id, *directory),
+            VoterChange::Remove { id, directory } => !is_voter(*id, *directory),
             VoterChange::Transfer(id) => leader == Some(*id),
         };
-        if done && pending.begun {
+        if done && pending.started {
             return Some(Reply::Done);
         }
         let quorum = self.quorum_mut()?;
@@ -204,22 +205,22 @@ impl MetadataLog {
             VoterChange::Remove { id, directory } => quorum.remove_voter(*id, *directory),
             VoterChange::Transfer(id) => quorum.transfer_to(*id),
         };
-        let why = match result {
+        let error = match result {
             Ok(()) => {
-                pending.begun = true;
+                pending.started = true;
                 return None;
             }
-            Err(why) => why,
+            Err(error) => error,
         };
-        refusal(&pending.change, why, pending.begun, &voters).map(Reply::Refused)
+        refusal(&pending.change, error, pending.started, &voters).map(Reply::Refused)
     }
 }
 
 /// The error for a change that cannot be made; `None` while it may still succeed.
-fn refusal(change: &VoterChange, why: VoterChangeError, started: bool, voters: &[NodeProgress]) -> Option<Refusal> {
+fn refusal(change: &VoterChange, error: VoterChangeError, started: bool, voters: &[NodeProgress]) -> Option<Refusal> {
     let names: Vec<String> = voters.iter().map(|voter| voter.node.to_string()).collect();
     let names = names.join(", ");
-    let (code, message) = match (why, change) {
+    let (code, message) = match (error, change) {
         (VoterChangeError::NotYet, _) | (VoterChangeError::NotFound, VoterChange::Add { .. }) => return None,
         (VoterChangeError::NotLeader, _) if started => return None,
         (VoterChangeError::NotLeader, _) => {

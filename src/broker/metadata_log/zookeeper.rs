@@ -55,11 +55,11 @@ impl MetadataLog {
         if self.active.is_some() {
             backend.watch_brokers(cx.image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id));
         }
-        let gone = backend.take_gone();
+        let disconnected = backend.take_gone();
         cx.out.extend(backend.take_requests().into_iter().map(Effect::Ensemble));
         let (loaded, broken) = (backend.is_loaded(), backend.broken().map(str::to_owned));
-        if let Some(why) = broken {
-            let message = format!("cannot read the metadata in ZooKeeper: {why}");
+        if let Some(reason) = broken {
+            let message = format!("cannot read the metadata in ZooKeeper: {reason}");
             return match cx.status.startup {
                 StartupState::Metadata => cx.out.push(Effect::Fatal { reason: message }),
                 _ => self.metadata_failed(cx, StorageError::new(message)),
@@ -68,7 +68,7 @@ impl MetadataLog {
         if loaded && cx.status.startup == StartupState::Metadata {
             self.load_image_from_zookeeper(cx);
         }
-        for id in gone {
+        for id in disconnected {
             cx.emit(Event::BrokerGone(id));
         }
     }

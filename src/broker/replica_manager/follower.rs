@@ -103,7 +103,7 @@ impl ReplicaManager {
         let name = hosted.name.dir_name();
         let (start, end, leader) = (follower.start(), follower.end(), follower.leader);
         let high_watermark = follower.high_watermark();
-        let (kept, to, reason) = match truncation {
+        let (retained_end, to, reason) = match truncation {
             Truncation::From(to) => (to, to, "it diverges from the leader's log"),
             Truncation::All(at) => (start, at, "it is outside the leader's log, so all of it is discarded"),
         };
@@ -115,7 +115,7 @@ impl ReplicaManager {
         });
         hosted.expire_rejected_producers(cx.now);
         hosted.expire_producers(cx.now, expire_ms);
-        if matches!(truncation, Truncation::All(_)) || kept < high_watermark {
+        if matches!(truncation, Truncation::All(_)) || retained_end < high_watermark {
             // Producer state becomes incomplete: this replica never saw the batches below the leader's start offset,
             // and producers do not resend committed batches.
             hosted.producers_complete_from = ProducerId::MAX;

@@ -159,7 +159,7 @@ impl ReplicaManager {
         let parts = proposed.iter().filter_map(part).collect();
         let command = Command::AlterPartition { broker: node, epoch: own_epoch, parts };
         self.proposals.in_flight = true;
-        cx.ask_controller(command, ControllerCall::IsrProposals(proposed));
+        cx.send_to_controller(command, ControllerCall::IsrProposals(proposed));
     }
 
     pub fn on_alter_partition_response(

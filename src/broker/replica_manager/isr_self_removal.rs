@@ -68,7 +68,7 @@ impl ReplicaManager {
         }
         self.resignations.in_flight = true;
         let command = Command::AlterPartition { broker: cx.node, epoch: cx.status.broker_epoch, parts };
-        cx.ask_controller(command, ControllerCall::Resignations(logs));
+        cx.send_to_controller(command, ControllerCall::Resignations(logs));
     }
 
     pub fn on_resignation_response(&mut self, cx: &mut Cx<'_, '_>, logs: Vec<LogId>, reply: Option<Reply>) {
@@ -107,8 +107,8 @@ impl ReplicaManager {
         } else {
             1
         });
-        let is_spare = known.isr.contains(&cx.node) && known.isr.len() > remaining_min;
-        (is_spare && !keeps_leading && known.leader != NO_LEADER).then(|| IsrChange {
+        let is_removable = known.isr.contains(&cx.node) && known.isr.len() > remaining_min;
+        (is_removable && !keeps_leading && known.leader != NO_LEADER).then(|| IsrChange {
             topic: hosted.name.topic_id,
             partition: hosted.name.partition,
             leader_epoch: known.leader_epoch,

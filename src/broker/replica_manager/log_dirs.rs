@@ -222,7 +222,7 @@ impl ReplicaManager {
         self.dirs.last_reported = logs.last().map_or(0, |log| log.0);
         let reported: Vec<Uuid> = replicas.iter().map(|assignment| assignment.directory).collect();
         let command = Command::AssignDirectories { broker: cx.node, epoch: cx.status.broker_epoch, replicas };
-        cx.ask_controller(command, ControllerCall::DirAssignments { logs, dirs: reported });
+        cx.send_to_controller(command, ControllerCall::DirAssignments { logs, dirs: reported });
     }
 
     /// `reported` has the directory that was reported for each of `logs`.

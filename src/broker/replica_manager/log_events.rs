@@ -374,18 +374,18 @@ impl ReplicaManager {
     pub(super) fn apply_retention(&mut self, cx: &mut Cx<'_, '_>) {
         let expire_ms = cx.settings.producer_id_expiration_ms;
         let from = std::mem::take(&mut self.retention_cursor);
-        let mut left = RETENTION_LOGS_PER_STEP;
+        let mut remaining = RETENTION_LOGS_PER_STEP;
         for (i, hosted) in self.hosted.iter_mut().enumerate().skip(from) {
             let Some(hosted) = hosted else { continue };
             if matches!(hosted.state, State::Opening | State::Offline(_)) {
                 continue;
             }
-            if left == 0 {
+            if remaining == 0 {
                 self.retention_cursor = i;
                 self.retention_at = Some(cx.now.saturating_add(RETENTION_PAUSE_MS));
                 return;
             }
-            left -= 1;
+            remaining -= 1;
             hosted.expire_producers(cx.now, expire_ms);
             if self.postponed_retention.is_some() {
                 continue;

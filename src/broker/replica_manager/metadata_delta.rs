@@ -34,8 +34,8 @@ enum ShouldLead {
 impl ReplicaManager {
     /// Reconciles a partition with the image: adds the local replica, changes its role, or removes it.
     pub fn reconcile_partition(&mut self, cx: &mut Cx<'_, '_>, id: TopicId, partition: Partition) -> Option<LogId> {
-        let here = cx.image.partition(id, partition)?.replicas.contains(&cx.node);
-        match (self.find(id, partition), here) {
+        let is_assigned = cx.image.partition(id, partition)?.replicas.contains(&cx.node);
+        match (self.find(id, partition), is_assigned) {
             (Some(log), true) => {
                 let has_others = cx.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
                 if let Some(hosted) =
@@ -74,13 +74,13 @@ impl ReplicaManager {
         self.generations += 1;
         let generation = self.generations;
         let log = LogId(self.hosted.len() as u32);
-        let home = self.dirs.locate(known.directory(cx.node));
+        let location = self.dirs.locate(known.directory(cx.node));
         // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
         let last_dirs = cx.image.broker(cx.node).map_or(&[][..], |broker| &broker.log_dirs);
         let may_be_missing = self.dirs.is_missing(known.directory(cx.node))
             || (!cx.status.logs_loaded() && self.dirs.is_any_missing(last_dirs));
         // The controller believes that the replica is intact in an online directory, and may elect it.
-        let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(home, LogLocation::In(_));
+        let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
         // A sole replica has no other source for its data.
         let must_exist = may_have_moved || (known.replication_factor() == 1 && may_be_missing);
         let config = Arc::new(partition::log_config(&settings, cx.settings.producer_id_expiration_ms));
@@ -92,7 +92,7 @@ impl ReplicaManager {
         let logs = self.by_topic.entry(id).or_default();
         logs.resize(logs.len().max(index + 1), None);
         logs[index] = Some(log);
-        let dir = match home {
+        let dir = match location {
             LogLocation::In(dir) => Some(dir),
             LogLocation::Anywhere => None,
             LogLocation::Offline => {
@@ -100,8 +100,8 @@ impl ReplicaManager {
                 return None;
             }
         };
-        if let Some(left) = &mut self.startup_opens {
-            *left += 1;
+        if let Some(remaining) = &mut self.startup_opens {
+            *remaining += 1;
         }
         cx.out.push(Effect::Open { log, generation, name, dir, config, replay: false, must_exist });
         Some(log)
@@ -109,11 +109,11 @@ impl ReplicaManager {
 
     /// Removes replicas that are not assigned to this node, once the image has reached this process's registration.
     pub fn remove_unassigned_replicas(&mut self, cx: &mut Cx<'_, '_>) {
-        let is_ours = |hosted: &HostedPartition| {
+        let is_current = |hosted: &HostedPartition| {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.replicas.contains(&cx.node))
         };
-        let others: Vec<LogId> = self.all_hosted().filter(|(_, h)| !is_ours(h)).map(|(log, _)| log).collect();
+        let others: Vec<LogId> = self.all_hosted().filter(|(_, h)| !is_current(h)).map(|(log, _)| log).collect();
         others.into_iter().for_each(|log| self.remove_replica(cx, log, ErrorCode::NotLeaderOrFollower));
     }
 
@@ -123,8 +123,8 @@ impl ReplicaManager {
         let (id, index) = (hosted.name.topic_id, hosted.name.partition as usize);
         let was_opening = matches!(hosted.state, State::Opening);
         // Woken fetches run again and must not find the log.
-        if let Some(place) = self.by_topic.get_mut(&id).and_then(|logs| logs.get_mut(index)) {
-            *place = None;
+        if let Some(slot) = self.by_topic.get_mut(&id).and_then(|logs| logs.get_mut(index)) {
+            *slot = None;
         }
         self.fail_waiters(cx, log, code);
         let opening = std::mem::take(&mut self.expect_hosted_mut(log).until_open);
@@ -159,9 +159,9 @@ impl ReplicaManager {
 
     /// Counts one log that startup waits for as opened or failed.
     pub(super) fn count_startup_log(&mut self, cx: &mut Cx<'_, '_>) {
-        let Some(left) = &mut self.startup_opens else { return };
-        *left -= 1;
-        if *left == 0 {
+        let Some(remaining) = &mut self.startup_opens else { return };
+        *remaining -= 1;
+        if *remaining == 0 {
             self.startup_opens = None;
             cx.emit(Event::LogsLoaded);
         }
@@ -169,14 +169,15 @@ impl ReplicaManager {
 
     /// After a metadata snapshot is installed: makes deposed leaders step down. This comes before the new configs,
     /// which might let them commit records that only they have.
-    pub fn step_down_deposed(&mut self, cx: &mut Cx<'_, '_>) {
+    pub fn resign_lost_leaderships(&mut self, cx: &mut Cx<'_, '_>) {
         let leads = |hosted: &HostedPartition| {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.leader == cx.node)
         };
-        let deposed = self.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok() && !leads(hosted));
-        let deposed: Vec<_> = deposed.map(|(_, hosted)| (hosted.name.topic_id, hosted.name.partition)).collect();
-        for (id, partition) in deposed {
+        let former_leaders = self.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok() && !leads(hosted));
+        let former_leaders: Vec<_> =
+            former_leaders.map(|(_, hosted)| (hosted.name.topic_id, hosted.name.partition)).collect();
+        for (id, partition) in former_leaders {
             self.reconcile_partition(cx, id, partition);
         }
     }
@@ -206,9 +207,9 @@ impl ReplicaManager {
             proposed: hosted.proposed.clone(),
         };
         // A sole replica cannot diverge from any other.
-        let is_whole = hosted.damage == Damage::None || !self.has_other_eligible_replica(cx, known);
-        let in_its_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
-        let may_lead = known.replicas.len() == 1 || (in_its_epoch && is_whole);
+        let is_intact = hosted.damage == Damage::None || !self.has_other_eligible_replica(cx, known);
+        let is_new_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
+        let may_lead = known.replicas.len() == 1 || (is_new_epoch && is_intact);
         let leads = match (known.leader == node, may_lead) {
             (true, true) => ShouldLead::Yes,
             (true, false) => ShouldLead::AfterEpochBump,
@@ -233,11 +234,11 @@ impl ReplicaManager {
                 State::Online(Box::new(leader))
             }
             ShouldLead::No | ShouldLead::AfterEpochBump => {
-                let rests_until = hosted.backoff_until;
+                let backoff_until = hosted.backoff_until;
                 let mut follower = Follower::new(log, generation, epoch, leader, opened, known, durability);
-                if rests_until > cx.now {
-                    follower.pause_until(rests_until);
-                    self.replication.follow_at.insert((rests_until, log));
+                if backoff_until > cx.now {
+                    follower.pause_until(backoff_until);
+                    self.replication.follow_at.insert((backoff_until, log));
                 }
                 State::Following(Box::new(follower))
             }
@@ -312,8 +313,8 @@ impl ReplicaManager {
             let durability = hosted.durability();
             // Under the new settings the controller considers the replica complete, although it crashed under weaker
             // ones.
-            let lacks = hosted.may_have_lost_tail && !registered && durability == Durability::Disk;
-            if lacks && !matches!(hosted.state, State::Online(_)) {
+            let lost_tail = hosted.may_have_lost_tail && !registered && durability == Durability::Disk;
+            if lost_tail && !matches!(hosted.state, State::Online(_)) {
                 hosted.damage = Damage::Unreported;
                 self.update_damage_state(cx, log);
             }

@@ -266,25 +266,3 @@ pub fn log_config(settings: &TopicSettings, producer_id_expiration_ms: i64) -> L
         max_message_bytes: settings.max_message_bytes.max(0) as u32,
     }
 }
-
-impl HostedPartition {
-    #[deprecated(note = "renamed to `check_first_batch_order`")]
-    pub fn comes_too_early(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
-        self.check_first_batch_order(now, batch)
-    }
-
-    #[deprecated(note = "renamed to `quiescent_state`")]
-    pub fn settled(&self) -> Option<(Offset, Offset, &Producers)> {
-        self.quiescent_state()
-    }
-
-    #[deprecated(note = "renamed to `record_pre_leadership_batch`")]
-    pub fn refused_before_leading(&mut self, now: Millis, batch: &[u8]) {
-        self.record_pre_leadership_batch(now, batch)
-    }
-
-    #[deprecated(note = "renamed to `expire_rejected_producers`")]
-    pub fn forget_overtaken(&mut self, now: Millis) {
-        self.expire_rejected_producers(now)
-    }
-}

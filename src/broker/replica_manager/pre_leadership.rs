@@ -29,18 +29,18 @@ pub(super) struct PreLeadershipBatches(VecDeque<(Millis, TopicRef, Partition, Ba
 
 impl PreLeadershipBatches {
     /// Moves the entries for a newly hosted partition into `overtaken`, the producers whose first batch it must expect.
-    pub(super) fn move_to_partition(&mut self, now: Millis, name: &LogName, overtaken: &mut Producers) {
+    pub(super) fn move_to_partition(&mut self, now: Millis, name: &LogName, rejected_producers: &mut Producers) {
         self.expire(now);
         self.0.retain(|(at, topic, partition, header)| {
-            let is_it = *partition == name.partition
+            let is_match = *partition == name.partition
                 && match topic {
                     TopicRef::Name(topic) => *topic == name.topic,
                     TopicRef::Id(id) => *id == name.topic_id,
                 };
-            if is_it {
-                overtaken.apply_rejected(header, *at);
+            if is_match {
+                rejected_producers.apply_rejected(header, *at);
             }
-            !is_it
+            !is_match
         });
     }
 
@@ -53,8 +53,8 @@ impl ReplicaManager {
     /// Records a batch that was rejected because this node does not host its partition yet.
     pub fn record_unhosted_batch(&mut self, now: Millis, topic: TopicRef, partition: Partition, batch: &[u8]) {
         let Ok(header) = BatchHeader::peek(batch) else { return };
-        let is_long = matches!(&topic, TopicRef::Name(name) if name.len() > NAME_BYTES_MAX);
-        if header.base_sequence != 0 || is_long {
+        let is_name_too_long = matches!(&topic, TopicRef::Name(name) if name.len() > NAME_BYTES_MAX);
+        if header.base_sequence != 0 || is_name_too_long {
             return;
         }
         self.pre_leadership_batches.expire(now);

@@ -67,20 +67,8 @@ impl RejectedSequences {
     /// Whether this batch directly follows a rejected one. True once per rejection: if its retry is still out of
     /// sequence, the gap is real and the producer must be informed.
     pub fn take_if_follows_rejected(&mut self, batch: SequenceRange) -> bool {
-        let places = [batch.start, BatchKey { topic: TopicId::ZERO, ..batch.start }];
-        places.iter().any(|place| self.recent.remove(place) || self.older.remove(place))
-    }
-}
-
-impl RejectedSequences {
-    #[deprecated(note = "renamed to `record`")]
-    pub fn open(&mut self, refused: SequenceRange) {
-        self.record(refused)
-    }
-
-    #[deprecated(note = "renamed to `take_if_follows_rejected`")]
-    pub fn excuse(&mut self, batch: SequenceRange) -> bool {
-        self.take_if_follows_rejected(batch)
+        let keys = [batch.start, BatchKey { topic: TopicId::ZERO, ..batch.start }];
+        keys.iter().any(|key| self.recent.remove(key) || self.older.remove(key))
     }
 }
 
@@ -100,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_next_batch_is_excused_and_only_once() {
+    fn only_the_batch_after_a_rejected_one_matches_and_only_once() {
         let mut gaps = RejectedSequences::default();
         gaps.record(batch(TOPIC, 7, i32::MAX - 1));
         let other_topic = Some(crate::types::Uuid([2; 16]));
@@ -111,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_refusals_are_forgotten() {
+    fn the_oldest_rejections_are_evicted() {
         let mut gaps = RejectedSequences::default();
         let last = 2 * REJECTIONS_MAX as ProducerId;
         (0..=last).for_each(|producer| gaps.record(batch(TOPIC, producer, 0)));

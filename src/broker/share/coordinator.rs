@@ -164,7 +164,7 @@ impl ShareCoordinator {
             Some(_) => finish_preparing(cx, needs_topic, operation),
             None => {
                 let command = FirstUse::command(feature::SHARE);
-                cx.ask_controller(command, ControllerCall::EnableShareGroups { needs_topic, operation });
+                cx.send_to_controller(command, ControllerCall::EnableShareGroups { needs_topic, operation });
             }
         }
     }
@@ -364,7 +364,7 @@ fn finish_preparing(cx: &mut Cx<'_, '_>, needs_topic: bool, operation: Callback<
         ..NewTopic::default()
     };
     let command = meta::Command::CreateTopics { topics: vec![topic], dry_run: meta::DryRun::No };
-    cx.ask_controller(command, ControllerCall::InternalTopic(map(operation, |(): ()| Ok(()))));
+    cx.send_to_controller(command, ControllerCall::InternalTopic(map(operation, |(): ()| Ok(()))));
 }
 
 fn disabled() -> ShareError {

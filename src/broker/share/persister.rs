@@ -29,7 +29,7 @@ pub struct StateCall {
 
 impl PeerCall for StateCall {
     type Output = StateResult;
-    const MAY_OVERTAKE: bool = true;
+    const ALLOWS_REORDERING: bool = true;
 
     fn lost(&self) -> StateResult {
         Err(ErrorCode::NetworkException.into())

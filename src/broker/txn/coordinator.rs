@@ -140,7 +140,7 @@ impl TxnCoordinator {
         if cx.image.feature_level(feature::TRANSACTION.name).is_some() {
             return TxnCoordinator::ensure_topic(cx, operation);
         }
-        cx.ask_controller(FirstUse::command(feature::TRANSACTION), ControllerCall::EnableTransactions(operation));
+        cx.send_to_controller(FirstUse::command(feature::TRANSACTION), ControllerCall::EnableTransactions(operation));
     }
 
     pub fn on_enabled(&mut self, cx: &mut Cx<'_, '_>, reply: Option<meta::Reply>, operation: Callback<()>) {
@@ -178,7 +178,7 @@ impl TxnCoordinator {
             ..NewTopic::default()
         };
         let command = meta::Command::CreateTopics { topics: vec![topic], dry_run: meta::DryRun::No };
-        cx.ask_controller(command, ControllerCall::InternalTopic(operation));
+        cx.send_to_controller(command, ControllerCall::InternalTopic(operation));
     }
 
     /// Submits a command. `operation` gets the reply once all records that it depends on are committed.
@@ -395,7 +395,7 @@ impl TxnCoordinator {
         let is_low = self.producer_ids.end - self.producer_ids.start < SPARE_PRODUCER_IDS_MIN;
         self.allocate_at = (is_low && !self.terms.is_empty() && !cx.status.is_shut_down).then(|| {
             let command = meta::Command::AllocateProducerIds { broker: cx.node, epoch: cx.status.broker_epoch };
-            cx.ask_controller(command, ControllerCall::ProducerIds);
+            cx.send_to_controller(command, ControllerCall::ProducerIds);
             Millis::MAX
         });
     }

@@ -36,10 +36,3 @@ impl ClassicGroup {
         self.leader = self.leader.take().or_else(|| self.members.keys().next().cloned());
     }
 }
-
-impl ClassicGroup {
-    #[deprecated(note = "renamed to `ensure_leader`")]
-    pub fn lead(&mut self) {
-        self.ensure_leader()
-    }
-}

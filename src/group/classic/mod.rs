@@ -519,25 +519,13 @@ fn subscription_topics(metadata: &[u8]) -> Option<Vec<String>> {
     Some(topics)
 }
 
-impl ClassicGroup {
-    #[deprecated(note = "renamed to `with_state_timestamp`")]
-    pub fn began(self, now: Millis) -> ClassicGroup {
-        self.with_state_timestamp(now)
-    }
-
-    #[deprecated(note = "renamed to `extend_sessions`")]
-    pub fn give_time(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
-        self.extend_sessions(cx, out)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// If a member rejoins with different metadata between two snapshots, a load uses the second.
     #[test]
-    fn the_last_snapshot_of_a_log_counts() {
+    fn a_load_uses_the_last_group_snapshot() {
         let snapshot = |generation, subscription: &'static [u8], session_timeout| GroupMetadataValue {
             protocol_type: CONSUMER_PROTOCOL.into(),
             generation,

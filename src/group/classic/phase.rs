@@ -34,8 +34,8 @@ impl ClassicGroup {
             // matters if the group is upgraded to a consumer group.
             for member in self.members.values_mut() {
                 member.is_outdated = true;
-                let again = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
-                Self::reply(out, member.syncing.take(), again);
+                let rebalance_in_progress = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
+                Self::reply(out, member.syncing.take(), rebalance_in_progress);
             }
         }
         self.ensure_leader();
@@ -123,10 +123,10 @@ impl ClassicGroup {
 
     /// Replaces a leader that has not rejoined with a member that has. Returns false if there is none.
     fn elect_leader(&mut self) -> bool {
-        let here = |id: &Arc<str>| self.members.get(id).is_some_and(|member| member.joining.is_some());
+        let has_joined = |id: &Arc<str>| self.members.get(id).is_some_and(|member| member.joining.is_some());
         match &self.leader {
             None => false,
-            Some(leader) if here(leader) => true,
+            Some(leader) if has_joined(leader) => true,
             Some(_) => match self.members.iter().find(|(_, member)| member.joining.is_some()) {
                 Some((id, _)) => {
                     self.leader = Some(Arc::clone(id));

@@ -26,8 +26,8 @@ impl ClassicGroup {
             State::CompletingRebalance => {
                 self.unsynced.remove(&id);
                 let member = self.members.get_mut(&id).expect("the member was checked above");
-                let again = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
-                Self::reply(out, member.syncing.replace(token), again);
+                let rebalance_in_progress = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
+                Self::reply(out, member.syncing.replace(token), rebalance_in_progress);
                 if self.leader.as_ref() == Some(&id) {
                     self.assign(cx, request.assignments, out);
                 }
@@ -74,12 +74,12 @@ impl ClassicGroup {
     }
 
     /// Handles Heartbeat.
-    pub fn heartbeat(&mut self, cx: &Cx<'_>, who: &Identity, out: &mut Outcome) -> ErrorCode {
-        let id = match self.check_member(&who.member_id, who.instance_id.as_deref()) {
+    pub fn heartbeat(&mut self, cx: &Cx<'_>, identity: &Identity, out: &mut Outcome) -> ErrorCode {
+        let id = match self.check_member(&identity.member_id, identity.instance_id.as_deref()) {
             Ok(id) => id,
             Err(code) => return code,
         };
-        if who.generation != self.generation {
+        if identity.generation != self.generation {
             return ErrorCode::IllegalGeneration;
         }
         self.renew_session(cx, &id, out);
@@ -128,16 +128,16 @@ impl ClassicGroup {
     ///
     /// # Errors
     /// The error code to return to the client.
-    pub fn check_commit(&mut self, cx: &Cx<'_>, who: &Identity, out: &mut Outcome) -> Result<(), ErrorCode> {
-        let anonymous = who.generation < 0 && who.member_id.is_empty() && who.instance_id.is_none();
-        if self.state == State::Empty && who.generation < 0 {
+    pub fn check_commit(&mut self, cx: &Cx<'_>, identity: &Identity, out: &mut Outcome) -> Result<(), ErrorCode> {
+        let anonymous = identity.generation < 0 && identity.member_id.is_empty() && identity.instance_id.is_none();
+        if self.state == State::Empty && identity.generation < 0 {
             return Ok(());
         }
         if anonymous {
             return Err(ErrorCode::UnknownMemberId);
         }
-        let id = self.check_member(&who.member_id, who.instance_id.as_deref())?;
-        if who.generation != self.generation {
+        let id = self.check_member(&identity.member_id, identity.instance_id.as_deref())?;
+        if identity.generation != self.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
         if self.state == State::CompletingRebalance {
@@ -149,12 +149,12 @@ impl ClassicGroup {
 
     /// Checks that `who` may commit offsets in a transaction. The request comes from a producer, so it need not name a
     /// member, does not renew a session, and is accepted during a rebalance.
-    pub(in crate::group) fn check_transactional_commit(&self, who: &Identity) -> Result<(), ErrorCode> {
-        let names_member = !who.member_id.is_empty() || who.instance_id.is_some();
-        if who.generation < 0 && (self.state == State::Empty || !names_member) {
+    pub(in crate::group) fn check_transactional_commit(&self, identity: &Identity) -> Result<(), ErrorCode> {
+        let names_member = !identity.member_id.is_empty() || identity.instance_id.is_some();
+        if identity.generation < 0 && (self.state == State::Empty || !names_member) {
             return Ok(());
         }
-        self.check_member(&who.member_id, who.instance_id.as_deref())?;
-        if who.generation == self.generation { Ok(()) } else { Err(ErrorCode::IllegalGeneration) }
+        self.check_member(&identity.member_id, identity.instance_id.as_deref())?;
+        if identity.generation == self.generation { Ok(()) } else { Err(ErrorCode::IllegalGeneration) }
     }
 }

@@ -54,9 +54,9 @@ impl ConsumerGroup {
         let subscription = ConsumerProtocolSubscription::from_bytes(subscription).map(|(_, subscription)| subscription);
         // A client that has no id but reports owned partitions was already fenced. Making it rejoin with an id would
         // fence it again, forever.
-        let may_be_asked =
+        let may_require_id =
             is_unknown && !subscription.as_ref().is_ok_and(|subscription| !subscription.owned_partitions.is_empty());
-        if request.needs_member_id && may_be_asked && request.instance_id.is_none() {
+        if request.needs_member_id && may_require_id && request.instance_id.is_none() {
             (reply.code, reply.generation) = (ErrorCode::MemberIdRequired, -1);
             reply.protocol = Some(String::new());
             return Ok(self.decided(cx, Vec::new(), &[], Answer::plain(reply)));
@@ -70,10 +70,10 @@ impl ConsumerGroup {
             // before it continues. Kafka instead admits it as a new member.
             find(state, &self.id, &id)?;
         }
-        let mut draft = MemberUpdate::new(state, cx, &self.seen, &id);
+        let mut update = MemberUpdate::new(state, cx, &self.seen, &id);
         let before = request.instance_id.as_deref().and_then(|instance| state.static_member(instance));
         match (&request.instance_id, before) {
-            (Some(_), Some(old)) if is_unknown => draft.replace(old),
+            (Some(_), Some(old)) if is_unknown => update.replace(old),
             (Some(instance), Some(old)) => check_instance(old, &id, instance)?,
             (Some(instance), None) if !is_unknown => {
                 find_static(state, instance)?;
@@ -82,7 +82,7 @@ impl ConsumerGroup {
         }
         let owned = subscription.owned_partitions.iter().map(|of| (&*of.topic, of.partitions.as_slice()));
         let owned = by_id(owned, cx.topics);
-        let member = &mut draft.member;
+        let member = &mut update.member;
         member.instance_id = request.instance_id.clone().or(member.instance_id.take());
         if let Some(rack) = subscription.rack_id.filter(|rack| !rack.is_empty()) {
             member.rack_id = Some(rack.into_owned());
@@ -97,36 +97,36 @@ impl ConsumerGroup {
         let protocols = request.protocols.clone();
         member.classic = Some(ClassicMetadata { session_timeout_ms: request.session_timeout_ms, protocols });
 
-        draft.write_member();
-        draft.write_regexes()?;
-        draft.write_epoch();
+        update.write_member();
+        update.write_regexes()?;
+        update.write_epoch();
         let mut becomes = None;
         if before.is_some_and(|old| downgrades_by_replacing(state, cx, old)) {
-            let is_old = state.target_epoch < draft.epoch;
+            let is_old = state.target_epoch < update.epoch;
             if !is_old {
-                let target = draft.old.map(|old| state.target(&old.id)).cloned().unwrap_or_default();
-                draft.reconcile(state.target_epoch, &target, Some(&owned))?;
+                let target = update.old.map(|old| state.target(&old.id)).cloned().unwrap_or_default();
+                update.reconcile(state.target_epoch, &target, Some(&owned))?;
             }
             let replaced = before.map(|old| old.id.as_str());
             let others = state.members.values().filter(|member| Some(member.id.as_str()) != replaced);
-            let members: Vec<&Member> = others.chain([&draft.member]).collect();
-            let group = classic_group(cx, &self.id, draft.epoch, &members);
+            let members: Vec<&Member> = others.chain([&update.member]).collect();
+            let group = classic_group(cx, &self.id, update.epoch, &members);
             // All members rejoin, because none knows that it is the leader and must watch for new partitions.
             becomes = Some(Box::new(group));
-            let tombstones = tombstones_after(state, &draft.records);
-            draft.records.extend(tombstones);
+            let tombstones = tombstones_after(state, &update.records);
+            update.records.extend(tombstones);
         } else {
-            let (target_epoch, target) = draft.write_target();
-            draft.reconcile(target_epoch, &target, Some(&owned))?;
+            let (target_epoch, target) = update.write_target();
+            update.reconcile(target_epoch, &target, Some(&owned))?;
             let ms = i64::from(request.session_timeout_ms);
-            draft.timers.push((id.clone(), Timer::NoJoin));
-            draft.timers.push((id.clone(), Timer::NoRebalance));
-            draft.timers.push((id.clone(), Timer::Session(ms)));
-            draft.timers.push((id, Timer::Sync(i64::from(request.rebalance_timeout_ms.max(0)))));
+            update.timers.push((id.clone(), Timer::NoJoin));
+            update.timers.push((id.clone(), Timer::NoRebalance));
+            update.timers.push((id.clone(), Timer::Session(ms)));
+            update.timers.push((id, Timer::Sync(i64::from(request.rebalance_timeout_ms.max(0)))));
         }
-        reply.generation = draft.member.epoch;
-        let MemberUpdate { records, timers, now_seen, .. } = draft;
-        self.seen = now_seen;
+        reply.generation = update.member.epoch;
+        let MemberUpdate { records, timers, new_seen, .. } = update;
+        self.seen = new_seen;
         Ok(self.decided(cx, records, &timers, Answer { reply, becomes }))
     }
 
@@ -159,8 +159,8 @@ impl ConsumerGroup {
         let id = member.id.clone();
         if self.state.target_epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
             let timers = [(id, Timer::Join(i64::from(member.rebalance_timeout_ms.max(0))))];
-            let again = Answer::plain(ErrorCode::RebalanceInProgress.into());
-            return Ok(self.decided(cx, Vec::new(), &timers, again));
+            let rebalance_in_progress = Answer::plain(ErrorCode::RebalanceInProgress.into());
+            return Ok(self.decided(cx, Vec::new(), &timers, rebalance_in_progress));
         }
         let version = classic.protocols.first().map_or(0, |(_, metadata)| version_of(metadata));
         let assignment = assignment_bytes(&without_epochs(&member.assigned), cx.topics, version);
@@ -176,12 +176,12 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`.
-    pub fn classic_heartbeat(&mut self, cx: &Cx<'_>, who: &Identity) -> Result<Decision<ErrorCode>, Refusal> {
-        let member = self.classic_member(who)?;
+    pub fn classic_heartbeat(&mut self, cx: &Cx<'_>, identity: &Identity) -> Result<Decision<ErrorCode>, Refusal> {
+        let member = self.classic_member(identity)?;
         let session = member.classic.as_ref().map_or(0, |classic| i64::from(classic.session_timeout_ms));
         let mut timers = vec![(member.id.clone(), Timer::Session(session))];
         let mut error = ErrorCode::None;
-        let has_news = match member.state {
+        let must_reconcile = match member.state {
             MemberState::UnrevokedPartitions => true,
             MemberState::UnreleasedPartitions => !self.has_unreleased_partitions(member),
             _ => false,
@@ -189,7 +189,7 @@ impl ConsumerGroup {
         let has_target = member.epoch < self.state.target_epoch;
         let (id, rebalance_timeout_ms) = (member.id.clone(), member.rebalance_timeout_ms);
         // Kafka leaves the last two checks to consumer protocol members, but the group may have none.
-        if has_target || has_news || self.needs_target(cx) || self.is_metadata_stale(cx) {
+        if has_target || must_reconcile || self.needs_target(cx) || self.is_metadata_stale(cx) {
             error = ErrorCode::RebalanceInProgress;
             timers.push((id, Timer::Join(i64::from(rebalance_timeout_ms.max(0)))));
         } else {
@@ -254,8 +254,9 @@ impl ConsumerGroup {
         is_old
     }
 
-    fn classic_member(&self, who: &Identity) -> Result<&Member, Refusal> {
-        let (id, instance_id, generation) = (&*who.member_id, who.instance_id.as_deref(), who.generation);
+    fn classic_member(&self, identity: &Identity) -> Result<&Member, Refusal> {
+        let (id, instance_id, generation) =
+            (&*identity.member_id, identity.instance_id.as_deref(), identity.generation);
         let member = match instance_id {
             None => find(&self.state, &self.id, id)?,
             Some(instance) => {

@@ -24,8 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// # Errors
 /// `GROUP_ID_NOT_FOUND` if the settings or the group's assignor do not allow the upgrade.
 pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<Record>, Refusal> {
-    let cannot = |why: &str| {
-        let text = format!("Cannot upgrade classic group {group_id} to consumer group because {why}.");
+    let cannot = |reason: &str| {
+        let text = format!("Cannot upgrade classic group {group_id} to consumer group because {reason}.");
         Refusal::new(ErrorCode::GroupIdNotFound, text)
     };
     let settings = &cx.settings.consumer;
@@ -133,15 +133,15 @@ pub(super) fn downgrade(state: &State, cx: &Cx<'_>, id: &str, leaving: &BTreeSet
     {
         return None;
     }
-    let left: Vec<&Member> = state.members.values().filter(|member| !leaving.contains(&member.id)).collect();
+    let remaining: Vec<&Member> = state.members.values().filter(|member| !leaving.contains(&member.id)).collect();
     let settings = cx.settings;
     let may = settings.consumer.migration_policy.downgrades()
-        && !left.is_empty()
-        && left.len() <= usize::try_from(settings.max_size).unwrap_or(0);
-    if !may || left.iter().any(|member| member.classic.is_none()) {
+        && !remaining.is_empty()
+        && remaining.len() <= usize::try_from(settings.max_size).unwrap_or(0);
+    if !may || remaining.iter().any(|member| member.classic.is_none()) {
         return None;
     }
-    Some(classic_group(cx, id, state.epoch, &left))
+    Some(classic_group(cx, id, state.epoch, &remaining))
 }
 
 /// Builds a classic group from classic protocol members, each with the partitions it may hold. All must rejoin.
@@ -171,8 +171,8 @@ fn select_protocol(members: &[&Member]) -> String {
             add(&mut votes, name);
         }
     }
-    let most = votes.values().max().copied();
-    votes.into_iter().find(|(_, count)| Some(*count) == most).map(|(name, _)| name).unwrap_or_default()
+    let votes_max = votes.values().max().copied();
+    votes.into_iter().find(|(_, count)| Some(*count) == votes_max).map(|(name, _)| name).unwrap_or_default()
 }
 
 /// Serializes an assignment for SyncGroup in `version` of the consumer protocol. Deleted topics are omitted.

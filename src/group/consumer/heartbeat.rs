@@ -59,7 +59,7 @@ pub fn check_heartbeat(cx: &Cx<'_>, version: i16, group_id: &str, request: &Hear
     let epoch = request.member_epoch;
     // From version 1, the client generates its member id (KIP-1082).
     let needs_id = version >= 1 || epoch > JOIN_EPOCH || epoch == LEAVE_EPOCH;
-    let why = if needs_id && blank(&request.member_id) {
+    let reason = if needs_id && blank(&request.member_id) {
         "MemberId can't be empty."
     } else if blank(group_id) {
         "GroupId can't be empty."
@@ -80,8 +80,8 @@ pub fn check_heartbeat(cx: &Cx<'_>, version: i16, group_id: &str, request: &Hear
     } else {
         ""
     };
-    if !why.is_empty() {
-        return Err(Refusal::new(ErrorCode::InvalidRequest, why));
+    if !reason.is_empty() {
+        return Err(Refusal::new(ErrorCode::InvalidRequest, reason));
     }
     let supported = &cx.settings.consumer.assignors;
     match &request.assignor {
@@ -111,7 +111,7 @@ impl ConsumerGroup {
         let state = &self.state;
         check_size(state, cx, &request.member_id, request.instance_id.as_deref())?;
         let joins = request.member_epoch == JOIN_EPOCH;
-        let mut draft = MemberUpdate::new(state, cx, &self.seen, &request.member_id);
+        let mut update = MemberUpdate::new(state, cx, &self.seen, &request.member_id);
         match &request.instance_id {
             None if joins => {}
             None => check_epoch(find(state, &self.id, &request.member_id)?, request)?,
@@ -124,7 +124,7 @@ impl ConsumerGroup {
                     if old.classic.is_none() {
                         check_released(old, &request.member_id, instance_id)?;
                     }
-                    draft.replace(old);
+                    update.replace(old);
                 }
             },
             Some(instance_id) => {
@@ -133,10 +133,10 @@ impl ConsumerGroup {
                 check_epoch(member, request)?;
             }
         }
-        let member = &mut draft.member;
-        update(&mut member.instance_id, &request.instance_id);
-        update(&mut member.rack_id, &request.rack_id);
-        update(&mut member.assignor, &request.assignor);
+        let member = &mut update.member;
+        set_if_present(&mut member.instance_id, &request.instance_id);
+        set_if_present(&mut member.rack_id, &request.rack_id);
+        set_if_present(&mut member.assignor, &request.assignor);
         if request.rebalance_timeout_ms != -1 {
             member.rebalance_timeout_ms = request.rebalance_timeout_ms;
         }
@@ -149,22 +149,22 @@ impl ConsumerGroup {
         member.client_id.clone_from(&request.client_id);
         member.client_host.clone_from(&request.client_host);
         member.classic = None;
-        draft.run(request.owned.as_ref())?;
+        update.run(request.owned.as_ref())?;
 
         let is_full = request.rebalance_timeout_ms != -1
             && (request.topic_names.is_some() || request.topic_regex.is_some())
             && request.owned.is_some();
         let reply = HeartbeatReply {
-            member_id: draft.member.id.clone(),
-            member_epoch: draft.member.epoch,
+            member_id: update.member.id.clone(),
+            member_epoch: update.member.epoch,
             heartbeat_interval_ms: cx.settings.consumer.heartbeat_interval_ms,
-            assignment: (joins || is_full || draft.assignment_changed())
-                .then(|| without_epochs(&draft.member.assigned)),
+            assignment: (joins || is_full || update.assignment_changed())
+                .then(|| without_epochs(&update.member.assigned)),
         };
         let session = i64::from(cx.settings.consumer.session_timeout_ms);
-        draft.timers.push((reply.member_id.clone(), Timer::Session(session)));
-        let MemberUpdate { records, timers, now_seen, .. } = draft;
-        self.seen = now_seen;
+        update.timers.push((reply.member_id.clone(), Timer::Session(session)));
+        let MemberUpdate { records, timers, new_seen, .. } = update;
+        self.seen = new_seen;
         Ok(self.decided(cx, records, &timers, Answer::plain(reply)))
     }
 
@@ -186,13 +186,13 @@ impl ConsumerGroup {
         if request.member_epoch == STATIC_LEAVE_EPOCH {
             // The member keeps its assignment until it returns or its session expires. Partitions pending revocation
             // are released.
-            let away = Member {
+            let departed = Member {
                 epoch: STATIC_LEAVE_EPOCH,
                 revoking: Held::new(),
                 assigned: with_epoch(&without_epochs(&member.assigned), 0),
                 ..member.clone()
             };
-            let records = vec![Record::Current(away.id.clone(), Some(Current::from(&away)))];
+            let records = vec![Record::Current(departed.id.clone(), Some(Current::from(&departed)))];
             return Ok(self.decided(cx, records, &[], Answer::plain(reply)));
         }
         let ids = BTreeSet::from([member.id.clone()]);
@@ -200,7 +200,7 @@ impl ConsumerGroup {
     }
 }
 
-fn update(field: &mut Option<String>, requested: &Option<String>) {
+fn set_if_present(field: &mut Option<String>, requested: &Option<String>) {
     if requested.is_some() {
         field.clone_from(requested);
     }
@@ -209,18 +209,18 @@ fn update(field: &mut Option<String>, requested: &Option<String>) {
 /// A response may be lost, so the previous epoch is accepted if the member owns only partitions assigned to it.
 fn check_epoch(member: &Member, request: &Heartbeat) -> Result<(), Refusal> {
     let (received, known) = (request.member_epoch, member.epoch);
-    let owns_only_its_own = || {
-        let is_own = |owned: &Partitions| {
+    let owns_only_assigned = || {
+        let is_assigned = |owned: &Partitions| {
             owned.iter().all(|(topic, of)| {
                 // As in Kafka, listing an unassigned topic fails the check even with an empty partition set.
                 member.assigned.contains_key(topic) && of.iter().all(|p| holds(&member.assigned, *topic, *p))
             })
         };
-        request.owned.as_ref().is_some_and(is_own)
+        request.owned.as_ref().is_some_and(is_assigned)
     };
     let side = if received > known {
         "greater"
-    } else if received < known && !(received == member.previous_epoch && owns_only_its_own()) {
+    } else if received < known && !(received == member.previous_epoch && owns_only_assigned()) {
         "smaller"
     } else {
         return Ok(());

@@ -155,7 +155,7 @@ pub fn holds(held: &Held, topic: TopicId, partition: Partition) -> bool {
 }
 
 /// Iterates over the partitions of `held`.
-pub fn each_held(held: &Held) -> impl Iterator<Item = (TopicId, Partition)> {
+pub fn held_partitions(held: &Held) -> impl Iterator<Item = (TopicId, Partition)> {
     held.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
 }
 

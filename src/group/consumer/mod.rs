@@ -123,8 +123,8 @@ impl ConsumerGroup {
 
     /// Handles an alarm, fencing the member if its deadline has passed.
     pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) -> Decision<()> {
-        let nothing = |alarms| Decision { records: Vec::new(), alarms, reply: Answer::plain(()) };
-        let Alarm::Member(id) = alarm else { return nothing(Vec::new()) };
+        let no_records = |alarms| Decision { records: Vec::new(), alarms, reply: Answer::plain(()) };
+        let Alarm::Member(id) = alarm else { return no_records(Vec::new()) };
         let (overdue, next) = self.deadlines.check(cx.now, id);
         let is_out = match (overdue, self.state.members.get(&**id)) {
             (Overdue::No, _) | (_, None) => false,
@@ -138,7 +138,7 @@ impl ConsumerGroup {
             }
             return decision;
         }
-        nothing(next.into_iter().collect())
+        no_records(next.into_iter().collect())
     }
 
     /// The tombstones that delete the group, excluding its offsets.

@@ -30,14 +30,14 @@ impl CommitCheck<'_> {
     /// `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member. Either fails the whole commit.
     pub fn partition(&self, topic: &str, id: TopicId, partition: Partition) -> Result<(), Refusal> {
         let Some((member, epoch)) = self.0 else { return Ok(()) };
-        let (code, what) = match member.classic {
+        let (code, epoch_name) = match member.classic {
             Some(_) => (ErrorCode::IllegalGeneration, "generation id"),
             None => (ErrorCode::StaleMemberEpoch, "member epoch"),
         };
         let text = match member.assignment_epoch(id, partition) {
             None => format!("Partition {topic}-{partition} is not assigned or pending revocation for member."),
             Some(since) if epoch < since => format!(
-                "Received {what} {epoch} is older than assignment epoch {since} for partition {topic}-{partition}."
+                "Received {epoch_name} {epoch} is older than assignment epoch {since} for partition {topic}-{partition}."
             ),
             Some(_) => return Ok(()),
         };
@@ -51,9 +51,9 @@ impl ConsumerGroup {
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `STALE_MEMBER_EPOCH`, `ILLEGAL_GENERATION`, `UNSUPPORTED_VERSION`.
     pub fn check_commit(&self, commit: &Committer<'_>) -> Result<CommitCheck<'_>, Refusal> {
-        let is_nobody = commit.epoch == -1 && commit.member_id.is_empty() && commit.instance_id.is_none();
+        let is_anonymous = commit.epoch == -1 && commit.member_id.is_empty() && commit.instance_id.is_none();
         let is_simple = commit.epoch < 0 && self.state.members.is_empty();
-        if is_simple || (commit.version.is_none() && is_nobody) {
+        if is_simple || (commit.version.is_none() && is_anonymous) {
             return Ok(CommitCheck(None));
         }
         let member = find(&self.state, &self.id, commit.member_id)?;

@@ -28,11 +28,11 @@ impl Reconcile<'_> {
     /// Returns the member's next state, which is unchanged if it cannot advance yet.
     pub fn next(&self, member: &Member) -> Result<Member, Refusal> {
         Ok(match member.state {
-            MemberState::Stable if member.epoch != self.target_epoch => self.towards_target(member),
+            MemberState::Stable if member.epoch != self.target_epoch => self.reconcile_to_target(member),
             MemberState::Stable => self.within_epoch(member),
             MemberState::UnrevokedPartitions if self.still_owns(&member.revoking) => self.within_epoch(member),
-            MemberState::UnrevokedPartitions | MemberState::UnreleasedPartitions => self.towards_target(member),
-            MemberState::Unknown if self.owned.is_some_and(Partitions::is_empty) => self.towards_target(member),
+            MemberState::UnrevokedPartitions | MemberState::UnreleasedPartitions => self.reconcile_to_target(member),
+            MemberState::Unknown if self.owned.is_some_and(Partitions::is_empty) => self.reconcile_to_target(member),
             MemberState::Unknown => {
                 let text = "The consumer group member is in a unknown state. The member must abandon all its \
                             partitions and rejoin.";
@@ -67,7 +67,7 @@ impl Reconcile<'_> {
         next
     }
 
-    fn towards_target(&self, member: &Member) -> Member {
+    fn reconcile_to_target(&self, member: &Member) -> Member {
         let is_target = |topic: TopicId, partition: Partition| {
             self.topics.contains(&topic) && self.target.get(&topic).is_some_and(|of| of.contains(&partition))
         };
@@ -166,7 +166,7 @@ mod tests {
     use MemberState::*;
 
     #[test]
-    fn stable_takes_what_is_free_and_keeps_the_epoch_of_what_it_had() {
+    fn a_stable_member_gains_free_partitions_and_keeps_assignment_epochs() {
         let mut case = Case::new(Stable, held(&[(T, 0, 3)]), Held::new());
         case.target = parts(&[(T, 0), (T, 1)]);
         case.check(Stable, 11, held(&[(T, 0, 3), (T, 1, 11)]), Held::new());
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_hold_is_waited_for() {
+    fn a_member_waits_for_unreleased_partitions() {
         let mut case = Case::new(Stable, Held::new(), Held::new());
         (case.target, case.taken) = (parts(&[(T, 0), (T, 1)]), vec![(T, 1)]);
         case.check(UnreleasedPartitions, 11, held(&[(T, 0, 11)]), Held::new());
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn giving_back_comes_before_taking() {
+    fn revocation_precedes_assignment() {
         let mut case = Case::new(Stable, held(&[(T, 0, 3), (T, 1, 3)]), Held::new());
         case.target = parts(&[(T, 1), (T, 2)]);
         case.check(UnrevokedPartitions, 10, held(&[(T, 1, 3)]), held(&[(T, 0, 3)]));
@@ -204,14 +204,14 @@ mod tests {
     }
 
     #[test]
-    fn a_waiting_member_gives_back_when_the_target_says_so() {
+    fn a_waiting_member_revokes_partitions_outside_its_target() {
         let mut case = Case::new(UnreleasedPartitions, held(&[(T, 0, 3)]), Held::new());
         (case.target, case.owned) = (parts(&[(U, 0)]), Some(parts(&[(T, 0)])));
         case.check(UnrevokedPartitions, 10, Held::new(), held(&[(T, 0, 3)]));
     }
 
     #[test]
-    fn a_topic_it_no_longer_wants_is_given_back_at_once() {
+    fn an_unsubscribed_topic_is_revoked_immediately() {
         let mut case = Case::new(Stable, held(&[(T, 0, 3), (U, 0, 3)]), Held::new());
         (case.epoch, case.topics, case.changed) = (10, [U].into(), true);
         case.check(UnrevokedPartitions, 10, held(&[(U, 0, 3)]), held(&[(T, 0, 3)]));
@@ -228,10 +228,10 @@ mod tests {
         let mut case = Case::new(Unknown, held(&[(T, 0, 3)]), Held::new());
         (case.target, case.owned) = (parts(&[(T, 0)]), Some(Partitions::new()));
         case.check(Stable, 11, held(&[(T, 0, 3)]), Held::new());
-        let nothing = Partitions::new();
+        let empty = Partitions::new();
         let reconcile = Reconcile {
             target_epoch: 11,
-            target: &nothing,
+            target: &empty,
             topics: &case.topics,
             subscription_changed: false,
             owned: None,

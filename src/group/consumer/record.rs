@@ -218,7 +218,7 @@ impl Record {
     pub fn makes_group(&self) -> bool {
         match self {
             Record::Epoch(value) => value.is_some(),
-            Record::PartitionMetadata(there) => *there,
+            Record::PartitionMetadata(exists) => *exists,
             Record::Member(_, value) => value.is_some(),
             Record::TargetEpoch(value) => value.is_some(),
             Record::Target(_, value) => value.is_some(),

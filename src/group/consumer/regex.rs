@@ -23,18 +23,19 @@ const UNICODE: &str = r"[\x00-\x{10ffff}]";
 /// # Errors
 /// `INVALID_REGULAR_EXPRESSION` if the pattern is malformed or too large.
 pub fn compile(pattern: &str) -> Result<Regex, Refusal> {
-    compile_over(pattern, ASCII)
+    compile_with_alphabet(pattern, ASCII)
 }
 
 /// Like [`compile`], for names that may have any character, such as transactional ids.
 pub(crate) fn compile_unicode(pattern: &str) -> Result<Regex, Refusal> {
-    compile_over(pattern, UNICODE)
+    compile_with_alphabet(pattern, UNICODE)
 }
 
 /// `alphabet` is the class of all characters that a name can have.
-fn compile_over(pattern: &str, alphabet: &str) -> Result<Regex, Refusal> {
-    let refuse = |why: &str| {
-        let text = format!("SubscribedTopicRegex `{}` is not a valid regular expression: {why}.", shortened(pattern));
+fn compile_with_alphabet(pattern: &str, alphabet: &str) -> Result<Regex, Refusal> {
+    let refuse = |reason: &str| {
+        let text =
+            format!("SubscribedTopicRegex `{}` is not a valid regular expression: {reason}.", shortened(pattern));
         Refusal::new(ErrorCode::InvalidRegularExpression, text)
     };
     let build = |text: &str| {
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_names_match() {
+    fn a_pattern_must_match_the_entire_name() {
         assert_eq!(matches("orders"), "orders");
         assert_eq!(matches("orders.*"), "orders orders.eu orders_us");
         assert_eq!(matches("ord|pay"), "pay");
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_refused() {
+    fn invalid_patterns_are_rejected() {
         let start = "INVALID_REGULAR_EXPRESSION: SubscribedTopicRegex `";
         for pattern in ["(", ")|(", "[a", "a**b(", "*", r"\C", "(?<=a)b", r"(a)\1", "\\"] {
             let error = matches(pattern);
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn re2_patterns_that_users_write() {
+    fn common_re2_patterns_are_supported() {
         assert!(compile(r"^t\.\w+\.\w+\.\w+").unwrap().is_match("t.a.b_1.c"));
         assert_eq!(matches(r"[\w-.]{7,249}"), "orders.eu orders_us");
         assert_eq!(matches(r"\pL{1,249}"), "orders pay");
@@ -224,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_is_refused() {
+    fn oversized_patterns_are_rejected() {
         let deep = "(".repeat(500) + &")".repeat(500);
         for pattern in ["(a{1000}){1000}", deep.as_str()] {
             let error = matches(pattern);

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_earliest_counts_and_a_join_is_not_put_off() {
+    fn the_earliest_deadline_fires_and_a_join_deadline_is_not_extended() {
         let mut deadlines = Deadlines::default();
         let alarm = |at| (at, Alarm::Member(Arc::from("m")));
         let mut apply = |now, timer| deadlines.apply(now, &[("m".to_owned(), timer)]);

@@ -1,6 +1,6 @@
 //! The durable state of a consumer group and the indexes derived from it. Only [`State::replay`] changes it.
 
-use super::member::{Member, Partitions, each_held};
+use super::member::{Member, Partitions, held_partitions};
 use super::record::{Record, Resolved};
 use super::topics::metadata_hash;
 use crate::group::Topics;
@@ -83,7 +83,7 @@ impl State {
         match record {
             Record::Epoch(Some((epoch, hash))) => (self.epoch, self.metadata_hash) = (*epoch, *hash),
             Record::Epoch(None) => *self = State::default(),
-            Record::PartitionMetadata(there) => self.has_partition_metadata = *there,
+            Record::PartitionMetadata(exists) => self.has_partition_metadata = *exists,
             Record::Member(id, Some(recorded)) => self.change(id, |member| {
                 *member = Member {
                     epoch: member.epoch,
@@ -136,7 +136,7 @@ impl State {
         member.assignor.iter().for_each(|name| add(&mut self.assignors, name));
         member.protocols().for_each(|name| add(&mut self.protocols, name));
         self.classic_members += usize::from(member.classic.is_some());
-        for partition in each_held(&member.assigned).chain(each_held(&member.revoking)) {
+        for partition in held_partitions(&member.assigned).chain(held_partitions(&member.revoking)) {
             self.owners.insert(partition, member.id.clone());
         }
         self.members.insert(member.id.clone(), member);
@@ -154,7 +154,7 @@ impl State {
         member.assignor.iter().for_each(|name| sub(&mut self.assignors, name));
         member.protocols().for_each(|name| sub(&mut self.protocols, name));
         self.classic_members -= usize::from(member.classic.is_some());
-        for partition in each_held(&member.assigned).chain(each_held(&member.revoking)) {
+        for partition in held_partitions(&member.assigned).chain(held_partitions(&member.revoking)) {
             if self.owners.get(&partition) == Some(&member.id) {
                 self.owners.remove(&partition);
             }
@@ -169,8 +169,8 @@ impl State {
 
     /// A member's target assignment, or an empty one if none was computed.
     pub fn target(&self, id: &str) -> &Partitions {
-        const NOTHING: &Partitions = &Partitions::new();
-        self.targets.get(id).unwrap_or(NOTHING)
+        const EMPTY: &Partitions = &Partitions::new();
+        self.targets.get(id).unwrap_or(EMPTY)
     }
 
     /// The tombstones that delete the group.

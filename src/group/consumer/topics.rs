@@ -28,7 +28,7 @@ mod tests {
     use crate::types::Uuid;
 
     #[test]
-    fn the_hash_sees_what_matters() {
+    fn the_hash_covers_topic_ids_and_partition_counts() {
         let mut topics = TopicTable::default();
         topics.put("a", Uuid([1; 16]), 3);
         topics.put("b", Uuid([2; 16]), 3);

@@ -31,7 +31,7 @@ pub(super) struct MemberUpdate<'a> {
     /// Changes to member deadlines.
     pub timers: Vec<(String, Timer)>,
     /// The topic metadata versions seen after this request.
-    pub now_seen: SeenVersions,
+    pub new_seen: SeenVersions,
     /// The entry being replaced: the member itself or the previous static member. `None` for a new member.
     pub old: Option<&'a Member>,
     /// The member before this request, under its current id.
@@ -56,7 +56,7 @@ impl<'a> MemberUpdate<'a> {
             seen,
             records: Vec::new(),
             timers: Vec::new(),
-            now_seen: seen.clone(),
+            new_seen: seen.clone(),
             old,
             member: base.clone(),
             base,
@@ -134,26 +134,26 @@ impl<'a> MemberUpdate<'a> {
             return Ok(());
         }
         let (version, now) = (self.cx.topics.version(), self.cx.now);
-        let is_same_picture = self.seen.patterns.is_some_and(|(seen, _)| seen == version);
+        let is_same_metadata = self.seen.patterns.is_some_and(|(seen, _)| seen == version);
         let refresh = i64::from(self.cx.settings.consumer.regex_refresh_interval_ms);
         let is_old = self.seen.patterns.is_none_or(|(_, at)| now >= at + refresh);
         for regex in regexes.keys() {
             let known = self.resolved.get(regex);
-            if known.is_some() && is_same_picture && !is_old {
+            if known.is_some() && is_same_metadata && !is_old {
                 continue;
             }
             // A stored expression that does not compile (another broker's syntax) matches nothing.
             let topics = regex::compile(regex).map(|regex| regex::resolve(&regex, self.cx.topics)).unwrap_or_default();
-            let is_news = known.is_none_or(|known| known.topics != topics);
-            if is_news || is_old {
-                self.bump_epoch |= is_news && !(known.is_none() && topics.is_empty());
-                self.subscription_changed |= is_news && self.member.regex() == Some(regex);
+            let has_changed = known.is_none_or(|known| known.topics != topics);
+            if has_changed || is_old {
+                self.bump_epoch |= has_changed && !(known.is_none() && topics.is_empty());
+                self.subscription_changed |= has_changed && self.member.regex() == Some(regex);
                 let resolved = Resolved { topics, version: version as i64, timestamp: now };
                 self.records.push(Record::Regex(regex.clone(), Some(resolved.clone())));
                 self.resolved.to_mut().insert(regex.clone(), resolved);
             }
         }
-        self.now_seen.patterns = Some((version, now));
+        self.new_seen.patterns = Some((version, now));
         Ok(())
     }
 
@@ -172,7 +172,7 @@ impl<'a> MemberUpdate<'a> {
         if !self.bump_epoch && self.seen.metadata == Some(version) {
             return;
         }
-        self.now_seen.metadata = Some(version);
+        self.new_seen.metadata = Some(version);
         let (mut names, mut regexes) = (self.state.names.clone(), self.state.regexes.clone());
         self.base.topic_names.iter().for_each(|name| sub(&mut names, name));
         self.member.topic_names.iter().for_each(|name| add(&mut names, name));
@@ -302,7 +302,7 @@ pub(super) fn preferred(votes: &BTreeMap<String, usize>, settings: &[String]) ->
     let mut best: Option<(usize, Assignor)> = None;
     for (name, assignor) in settings.iter().filter_map(|name| Some((name, Assignor::from_name(name)?))) {
         let count = votes.get(name).copied().unwrap_or(0);
-        if best.is_none_or(|(most, _)| count > most) {
+        if best.is_none_or(|(votes_max, _)| count > votes_max) {
             best = Some((count, assignor));
         }
     }
@@ -345,12 +345,12 @@ impl<'a> Subscriptions<'a> {
 /// # Errors
 /// `GROUP_MAX_SIZE_REACHED` if a new member would exceed the maximum group size.
 pub(super) fn check_size(state: &State, cx: &Cx<'_>, id: &str, instance_id: Option<&str>) -> Result<(), Refusal> {
-    let most = cx.settings.consumer.max_size;
+    let max_size = cx.settings.consumer.max_size;
     // A returning static member does not count as an additional member.
     let is_known =
         state.members.contains_key(id) || instance_id.is_some_and(|name| state.static_member(name).is_some());
-    if state.members.len() >= usize::try_from(most).unwrap_or(0) && !is_known {
-        let text = format!("The consumer group has reached its maximum capacity of {most} members.");
+    if state.members.len() >= usize::try_from(max_size).unwrap_or(0) && !is_known {
+        let text = format!("The consumer group has reached its maximum capacity of {max_size} members.");
         return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, text));
     }
     Ok(())

@@ -55,8 +55,8 @@ impl Shard {
         let mut out = Outcome::default();
         if let Some(old) = waiting.pop() {
             out.records.push(classic_group_tombstone(id));
-            let again = ErrorCode::RebalanceInProgress;
-            let refuse = |token| (token, Reply::Refused(again.into()));
+            let rebalance_in_progress = ErrorCode::RebalanceInProgress;
+            let refuse = |token| (token, Reply::Refused(rebalance_in_progress.into()));
             out.replies.extend(old.abandon().into_iter().map(refuse));
         }
         let records = records.into_iter().chain(decision.records);
@@ -112,11 +112,17 @@ impl Shard {
     }
 
     /// Classic protocol Heartbeat to a consumer group.
-    pub(super) fn heartbeat_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, who: Identity, all: &mut AnyOutcome) -> Reply {
+    pub(super) fn heartbeat_mixed(
+        &mut self,
+        cx: &Cx<'_>,
+        id: &GroupId,
+        identity: Identity,
+        all: &mut AnyOutcome,
+    ) -> Reply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
-        match group.classic_heartbeat(cx, &who) {
+        match group.classic_heartbeat(cx, &identity) {
             Err(refusal) => Reply::Refused(refusal),
             Ok(decision) => self.apply_decision(cx, id, decision, all).into(),
         }

@@ -78,7 +78,7 @@ fn last_assignment_is_described_until_a_rebalance_is_interrupted() {
 }
 
 #[test]
-fn a_group_waits_for_more_members_while_they_come() {
+fn new_members_extend_the_initial_rebalance_delay() {
     check_with(
         "group.initial.rebalance.delay.ms=3000\n",
         "join a v=3; time 2000; join b v=3; time 3000; join c v=3; time 6000; time 9000",
@@ -138,7 +138,7 @@ fn rule_33_a_member_gets_its_id_first() {
 }
 
 #[test]
-fn a_late_pending_member_holds_the_group_up_for_its_session() {
+fn a_pending_member_delays_the_rebalance_until_its_session_expires() {
     after_two(
         "join c session=6000; leave b; beat a gen=1; join a; time 6000",
         expect![[r#"
@@ -156,7 +156,7 @@ fn a_late_pending_member_holds_the_group_up_for_its_session() {
 }
 
 #[test]
-fn a_member_that_is_silent_is_out() {
+fn session_timeout_removes_a_member() {
     after_two(
         "time 9000; beat a gen=1; time 10000; beat a gen=1; beat b gen=1; join a; \
          sync a gen=2 gives=a:all",
@@ -179,7 +179,7 @@ fn a_member_that_is_silent_is_out() {
 }
 
 #[test]
-fn a_member_that_leaves_is_out_at_once() {
+fn a_leaving_member_is_removed_immediately() {
     after_two(
         "leave b; beat a gen=1; join a; sync a gen=2 gives=a:all; leave a; leave a; describe",
         expect![[r#"
@@ -204,7 +204,7 @@ fn a_member_that_leaves_is_out_at_once() {
 }
 
 #[test]
-fn members_of_an_old_generation_are_told() {
+fn requests_with_a_wrong_generation_member_or_protocol_are_rejected() {
     after_two(
         "beat a gen=0; sync a gen=0; commit a gen=0 t-0=1; beat stranger gen=1 id=stranger; \
          sync a gen=1 protocol=roundrobin; sync a gen=1 type=connect; \
@@ -229,7 +229,7 @@ fn members_of_an_old_generation_are_told() {
 }
 
 #[test]
-fn a_new_member_makes_everybody_join_again() {
+fn a_new_member_triggers_a_rebalance() {
     after_two(
         "join c; join c; beat a gen=1; sync a gen=1; commit a gen=1 t-0=1; join a; join b; \
          commit a gen=2 t-0=1; sync b gen=2; sync c gen=2; sync a gen=2 gives=a:0,b:1,c:2",
@@ -296,7 +296,7 @@ fn member_that_misses_the_join_deadline_is_removed() {
 }
 
 #[test]
-fn the_leader_that_is_late_hands_over() {
+fn a_leader_that_misses_the_join_deadline_is_replaced() {
     after_two(
         "join c; join c; join b; time 9000; beat a gen=1; time 18000; beat a gen=1; time 27000; \
          beat a gen=1; time 36000; beat a gen=1; time 45000; beat a gen=1; time 54000; beat a gen=1; \
@@ -361,7 +361,7 @@ fn member_that_misses_the_sync_deadline_is_removed() {
 }
 
 #[test]
-fn a_sync_that_waits_is_ended_by_a_new_rebalance() {
+fn a_new_rebalance_fails_a_pending_sync() {
     after_two(
         "join a; join b; sync b gen=2; join c v=3; join a; join b",
         expect![[r#"
@@ -382,7 +382,7 @@ fn a_sync_that_waits_is_ended_by_a_new_rebalance() {
 }
 
 #[test]
-fn a_follower_that_joins_again_as_it_was_changes_nothing() {
+fn a_follower_that_rejoins_unchanged_triggers_no_rebalance() {
     after_two(
         "join b; beat a gen=1",
         expect![[r#"
@@ -395,7 +395,7 @@ fn a_follower_that_joins_again_as_it_was_changes_nothing() {
 }
 
 #[test]
-fn a_leader_that_joins_again_wants_a_rebalance() {
+fn a_leader_that_rejoins_triggers_a_rebalance() {
     after_two(
         "join a; beat b gen=1",
         expect![[r#"
@@ -407,7 +407,7 @@ fn a_leader_that_joins_again_wants_a_rebalance() {
 }
 
 #[test]
-fn changed_metadata_is_a_rebalance() {
+fn changed_metadata_triggers_a_rebalance() {
     after_two(
         "join b reads=t,u; beat a gen=1",
         expect![[r#"
@@ -419,7 +419,7 @@ fn changed_metadata_is_a_rebalance() {
 }
 
 #[test]
-fn a_join_lost_on_its_way_back_is_answered_again() {
+fn a_lost_join_response_is_sent_again() {
     check(
         "join a v=3; time 0; join a v=3; sync a gen=1 gives=a:x",
         expect![[r#"
@@ -437,7 +437,7 @@ fn a_join_lost_on_its_way_back_is_answered_again() {
 }
 
 #[test]
-fn the_protocol_is_what_most_prefer_of_what_all_know() {
+fn the_common_protocol_with_the_most_votes_is_selected() {
     check_with(
         "",
         "join a v=3 knows=x:1,y:1,z:1; join b v=3 knows=y:1,z:1; join c v=3 knows=z:1,y:1; \
@@ -462,7 +462,7 @@ fn the_protocol_is_what_most_prefer_of_what_all_know() {
 }
 
 #[test]
-fn an_unknown_member_is_told() {
+fn an_unknown_member_is_rejected() {
     check(
         "join a id=stranger; beat a gen=1 id=stranger; sync a gen=1 id=stranger; leave a id=stranger; \
          join a static=one id=stranger; describe",
@@ -484,7 +484,7 @@ fn an_unknown_member_is_told() {
 }
 
 #[test]
-fn a_member_of_an_empty_group_begins_anew() {
+fn an_empty_group_rejects_unknown_member_ids() {
     check(
         "join a v=3; time 0; leave a; join a id=stranger; beat a gen=2 id=stranger",
         expect![[r#"
@@ -504,7 +504,7 @@ fn a_member_of_an_empty_group_begins_anew() {
 }
 
 #[test]
-fn a_request_that_is_sent_again_takes_the_place_of_the_first() {
+fn a_retried_request_replaces_the_pending_one() {
     after_two(
         "join c v=3; join a; join a; join b; sync b gen=2; sync b gen=2",
         expect![[r#"

@@ -4,7 +4,7 @@ use super::{after_two, check_with};
 use expect_test::expect;
 
 #[test]
-fn a_full_group_takes_nobody() {
+fn a_full_group_rejects_new_members() {
     check_with(
         "group.max.size=2\n",
         "join a v=3; join b v=3; join c v=3; time 0; join c v=3; sync a gen=1 gives=a:0,b:1; join c v=3",
@@ -57,7 +57,7 @@ fn rejected_member_does_not_block_the_rebalance() {
 }
 
 #[test]
-fn an_assignment_too_large_to_be_written() {
+fn an_oversized_group_record_fails_the_request() {
     after_two(
         "join a; join b; sync b gen=2; sync a gen=2 gives=a:BIG; join a knows=range:BIG",
         expect![[r#"

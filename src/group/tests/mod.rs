@@ -24,8 +24,8 @@ fn check(script: &str, expected: Expect) {
 
 /// Runs a script after [`TWO`] and checks only that script's output.
 fn after_two(script: &str, expected: Expect) {
-    let whole = ScriptRunner::new(AT_ONCE).run(&format!("{TWO}; time 0; {script}"));
-    let after_setup = whole.split_once("> time 0\n").and_then(|(_, rest)| rest.split_once("> time 0\n"));
+    let transcript = ScriptRunner::new(AT_ONCE).run(&format!("{TWO}; time 0; {script}"));
+    let after_setup = transcript.split_once("> time 0\n").and_then(|(_, rest)| rest.split_once("> time 0\n"));
     expected.assert_eq(after_setup.map_or("", |(_, rest)| rest));
 }
 
@@ -34,7 +34,7 @@ fn check_with(properties: &str, script: &str, expected: Expect) {
 }
 
 #[test]
-fn a_group_has_the_partition_that_kafka_gives_it() {
+fn groups_map_to_the_same_partitions_as_in_kafka() {
     // String.hashCode: "test" is 3556498, "payment-processors" is -885514168, "polygenelubricants" is i32::MIN.
     assert_eq!(super::partition_of("test", 50), 48);
     assert_eq!(super::partition_of("payment-processors", 50), 18);

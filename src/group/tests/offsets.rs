@@ -39,7 +39,7 @@ fn a_consumer_without_a_group_keeps_its_offsets() {
 }
 
 #[test]
-fn who_is_no_member_may_not_commit_while_there_are_members() {
+fn a_non_member_cannot_commit_to_a_group_with_members() {
     after_two(
         "commit admin t-0=1; commit stranger id=stranger gen=1 t-0=1; commit a gen=1 t-0=1; \
          commit b gen=1 t-1=2; fetch; delete; forget-offset t; forget-offset u",
@@ -83,7 +83,7 @@ fn commits_keep_the_session_alive() {
 }
 
 #[test]
-fn a_commit_during_a_rebalance() {
+fn commits_are_accepted_while_preparing_but_not_while_completing_a_rebalance() {
     after_two(
         "join a; commit b gen=1 t-0=1; join b; commit b gen=2 t-0=1; describe",
         expect![[r#"
@@ -158,7 +158,7 @@ fn rule_32_an_empty_group_keeps_its_offsets_for_the_retention() {
 }
 
 #[test]
-fn an_active_group_keeps_what_it_reads() {
+fn an_active_group_keeps_the_offsets_of_subscribed_topics() {
     check_with(
         "offsets.retention.minutes=1\n",
         "join a v=3 session=300000; time 0; sync a gen=1 gives=a:0; commit a gen=1 t-0=5 u-0=6; \
@@ -185,7 +185,7 @@ fn an_active_group_keeps_what_it_reads() {
 }
 
 #[test]
-fn an_active_group_of_another_kind_keeps_all() {
+fn an_active_group_of_another_protocol_type_keeps_all_offsets() {
     check_with(
         "offsets.retention.minutes=1\n",
         "join a v=3 session=300000 type=connect knows=x:y; time 0; sync a gen=1 gives=a:0; \
@@ -288,7 +288,7 @@ fn offsets_survive_a_restart() {
 }
 
 #[test]
-fn a_deleted_topic_takes_its_offsets_along() {
+fn deleting_a_topic_deletes_its_offsets() {
     check(
         "commit admin t-0=5 t-1=6 u-0=7; forget t; fetch",
         expect![[r#"
@@ -307,7 +307,7 @@ fn a_deleted_topic_takes_its_offsets_along() {
 }
 
 #[test]
-fn a_group_that_is_not_there() {
+fn an_unknown_group_has_no_offsets_and_is_not_found() {
     check(
         "fetch; describe; delete; forget-offset t; restart; list",
         expect![[r#"
@@ -327,7 +327,7 @@ fn a_group_that_is_not_there() {
 
 /// Retention counts from when the last member left, even if the coordinator has restarted since.
 #[test]
-fn a_quiet_partition_keeps_its_offset_over_a_restart() {
+fn offset_retention_counts_from_the_last_leave_across_a_restart() {
     check_with(
         "offsets.retention.minutes=1\n",
         "consume a; commit a gen=2 t-0=5; time 40000; consume a epoch=-1; restart; time 99999; expire; fetch; time 100000; \

@@ -9,16 +9,16 @@ use crate::types::{Epoch, Millis, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A shard of KIP-848 groups with one member each.
-struct World {
+struct Fixture {
     shard: Shard,
     broker: BrokerSettings,
     overrides: GroupOverrides,
     epochs: BTreeMap<String, Epoch>,
 }
 
-impl World {
-    fn new() -> World {
-        World {
+impl Fixture {
+    fn new() -> Fixture {
+        Fixture {
             shard: Shard::default(),
             broker: BrokerSettings::default(),
             overrides: NO_OVERRIDES.clone(),
@@ -31,7 +31,7 @@ impl World {
         self.overrides.insert(group.to_owned(), group_config::effective(&self.broker.groups, &own));
     }
 
-    fn at<T>(&mut self, now: Millis, what: impl FnOnce(&mut Shard, &Cx<'_>) -> T) -> T {
+    fn at<T>(&mut self, now: Millis, action: impl FnOnce(&mut Shard, &Cx<'_>) -> T) -> T {
         let (settings, own) = (&self.broker.groups, &self.overrides);
         let cx = Cx {
             now,
@@ -42,12 +42,12 @@ impl World {
             fresh: Uuid([7; 16]),
             record_bytes_max: 10_000,
         };
-        what(&mut self.shard, &cx)
+        action(&mut self.shard, &cx)
     }
 
     /// Sends a heartbeat for the group's only member, joining if needed. Returns the heartbeat interval in the
     /// response.
-    fn beat(&mut self, now: Millis, group: &str) -> Result<i32, ErrorCode> {
+    fn heartbeat(&mut self, now: Millis, group: &str) -> Result<i32, ErrorCode> {
         let member_epoch = self.epochs.get(group).copied().unwrap_or(JOIN_EPOCH);
         let joins = member_epoch == JOIN_EPOCH;
         let heartbeat = Heartbeat {
@@ -77,28 +77,32 @@ impl World {
 
 #[test]
 fn overrides_apply_at_the_next_heartbeat() {
-    let mut world = World::new();
-    assert_eq!((world.beat(0, "tuned"), world.beat(0, "plain")), (Ok(5_000), Ok(5_000)));
-    world.tune("tuned", &[("consumer.session.timeout.ms", "50000"), ("consumer.heartbeat.interval.ms", "6000")]);
-    assert_eq!((world.beat(1_000, "tuned"), world.beat(1_000, "plain")), (Ok(6_000), Ok(5_000)));
-    world.wake(46_000);
-    assert_eq!(world.beat(46_000, "plain"), Err(ErrorCode::UnknownMemberId), "45 s without a heartbeat");
-    world.wake(50_999);
-    assert_eq!(world.beat(50_999, "tuned"), Ok(6_000));
-    world.overrides.clear();
-    assert_eq!(world.beat(51_000, "tuned"), Ok(5_000), "the broker's interval applies again");
-    world.wake(96_000);
-    assert_eq!(world.beat(96_000, "tuned"), Err(ErrorCode::UnknownMemberId), "the broker's 45 s timeout applies again");
+    let mut fixture = Fixture::new();
+    assert_eq!((fixture.heartbeat(0, "tuned"), fixture.heartbeat(0, "plain")), (Ok(5_000), Ok(5_000)));
+    fixture.tune("tuned", &[("consumer.session.timeout.ms", "50000"), ("consumer.heartbeat.interval.ms", "6000")]);
+    assert_eq!((fixture.heartbeat(1_000, "tuned"), fixture.heartbeat(1_000, "plain")), (Ok(6_000), Ok(5_000)));
+    fixture.wake(46_000);
+    assert_eq!(fixture.heartbeat(46_000, "plain"), Err(ErrorCode::UnknownMemberId), "45 s without a heartbeat");
+    fixture.wake(50_999);
+    assert_eq!(fixture.heartbeat(50_999, "tuned"), Ok(6_000));
+    fixture.overrides.clear();
+    assert_eq!(fixture.heartbeat(51_000, "tuned"), Ok(5_000), "the broker's interval applies again");
+    fixture.wake(96_000);
+    assert_eq!(
+        fixture.heartbeat(96_000, "tuned"),
+        Err(ErrorCode::UnknownMemberId),
+        "the broker's 45 s timeout applies again"
+    );
 }
 
 #[test]
 fn session_timeout_override_applies_after_a_load() {
-    let mut world = World::new();
-    world.tune("tuned", &[("consumer.session.timeout.ms", "50000")]);
-    assert_eq!(world.beat(0, "tuned"), Ok(5_000));
-    world.at(10_000, |shard, cx| shard.loaded(cx));
-    world.wake(59_999);
-    assert_eq!(world.beat(59_999, "tuned"), Ok(5_000));
-    world.wake(109_999);
-    assert_eq!(world.beat(109_999, "tuned"), Err(ErrorCode::UnknownMemberId));
+    let mut fixture = Fixture::new();
+    fixture.tune("tuned", &[("consumer.session.timeout.ms", "50000")]);
+    assert_eq!(fixture.heartbeat(0, "tuned"), Ok(5_000));
+    fixture.at(10_000, |shard, cx| shard.loaded(cx));
+    fixture.wake(59_999);
+    assert_eq!(fixture.heartbeat(59_999, "tuned"), Ok(5_000));
+    fixture.wake(109_999);
+    assert_eq!(fixture.heartbeat(109_999, "tuned"), Err(ErrorCode::UnknownMemberId));
 }

@@ -4,7 +4,7 @@ use super::{after_two, check};
 use expect_test::expect;
 
 #[test]
-fn members_live_on_after_a_restart() {
+fn members_survive_a_restart() {
     after_two(
         "restart; describe; beat a gen=1; time 9999; beat b gen=1; time 10000; beat b gen=1; join b; \
          sync b gen=2 gives=b:all",
@@ -30,7 +30,7 @@ fn members_live_on_after_a_restart() {
 }
 
 #[test]
-fn a_rebalance_is_forgotten_by_a_restart() {
+fn a_rebalance_in_progress_does_not_survive_a_restart() {
     after_two(
         "join c v=3; restart; describe; beat a gen=1; beat b gen=1",
         expect![[r#"
@@ -47,7 +47,7 @@ fn a_rebalance_is_forgotten_by_a_restart() {
 }
 
 #[test]
-fn an_id_that_was_given_out_is_forgotten_by_a_restart() {
+fn a_pending_member_id_does_not_survive_a_restart() {
     check(
         "join a; restart; describe",
         expect![[r#"

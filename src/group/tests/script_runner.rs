@@ -139,9 +139,9 @@ impl ScriptRunner {
             self.log.push(batch(self.now, producer, &outcome.records));
         }
         for (token, reply) in outcome.replies {
-            let who = self.pending.remove(&token).expect("each request gets exactly one reply");
-            let line = self.reply(&who, reply);
-            writeln!(self.out, "{who}: {line}").unwrap();
+            let client = self.pending.remove(&token).expect("each request gets exactly one reply");
+            let line = self.reply(&client, reply);
+            writeln!(self.out, "{client}: {line}").unwrap();
         }
     }
 
@@ -188,7 +188,10 @@ impl ScriptRunner {
                 who,
                 protocol_type: words.of("type").map(str::to_owned),
                 protocol: words.of("protocol").map(str::to_owned),
-                assignments: list(words.of("gives")).into_iter().map(|(to, what)| (self.id_of(&to), what)).collect(),
+                assignments: list(words.of("gives"))
+                    .into_iter()
+                    .map(|(to, assignment)| (self.id_of(&to), assignment))
+                    .collect(),
             }),
             "beat" => Command::Heartbeat(who),
             "leave" => Command::Leave(vec![Leaver { member_id: who.member_id, instance_id: who.instance_id }]),
@@ -255,11 +258,11 @@ impl ScriptRunner {
         known.map_or_else(|| if id.is_empty() { "-".to_owned() } else { "?".to_owned() }, |(name, _)| name.clone())
     }
 
-    fn reply(&mut self, who: &str, reply: Reply) -> String {
+    fn reply(&mut self, client: &str, reply: Reply) -> String {
         match reply {
             Reply::Join(joined) => {
                 if !joined.member_id.is_empty() {
-                    self.ids.insert(who.to_owned(), joined.member_id.clone());
+                    self.ids.insert(client.to_owned(), joined.member_id.clone());
                 }
                 if !joined.code.is_none() {
                     return joined.code.name().to_owned();

@@ -4,7 +4,7 @@ use super::check;
 use expect_test::expect;
 
 #[test]
-fn a_static_member_that_starts_again_takes_its_place() {
+fn a_restarted_static_member_replaces_its_old_member_id() {
     check(
         "join a static=one; join b static=two; time 0; sync b gen=1 static=two; \
          sync a gen=1 static=one gives=a:0,b:1; join b2 id=nobody static=two; beat b gen=1 static=two; \
@@ -47,7 +47,7 @@ fn a_static_member_that_starts_again_takes_its_place() {
 }
 
 #[test]
-fn a_static_leader_that_starts_again_need_not_assign() {
+fn a_restarted_static_leader_skips_assignment() {
     check(
         "join a static=one; time 0; sync a gen=1 static=one gives=a:0; join a id=nobody static=one; \
          sync a gen=1 static=one",
@@ -69,7 +69,7 @@ fn a_static_leader_that_starts_again_need_not_assign() {
 }
 
 #[test]
-fn an_old_static_leader_is_not_told_to_lead() {
+fn a_restarted_static_leader_with_an_old_join_version_rejoins_as_a_follower() {
     check(
         "join a static=one v=5; time 0; sync a gen=1 static=one gives=a:0; \
          join b id=nobody static=one v=5",
@@ -89,7 +89,7 @@ fn an_old_static_leader_is_not_told_to_lead() {
 }
 
 #[test]
-fn a_static_member_that_comes_back_while_the_leader_assigns() {
+fn a_static_member_that_rejoins_during_sync_triggers_a_rebalance() {
     check(
         "join a static=one; join b static=two; time 0; sync b gen=1 static=two; \
          join b2 id=nobody static=two; join a static=one",
@@ -111,7 +111,7 @@ fn a_static_member_that_comes_back_while_the_leader_assigns() {
 }
 
 #[test]
-fn static_members_keep_their_place_until_their_session_ends() {
+fn static_members_are_kept_until_their_session_expires() {
     check(
         "join a static=one rebalance=6000; join b static=two rebalance=6000; time 0; \
          sync b gen=1 static=two; sync a gen=1 static=one gives=a:0,b:1; join a static=one rebalance=6000; \
@@ -143,7 +143,7 @@ fn static_members_keep_their_place_until_their_session_ends() {
 }
 
 #[test]
-fn static_members_that_all_died_in_a_rebalance_do_not_stay() {
+fn static_members_that_all_fail_during_a_rebalance_are_removed() {
     // b waits for an assignment that the leader a never sends. Once a expires, b's session must expire too.
     check(
         "join a static=one; join b static=two session=9000; time 0; sync b gen=1 static=two; time 9000; time 10000; \

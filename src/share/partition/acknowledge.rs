@@ -84,8 +84,8 @@ impl SharePartition {
             return Err(invalid_state("Batch record not found. The request batch offsets are not found in the cache."));
         }
         if batch.last_offset >= end {
-            let which = if batch.first_offset >= end { "first" } else { "last" };
-            let message = format!("Batch record not found. The {which} offset in request is past acquired records.");
+            let bound = if batch.first_offset >= end { "first" } else { "last" };
+            let message = format!("Batch record not found. The {bound} offset in request is past acquired records.");
             return Err(ShareError::new(ErrorCode::InvalidRequest, message));
         }
         for (_, delivery) in self.ranges.within(batch.first_offset..batch.last_offset + 1) {

@@ -108,7 +108,7 @@ fn a_new_coordinator_sends_all_markers_again_until_complete_is_stored() {
 }
 
 #[test]
-fn after_a_commit_without_an_answer_the_log_decides_whether_an_abort_succeeds() {
+fn after_a_commit_without_a_response_the_log_decides_whether_an_abort_succeeds() {
     for (protocol, epoch) in [(V1, 4), (V2, 5)] {
         let mut f = Fixture::ongoing(4, protocol);
         f.submit(commit((PID, 4), protocol));

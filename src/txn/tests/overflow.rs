@@ -24,7 +24,7 @@ fn initialization_at_the_last_epoch_gives_a_new_producer_id() {
 }
 
 #[test]
-fn markers_carry_the_old_id_and_the_answer_the_new_one_also_across_a_failover() {
+fn markers_carry_the_old_id_and_the_response_the_new_one_also_across_a_failover() {
     for (command, is_commit) in [(commit(OLD, V2), true), (abort(OLD, V2), false)] {
         let mut f = Fixture::ongoing(EPOCH_MAX, V2);
         assert_eq!(f.submit(command.clone()), producer(PID + 1, 0));

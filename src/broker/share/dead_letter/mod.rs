@@ -266,7 +266,7 @@ impl DeadLetterWriter {
         }
         let Some(topic) = state.image.topic(&name) else {
             if state.settings.share.dead_letter_auto_create {
-                return cx.ask_controller(create_topic(name), ControllerCall::DeadLetterTopic(job));
+                return cx.send_to_controller(create_topic(name), ControllerCall::DeadLetterTopic(job));
             }
             let message = format!("{name} does not exist; create it with {DEAD_LETTERS_ENABLE}=true");
             return self.fail(cx, *job, ShareError::new(ErrorCode::UnknownTopicOrPartition, message));
@@ -302,14 +302,14 @@ impl DeadLetterWriter {
             let DeadLetterJob { batcher, source, position, .. } = &mut *job;
             let batch = &source[*position..*position + length];
             *position += length;
-            let is_whole = i64::from(header.count) == i64::from(header.last_offset_delta) + 1;
+            let is_contiguous = i64::from(header.count) == i64::from(header.last_offset_delta) + 1;
             if header.is_control() {
                 batcher.skip_until(header.next_offset());
-            } else if is_whole && !batcher.copies_records() {
+            } else if is_contiguous && !batcher.copies_records() {
                 batcher.push_headers_until(header.next_offset());
             } else if header.codec() == Ok(Codec::None) {
                 batcher.push_records(batch, header.next_offset());
-            } else if is_whole {
+            } else if is_contiguous {
                 let query = StorageQuery::Inspect(LogValidator(vec![(batch.to_vec(), DECOMPRESS)]));
                 job.decompressing_until = header.next_offset();
                 return cx.query_storage(query, StorageCall::DeadLetters(job));

@@ -241,11 +241,11 @@ impl CachedPartition {
 
     /// Returns the acknowledgements that the write answers.
     pub fn complete_write(&mut self, now: Millis, write: WriteId, succeeded: bool) -> Vec<PendingAcknowledgement> {
-        let began_at = self.writes.remove(&write).unwrap_or(now);
+        let started_at = self.writes.remove(&write).unwrap_or(now);
         self.record_call(now, succeeded);
         if succeeded {
             self.confirmed = self.confirmed.max(Some(write));
-            self.write_ms = now.saturating_sub(began_at);
+            self.write_ms = now.saturating_sub(started_at);
             self.is_start_stored = true;
         }
         if let Some(partition) = self.partition_mut() {

@@ -241,15 +241,15 @@ impl SharePartitionManager {
         if request.fetch.is_none() {
             return self.sessions.update(session, *epoch, &[], &[]);
         }
-        let named: Vec<TopicPartition> = partitions.keys().copied().collect();
+        let requested: Vec<TopicPartition> = partitions.keys().copied().collect();
         if *epoch != INITIAL_EPOCH {
-            return self.sessions.update(session, *epoch, &named, &request.forgotten);
+            return self.sessions.update(session, *epoch, &requested, &request.forgotten);
         }
         if partitions.values().any(|batches| !batches.is_empty()) {
             return Err(ErrorCode::InvalidRequest);
         }
         let sessions_max = usize::try_from(cx.settings.share.max_share_sessions).unwrap_or(0);
-        self.sessions.open(session, request.requester.conn, &named, sessions_max)
+        self.sessions.open(session, request.requester.conn, &requested, sessions_max)
     }
 
     fn begin_request(
@@ -360,10 +360,10 @@ impl SharePartitionManager {
     }
 
     /// Lets the latest `kept` fetches of a session finish without waiting for new records, and cancels the others.
-    fn end_fetches(&mut self, cx: &mut Cx<'_, '_>, session: &ShareSessionKey, kept: usize) {
+    fn end_fetches(&mut self, cx: &mut Cx<'_, '_>, session: &ShareSessionKey, keep_count: usize) {
         let requests = self.fetches.get(session).cloned().unwrap_or_default();
         for (age, request) in requests.into_iter().rev().enumerate() {
-            if age < kept {
+            if age < keep_count {
                 self.expire_fetch(cx, request);
             } else {
                 self.cancel_fetch(cx, request);

@@ -63,25 +63,25 @@ fn balance(topic: TopicId, subscribers: &[usize], sizes: &mut [usize], owners: &
         own.entry(*at).or_default().push(*partition);
     }
     let mut least: BTreeSet<(usize, usize)> = subscribers.iter().map(|at| (sizes[*at], *at)).collect();
-    let mut most: BTreeSet<(usize, usize)> = own.keys().map(|at| (sizes[*at], *at)).collect();
+    let mut donors: BTreeSet<(usize, usize)> = own.keys().map(|at| (sizes[*at], *at)).collect();
     let mut moved = 0;
-    while let (Some(&(small, to)), Some(&(large, from))) = (least.first(), most.last()) {
+    while let (Some(&(small, to)), Some(&(large, from))) = (least.first(), donors.last()) {
         if large <= small + 1 {
             break;
         }
         let Some(partition) = own.get_mut(&from).and_then(Vec::pop) else {
-            most.pop_last();
+            donors.pop_last();
             continue;
         };
         owners.insert((topic, partition), to);
         own.entry(to).or_default().push(partition);
         for (at, change) in [(from, -1isize), (to, 1)] {
-            let was = sizes[at];
-            sizes[at] = was.saturating_add_signed(change);
-            least.remove(&(was, at));
+            let old_size = sizes[at];
+            sizes[at] = old_size.saturating_add_signed(change);
+            least.remove(&(old_size, at));
             least.insert((sizes[at], at));
-            most.remove(&(was, at));
-            most.insert((sizes[at], at));
+            donors.remove(&(old_size, at));
+            donors.insert((sizes[at], at));
         }
         moved += 1;
     }

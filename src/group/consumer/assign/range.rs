@@ -23,13 +23,13 @@ pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>
     for at in order {
         for topic in members[at].topics.iter() {
             let count = counts.get(topic).copied().unwrap_or(0);
-            let among = subscribers.get(topic).copied().unwrap_or(1) as i32;
-            let (place, start) = next.entry(*topic).or_default();
-            let len = count / among + i32::from((*place as i32) < count % among);
+            let subscriber_count = subscribers.get(topic).copied().unwrap_or(1) as i32;
+            let (rank, start) = next.entry(*topic).or_default();
+            let len = count / subscriber_count + i32::from((*rank as i32) < count % subscriber_count);
             if len > 0 {
                 targets[at].insert(*topic, (*start..*start + len).collect());
             }
-            (*place, *start) = (*place + 1, *start + len);
+            (*rank, *start) = (*rank + 1, *start + len);
         }
     }
     targets

@@ -53,13 +53,13 @@ fn size(partitions: &Partitions) -> usize {
 
 /// Counts the partitions in `targets` that their members do not have yet.
 fn moves(group: &Group, targets: &[Partitions]) -> usize {
-    let new = |(had, target): (&Partitions, &Partitions)| -> usize {
+    let new = |(current, target): (&Partitions, &Partitions)| -> usize {
         target
             .iter()
-            .map(|(topic, of)| of.iter().filter(|p| !had.get(topic).is_some_and(|h| h.contains(p))).count())
+            .map(|(topic, of)| of.iter().filter(|p| !current.get(topic).is_some_and(|h| h.contains(p))).count())
             .sum()
     };
-    group.members.iter().map(|(_, had)| had).zip(targets).map(new).sum()
+    group.members.iter().map(|(_, current)| current).zip(targets).map(new).sum()
 }
 
 fn every_partition_has_one_subscribed_owner(group: &Group, targets: &[Partitions]) {
@@ -120,7 +120,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn uniform_is_even_to_one(group in group(true)) {
+    fn uniform_sizes_differ_by_at_most_one(group in group(true)) {
         let targets = group.run(Assignor::Uniform);
         every_partition_has_one_subscribed_owner(&group, &targets);
         let sizes: Vec<usize> = targets.iter().map(size).collect();
@@ -138,8 +138,8 @@ proptest! {
     #[test]
     fn uniform_moves_nothing_the_second_time(group in group(false)) {
         let targets = group.run(Assignor::Uniform);
-        let again = group.with(targets.clone());
-        prop_assert_eq!(again.run(Assignor::Uniform), targets);
+        let reassigned = group.with(targets.clone());
+        prop_assert_eq!(reassigned.run(Assignor::Uniform), targets);
     }
 
     /// Only the partitions assigned to the new member move.
@@ -154,7 +154,7 @@ proptest! {
 
     /// Only the partitions of the departed member move.
     #[test]
-    fn uniform_moves_only_what_a_member_leaves(group in group(true)) {
+    fn uniform_moves_only_the_partitions_of_a_leaving_member(group in group(true)) {
         let mut less = group.with(group.run(Assignor::Uniform));
         let Some((_, left)) = less.members.pop() else { return Ok(()) };
         if less.members.is_empty() {
@@ -166,7 +166,7 @@ proptest! {
     }
 
     #[test]
-    fn range_gives_runs_and_is_even_in_each_topic(group in group(false)) {
+    fn range_assigns_contiguous_balanced_ranges_per_topic(group in group(false)) {
         let targets = group.run(Assignor::Range);
         every_partition_has_one_subscribed_owner(&group, &targets);
         for (at, count) in group.counts.iter().enumerate() {
@@ -202,10 +202,10 @@ fn range_keeps_topics_together_and_uniform_does_not() {
 }
 
 #[test]
-fn no_topic_and_no_partition_are_fine() {
-    let nobody = Group { counts: vec![0], members: vec![([0].into(), Partitions::new()); 2], statics: true };
+fn assignors_accept_empty_input() {
+    let no_partitions = Group { counts: vec![0], members: vec![([0].into(), Partitions::new()); 2], statics: true };
     for assignor in [Assignor::Uniform, Assignor::Range] {
-        assert_eq!(nobody.run(assignor), vec![Partitions::new(); 2]);
+        assert_eq!(no_partitions.run(assignor), vec![Partitions::new(); 2]);
         assert!(assignor.assign(&[], &BTreeMap::new()).is_empty());
         assert_eq!(Assignor::from_name(assignor.name()), Some(assignor));
     }

@@ -34,7 +34,7 @@ fn bad_patterns_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn requests_that_make_no_sense_are_refused() {
+fn invalid_heartbeats_are_rejected() {
     check(
         "join a t id= ; join a t version=0 timeout=-1; join a t owned=t-0; join a; beat a epoch=-3; away a; join a t instance=; \
          join a t rack=; beat a epoch=5; beat a epoch=5 instance=one; leave a",
@@ -75,7 +75,7 @@ fn requests_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn a_full_group_takes_nobody_in() {
+fn a_full_group_rejects_new_members() {
     check(
         "topic t 1; set size=1; join a t; join b t; join a t; leave a; join b t",
         expect![[r#"

@@ -8,7 +8,7 @@ fn check(script: &str, expected: Expect) {
 }
 
 #[test]
-fn a_second_member_gets_its_half_when_the_first_has_given_it_back() {
+fn a_second_member_gets_partitions_after_the_first_revokes_them() {
     check(
         "topic t 4; join a t; join b t; describe; beat b; beat a; beat a owned=all; beat a owned=t-0,t-1; beat b; \
          describe",
@@ -232,7 +232,7 @@ fn timely_revocation_keeps_a_member() {
 }
 
 #[test]
-fn a_lost_answer_is_asked_for_again() {
+fn the_previous_epoch_is_accepted_after_a_lost_response() {
     check(
         "topic t 2; join a t; join b t; beat a; beat a owned=t-0; beat a epoch=1 owned=t-0; beat a epoch=1 owned=t-0,t-1; \
          beat a epoch=1; beat a epoch=9",
@@ -272,7 +272,7 @@ fn a_lost_answer_is_asked_for_again() {
 }
 
 #[test]
-fn a_full_request_gets_a_full_answer() {
+fn a_full_request_gets_a_full_response() {
     check(
         "topic t 1; join a t; beat a; beat a t timeout=10000 owned=all",
         expect![[r#"
@@ -293,7 +293,7 @@ fn a_full_request_gets_a_full_answer() {
 }
 
 #[test]
-fn a_fenced_member_joins_again_from_zero() {
+fn a_fenced_member_rejoins_with_epoch_zero() {
     check(
         "topic t 2; join a t; join b t; beat a; join a t; beat b; beat a owned=t-0; beat b",
         expect![[r#"
@@ -331,7 +331,7 @@ fn a_fenced_member_joins_again_from_zero() {
 }
 
 #[test]
-fn the_pause_between_assignments_is_kept() {
+fn the_assignment_interval_is_respected() {
     check(
         "topic t 2; set interval=1000; join a t; wait 10; join b t; describe; wait 990; beat b; beat a",
         expect![[r#"
@@ -369,7 +369,7 @@ fn the_pause_between_assignments_is_kept() {
 }
 
 #[test]
-fn a_restart_gives_everybody_another_session() {
+fn a_restart_renews_all_sessions() {
     check(
         "topic t 2; set session=30000; join a t; join b t; beat a; wait 29000; restart; wait 29000; beat a; wait 1000; describe",
         expect![[r#"

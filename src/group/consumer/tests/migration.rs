@@ -86,7 +86,7 @@ fn a_classic_group_is_upgraded_and_downgraded() {
 }
 
 #[test]
-fn the_last_consumer_member_is_silent_and_the_group_is_classic_again() {
+fn the_group_is_downgraded_when_its_last_consumer_member_times_out() {
     check(
         "topic t 2; set session=8000; join a t; cjoin c t; csync c; wait 5000; cbeat c; wait 3000",
         expect![[r#"
@@ -179,7 +179,7 @@ fn the_last_consumer_member_is_replaced_by_a_classic_one() {
 }
 
 #[test]
-fn migration_may_be_off() {
+fn migration_can_be_disabled() {
     check(
         "topic t 2; set migration=disabled; classic 7 c1:t:t-0,t-1; join a t; cjoin c t; set migration=upgrade; cjoin c t; \
          leave a; describe",

@@ -55,7 +55,7 @@ fn a_classic_member_joins_a_consumer_group() {
 }
 
 #[test]
-fn a_classic_member_that_does_not_join_in_time_is_out() {
+fn a_classic_member_that_does_not_rejoin_in_time_is_removed() {
     check(
         "topic t 2; join a t; cjoin c t; csync c; beat a owned=t-0; cbeat c; wait 5000; cbeat c; wait 4000; describe",
         expect![[r#"
@@ -99,7 +99,7 @@ fn a_classic_member_that_does_not_join_in_time_is_out() {
 }
 
 #[test]
-fn a_classic_member_that_does_not_sync_is_out() {
+fn a_classic_member_that_does_not_sync_is_removed() {
     check(
         "topic t 2; join a t; cjoin c t; wait 5000; cbeat c; wait 4000; describe",
         expect![[r#"
@@ -136,7 +136,7 @@ fn a_classic_member_that_does_not_sync_is_out() {
 }
 
 #[test]
-fn a_classic_member_that_is_silent_is_out() {
+fn session_timeout_removes_a_classic_member() {
     check(
         "topic t 2; join a t; cjoin c t; csync c; wait 5000; cbeat c; wait 5000; cbeat c; wait 6000; cbeat c",
         expect![[r#"
@@ -241,7 +241,7 @@ fn a_static_member_changes_its_protocol_and_back() {
 }
 
 #[test]
-fn classic_requests_are_refused() {
+fn invalid_classic_requests_are_rejected() {
     check(
         "topic t 1; join a t instance=one; cjoin c t type=connect; cjoin c t protocols=; cjoin c t bytes=x; cjoin c t; \
          cjoin d t protocols=roundrobin; cjoin d t protocols=roundrobin,range; cbeat z; cbeat a; cbeat a instance=; \
@@ -331,7 +331,7 @@ fn classic_requests_are_refused() {
 }
 
 #[test]
-fn a_sync_is_told_of_a_newer_target() {
+fn a_sync_behind_the_target_epoch_gets_rebalance_in_progress() {
     check(
         "topic t 4; join a t; cjoin c t; beat a owned=t-0,t-1; join b t; csync c; cjoin c t; csync c",
         expect![[r#"
@@ -406,7 +406,7 @@ fn commits_of_classic_members_are_checked_by_generation() {
 }
 
 #[test]
-fn classic_members_alone_still_see_what_changes() {
+fn metadata_changes_rebalance_a_group_with_only_classic_members() {
     check(
         "topic t 2; set migration=upgrade; join a t; cjoin c t; csync c; leave a; cbeat c; cjoin c t; csync c; topic t 3; \
          topic u 1; cbeat c; cjoin c t; csync c; topic v 1; cbeat c",

@@ -122,7 +122,7 @@ impl ScriptRunner {
             }
             "cjoin" => self.classic_join(arg(0), arg(1), &options),
             "csync" => self.classic_sync(arg(0), &options),
-            "cbeat" => self.classic_beat(arg(0), &options),
+            "cbeat" => self.classic_heartbeat(arg(0), &options),
             "cleave" => self.classic_leave(arg(0), &options),
             "classic" => self.upgrade(arg(0), &args[1..]),
             "commit" => self.commit(arg(0), arg(1), &options),
@@ -286,21 +286,21 @@ impl ScriptRunner {
             let text = self.show_record(record);
             self.print(&text);
             let (key, value) = record.encode("g");
-            let again = decode(&key, value.as_deref());
-            self.group.replay(&again);
+            let replayed = decode(&key, value.as_deref());
+            self.group.replay(&replayed);
             self.log.push((key, value));
         }
     }
 
     pub fn assert_replay_matches(&self) {
-        let mut again = counted_from_zero();
+        let mut replayed = counted_from_zero();
         for (key, value) in &self.log {
-            again.replay(&decode(key, value.as_deref()));
+            replayed.replay(&decode(key, value.as_deref()));
         }
-        let (again, state) = (&again.state, &self.group.state);
+        let (replayed, state) = (&replayed.state, &self.group.state);
         // The remaining state of a deleted group is dropped with it.
-        let ended = *state == counted_from_zero().state && *again == State::default();
-        assert!(again == state || ended, "state differs after replaying the log: {again:#?}\n{state:#?}");
+        let ended = *state == counted_from_zero().state && *replayed == State::default();
+        assert!(replayed == state || ended, "state differs after replaying the log: {replayed:#?}\n{state:#?}");
     }
 
     fn print_result(&mut self, result: Result<(), Refusal>) {
@@ -375,15 +375,15 @@ impl ScriptRunner {
                 };
                 let text = format!("may read {}", self.show_bytes(&reply.assignment));
                 self.print(&text);
-                let (_, given) =
+                let (_, assigned) =
                     ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
-                let given = convert::by_id(convert::assigned(&given), &self.topics);
-                self.clients.entry(id.to_owned()).or_default().assignment = given;
+                let assigned = convert::by_id(convert::assigned(&assigned), &self.topics);
+                self.clients.entry(id.to_owned()).or_default().assignment = assigned;
             }
         }
     }
 
-    fn classic_beat(&mut self, id: &str, options: &BTreeMap<&str, &str>) {
+    fn classic_heartbeat(&mut self, id: &str, options: &BTreeMap<&str, &str>) {
         let client = self.clients.get(id).cloned().unwrap_or_default();
         let epoch = options.get("epoch").map_or(client.epoch, |text| text.parse().expect("an epoch"));
         let instance_id = options.get("instance").map(|text| (*text).to_owned()).or(client.instance_id);
@@ -483,9 +483,11 @@ impl ScriptRunner {
                 "" => member.topic_names.join(","),
                 regex => format!("/{regex}/"),
             };
-            let (has, shall) = (self.show(&member.assignment), self.show(&member.target));
-            text +=
-                &format!("\n  {}{kind} epoch {} wants {wants}, has {has}, shall have {shall}", member.id, member.epoch);
+            let (has, target) = (self.show(&member.assignment), self.show(&member.target));
+            text += &format!(
+                "\n  {}{kind} epoch {} wants {wants}, has {has}, shall have {target}",
+                member.id, member.epoch
+            );
         }
         self.print(&text);
     }
@@ -514,13 +516,13 @@ impl ScriptRunner {
     }
 
     fn show_bytes(&self, assignment: &[u8]) -> String {
-        let (_, given) = ConsumerProtocolAssignment::from_bytes(assignment).expect("the assignment decodes");
-        self.show(&convert::by_id(convert::assigned(&given), &self.topics))
+        let (_, assigned) = ConsumerProtocolAssignment::from_bytes(assignment).expect("the assignment decodes");
+        self.show(&convert::by_id(convert::assigned(&assigned), &self.topics))
     }
 
     fn show_current(&self, current: &Current) -> String {
         let held = |held: &member::Held| {
-            let each = member::each_held(held)
+            let each = member::held_partitions(held)
                 .map(|(topic, partition)| format!("{}-{partition}@{}", self.name(topic), held[&topic][&partition]));
             each.collect::<Vec<_>>().join(" ")
         };

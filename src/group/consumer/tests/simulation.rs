@@ -10,7 +10,7 @@ use super::script_runner::{settings, subscription};
 use crate::config::{GroupSettings, MigrationPolicy};
 use crate::error::ErrorCode;
 use crate::group::command::{Identity, Join, Leaver, Reply, Sync};
-use crate::group::consumer::member::{each_held, without_epochs};
+use crate::group::consumer::member::{held_partitions, without_epochs};
 use crate::group::consumer::record;
 use crate::group::consumer::*;
 use crate::group::{Alarm, Cx, NO_OVERRIDES, Refusal, Topics};
@@ -41,7 +41,7 @@ enum Kind {
 enum Next {
     Join,
     Sync,
-    Beat,
+    Heartbeat,
 }
 
 #[derive(Clone, Debug)]
@@ -76,7 +76,7 @@ struct Simulation {
     log: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     alarms: BTreeSet<(Millis, Alarm)>,
     clients: Vec<Client>,
-    quiet: bool,
+    faults_disabled: bool,
 }
 
 impl Simulation {
@@ -96,7 +96,7 @@ impl Simulation {
             log: Vec::new(),
             alarms: BTreeSet::new(),
             clients: Vec::new(),
-            quiet: false,
+            faults_disabled: false,
         };
         world.settings.consumer.assignment_interval_ms = if world.rng.one_in(2) { 1_000 } else { 0 };
         for name in TOPICS {
@@ -142,11 +142,11 @@ impl Simulation {
         assert!(decision.reply.becomes.is_none(), "downgrades are disabled");
         for record in &decision.records {
             let (key, value) = record.encode("g");
-            let again = record::decode(&key, value.as_deref())
+            let decoded = record::decode(&key, value.as_deref())
                 .expect("the record decodes")
                 .expect("the record type is known")
                 .1;
-            self.group.replay(&again);
+            self.group.replay(&decoded);
             self.log.push((key, value));
         }
         self.alarms.extend(decision.alarms);
@@ -170,7 +170,7 @@ impl Simulation {
     fn expire_clients(&mut self) {
         for client in self.clients.iter_mut().filter(|client| client.is_on) {
             if self.now >= client.last_answer + SESSION_MS {
-                client.start_over();
+                client.reset();
             }
         }
     }
@@ -221,7 +221,7 @@ impl Simulation {
         let client = &mut self.clients[at];
         client.id = format!("m{}", self.next_id);
         client.is_on = true;
-        client.start_over();
+        client.reset();
         client.last_answer = self.now;
     }
 
@@ -235,7 +235,7 @@ impl Simulation {
     }
 
     fn lost(&mut self) -> bool {
-        !self.quiet && self.rng.one_in(12)
+        !self.faults_disabled && self.rng.one_in(12)
     }
 
     fn act_consumer(&mut self, at: usize, mut client: Client) {
@@ -284,7 +284,7 @@ impl Simulation {
     }
 
     fn act_classic(&mut self, at: usize, mut client: Client) {
-        let is_quiet_loss = self.lost();
+        let is_response_lost = self.lost();
         let cx = Self::cx(self.now, &self.settings, &self.topics);
         match client.next {
             Next::Join => {
@@ -294,7 +294,7 @@ impl Simulation {
                 };
                 client.may_read = client.reads.clone();
                 self.clients[at] = client.clone();
-                if is_quiet_loss {
+                if is_response_lost {
                     return;
                 }
                 let names = client.names.iter().cloned().collect::<Vec<_>>().join(",");
@@ -330,7 +330,7 @@ impl Simulation {
                 let (member_id, instance_id) = (client.id.clone(), client.instance_id.clone());
                 let who = Identity { member_id, instance_id, generation: client.epoch };
                 let sync = Sync { who, ..Sync::default() };
-                if is_quiet_loss {
+                if is_response_lost {
                     return;
                 }
                 let result = self.group.sync(&cx, &sync).map(|decision| self.done(decision));
@@ -341,28 +341,28 @@ impl Simulation {
                     Err(refusal) => self.refused(at, refusal),
                     Ok(Reply::Refused(_)) => self.clients[at].next = Next::Join,
                     Ok(Reply::Sync(reply)) => {
-                        let (_, given) =
+                        let (_, assigned) =
                             ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
-                        let given = convert::by_id(convert::assigned(&given), &self.topics);
+                        let assigned = convert::by_id(convert::assigned(&assigned), &self.topics);
                         let client = &mut self.clients[at];
                         client.last_answer = self.now;
-                        client.may_read = given.clone();
-                        client.next = Next::Beat;
-                        for (topic, partitions) in given {
+                        client.may_read = assigned.clone();
+                        client.next = Next::Heartbeat;
+                        for (topic, partitions) in assigned {
                             client.reads.entry(topic).or_default().extend(partitions);
                         }
                     }
                     Ok(other) => panic!("unexpected reply to SyncGroup: {other:?}"),
                 }
             }
-            Next::Beat => {
+            Next::Heartbeat => {
                 self.clients[at].reads = client.may_read.clone();
                 if client.subscription_changed {
                     self.clients[at].subscription_changed = false;
                     self.clients[at].next = Next::Join;
                     return;
                 }
-                if is_quiet_loss {
+                if is_response_lost {
                     return;
                 }
                 let (member_id, instance_id) = (client.id.clone(), client.instance_id.clone());
@@ -391,13 +391,13 @@ impl Simulation {
             ErrorCode::FencedInstanceId => client.switch_off(),
             ErrorCode::UnreleasedInstanceId => {}
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::IllegalGeneration => {
-                client.start_over();
+                client.reset();
             }
             other => panic!("seed {}: {other:?} {:?}", self.seed, refusal.message),
         }
     }
 
-    fn leave(&mut self, at: usize, for_good: bool) {
+    fn leave(&mut self, at: usize, permanently: bool) {
         let client = self.clients[at].clone();
         self.clients[at].switch_off();
         if self.lost() {
@@ -405,7 +405,7 @@ impl Simulation {
         }
         let cx = Self::cx(self.now, &self.settings, &self.topics);
         if client.kind == Kind::Consumer {
-            let epoch = if for_good || client.instance_id.is_none() { LEAVE_EPOCH } else { STATIC_LEAVE_EPOCH };
+            let epoch = if permanently || client.instance_id.is_none() { LEAVE_EPOCH } else { STATIC_LEAVE_EPOCH };
             let request = Heartbeat {
                 member_id: client.id,
                 member_epoch: epoch,
@@ -416,7 +416,7 @@ impl Simulation {
             if let Ok(decision) = self.group.heartbeat(&cx, &request) {
                 self.done(decision);
             }
-        } else if for_good || client.instance_id.is_none() {
+        } else if permanently || client.instance_id.is_none() {
             let leaver = Leaver { member_id: client.id, instance_id: client.instance_id };
             let decision = self.group.leave(&cx, &[leaver]);
             self.done(decision);
@@ -468,7 +468,7 @@ impl Simulation {
 
     /// Runs all live clients without faults, then checks that the group has converged.
     fn converge(&mut self) {
-        self.quiet = true;
+        self.faults_disabled = true;
         for _ in 0..60 {
             for at in 0..CLIENTS {
                 if self.clients[at].is_on {
@@ -487,13 +487,13 @@ impl Simulation {
         let mut read = BTreeSet::new();
         for client in &on {
             let held = &self.group.state.members[&client.id].assigned;
-            let there = without_epochs(held).into_iter().filter(|(id, _)| self.topics.name_of(*id).is_some());
-            assert_eq!(client.reads, there.collect(), "seed {}: {client:#?}", self.seed);
-            for (topic, _) in each_held(held) {
+            let existing = without_epochs(held).into_iter().filter(|(id, _)| self.topics.name_of(*id).is_some());
+            assert_eq!(client.reads, existing.collect(), "seed {}: {client:#?}", self.seed);
+            for (topic, _) in held_partitions(held) {
                 let name = self.topics.name_of(topic).unwrap_or("gone");
                 assert!(client.wants(name), "seed {}: {name} is assigned but not subscribed", self.seed);
             }
-            read.extend(each_held(held));
+            read.extend(held_partitions(held));
         }
         for name in TOPICS {
             let wanted = on.iter().any(|client| client.wants(name));
@@ -509,7 +509,7 @@ impl Simulation {
 }
 
 impl Client {
-    fn start_over(&mut self) {
+    fn reset(&mut self) {
         self.epoch = 0;
         self.subscription_changed = self.kind == Kind::Consumer;
         self.response_lost = false;
@@ -519,7 +519,7 @@ impl Client {
     }
 
     fn switch_off(&mut self) {
-        self.start_over();
+        self.reset();
         self.is_on = false;
     }
 
@@ -537,7 +537,7 @@ impl Client {
 const SEEDS: u64 = 400;
 
 #[test]
-fn no_partition_has_two_readers_and_none_is_forgotten() {
+fn no_partition_has_two_owners_or_stays_unassigned() {
     for seed in 0..SEEDS {
         Simulation::new(seed).run();
     }

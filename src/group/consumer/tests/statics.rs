@@ -8,7 +8,7 @@ fn check(script: &str, expected: Expect) {
 }
 
 #[test]
-fn a_static_member_comes_back_to_what_it_had() {
+fn a_static_member_rejoins_with_its_assignment() {
     check(
         "topic t 2; join a t instance=one; join b t; beat a owned=t-0; beat b; join c t instance=one; away a; \
          join c t instance=one; beat a; beat a instance=one; beat c; describe",
@@ -65,7 +65,7 @@ fn a_static_member_comes_back_to_what_it_had() {
 }
 
 #[test]
-fn a_static_member_that_stays_away_is_out() {
+fn a_static_member_that_does_not_rejoin_is_removed() {
     check(
         "topic t 1; set session=45000; join a t instance=one; away a; wait 44000; describe; wait 1000; describe",
         expect![[r#"
@@ -98,7 +98,7 @@ fn a_static_member_that_stays_away_is_out() {
 }
 
 #[test]
-fn a_static_member_leaves_for_good() {
+fn a_static_member_leaves_permanently() {
     check(
         "topic t 1; join a t instance=one; leave a; join b t instance=one; leave c instance=one; leave c instance=two",
         expect![[r#"

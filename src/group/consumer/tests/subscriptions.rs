@@ -99,7 +99,7 @@ fn more_partitions_and_a_deleted_topic_raise_the_epoch() {
 }
 
 #[test]
-fn a_topic_that_is_made_later_is_read_from_then_on() {
+fn a_subscribed_topic_is_assigned_once_it_is_created() {
     check(
         "join a t; topic t 2; beat a",
         expect![[r#"
@@ -122,7 +122,7 @@ fn a_topic_that_is_made_later_is_read_from_then_on() {
 }
 
 #[test]
-fn most_members_choose_the_assignor() {
+fn the_assignor_with_the_most_votes_is_used() {
     check(
         "topic t 2; topic u 2; join a t,u assignor=range; join b t,u assignor=uniform; describe; join c t,u assignor=range; \
          describe; join d t assignor=sticky; set assignors=range; join d t assignor=uniform",
@@ -232,7 +232,7 @@ fn a_pattern_is_resolved_by_the_broker() {
 }
 
 #[test]
-fn what_a_former_pattern_matched_goes_to_others_at_once() {
+fn partitions_of_a_replaced_pattern_are_reassigned_immediately() {
     check(
         "topic a 2; join m regex=a; join n regex=a; beat m; beat m owned=a-0; beat n; beat n regex=b; beat n owned=; \
          wait 1000; beat m owned=a-0; beat m",
@@ -286,7 +286,7 @@ fn what_a_former_pattern_matched_goes_to_others_at_once() {
 }
 
 #[test]
-fn patterns_of_others_wait_a_second() {
+fn patterns_are_resolved_at_most_once_a_second() {
     check(
         "topic a 1; topic b 1; join m regex=a; join n regex=b; wait 1000; beat n; leave m; leave n",
         expect![[r#"
