@@ -4,9 +4,11 @@
 //! only for the event loop pass that processed its input.
 
 mod close;
+mod deprecated;
 mod zookeeper;
 
 pub use close::CloseKind;
+pub use deprecated::*;
 pub use zookeeper::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 
 use crate::error::ErrorCode;
@@ -80,6 +82,7 @@ pub enum Input<'a> {
     /// The next response on a peer channel. Responses arrive in the order of their requests ([`Effect::Send`]).
     PeerReply {
         node: NodeId,
+        /// The peer channel.
         lane: PeerChannel,
         /// Header and body, without the length prefix.
         bytes: &'a [u8],
@@ -88,6 +91,7 @@ pub enum Input<'a> {
     /// [`Effect::Send`] reconnects.
     PeerLost {
         node: NodeId,
+        /// The peer channel.
         lane: PeerChannel,
         /// The disconnect reason.
         loss: DisconnectReason,
@@ -305,6 +309,7 @@ pub enum Effect<'a> {
     /// Set a node's address for a peer channel. `None` removes the address and closes the connection.
     Peer {
         node: NodeId,
+        /// The peer channel.
         lane: PeerChannel,
         /// Host and port.
         address: Option<(String, u16)>,
@@ -313,6 +318,7 @@ pub enum Effect<'a> {
     /// [`Input::PeerReply`] (requests on [`PeerChannel::Quorum`] have no reply) or [`Input::PeerLost`].
     Send {
         node: NodeId,
+        /// The peer channel.
         lane: PeerChannel,
         /// The request frame, without the length prefix.
         frame: Vec<u8>,
@@ -323,6 +329,7 @@ pub enum Effect<'a> {
     Ask {
         /// Identifies the query.
         token: u64,
+        /// The query.
         question: StorageQuery,
     },
     /// Write a log message to `server.log`.
@@ -508,26 +515,3 @@ pub struct DirUse {
     /// Future logs: logs that are being moved to this directory.
     pub coming: Vec<LogId>,
 }
-
-#[deprecated(note = "renamed to `ZkCreateMode`")]
-pub use self::ZkCreateMode as Life;
-#[deprecated(note = "renamed to `ZkError`")]
-pub use self::ZkError as EnsembleFault;
-#[deprecated(note = "renamed to `ZkEvent`")]
-pub use self::ZkEvent as Heard;
-#[deprecated(note = "renamed to `ZkOp`")]
-pub use self::ZkOp as Change;
-#[deprecated(note = "renamed to `ZkRequest`")]
-pub use self::ZkRequest as Ask;
-#[deprecated(note = "renamed to `ZkResponse`")]
-pub use self::ZkResponse as Found;
-#[deprecated(note = "renamed to `StorageError`")]
-pub type StorageFault = StorageError;
-#[deprecated(note = "renamed to `DisconnectReason`")]
-pub use self::DisconnectReason as Loss;
-#[deprecated(note = "renamed to `PeerChannel`")]
-pub use self::PeerChannel as Lane;
-#[deprecated(note = "renamed to `QueryResult`")]
-pub use self::QueryResult as Answer;
-#[deprecated(note = "renamed to `StorageQuery`")]
-pub use self::StorageQuery as Question;

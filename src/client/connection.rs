@@ -114,7 +114,7 @@ impl Connection {
         // A broker that does not support the version responds in v0 with error 35 and, since Kafka 2.4, its version
         // ranges.
         let refused = body.starts_with(&ErrorCode::UnsupportedVersion.code().to_be_bytes());
-        let asked = answer.version;
+        let request_version = answer.version;
         if refused {
             answer.version = 0;
         }
@@ -126,9 +126,9 @@ impl Connection {
                 self.versions = Some(versions);
                 Ok(Handshake::Ready)
             }
-            ErrorCode::UnsupportedVersion if asked > 0 => {
+            ErrorCode::UnsupportedVersion if request_version > 0 => {
                 let highest = versions.get(&ApiVersions::KEY).map_or(0, |range| range.1);
-                Ok(Handshake::Again(self.negotiate_at(highest.clamp(0, asked - 1))))
+                Ok(Handshake::Again(self.negotiate_at(highest.clamp(0, request_version - 1))))
             }
             code => Err(ClientError::Refused(code)),
         }
@@ -144,12 +144,12 @@ impl Connection {
     /// # Errors
     /// [`ClientError::NotServed`], [`ClientError::NoCommonVersion`].
     pub fn version_of<A: Api>(&self) -> Result<i16, ClientError> {
-        let ours = <A::Request<'_> as Message>::VERSIONS;
-        let theirs = self.versions.as_ref().and_then(|versions| versions.get(&A::KEY));
-        let &theirs = theirs.ok_or(ClientError::NotServed { api: A::NAME })?;
-        let highest = ours.1.min(theirs.1);
-        if highest < ours.0.max(theirs.0) {
-            return Err(ClientError::NoCommonVersion { api: A::NAME, ours, theirs });
+        let client_versions = <A::Request<'_> as Message>::VERSIONS;
+        let broker_versions = self.versions.as_ref().and_then(|versions| versions.get(&A::KEY));
+        let &broker_versions = broker_versions.ok_or(ClientError::NotServed { api: A::NAME })?;
+        let highest = client_versions.1.min(broker_versions.1);
+        if highest < client_versions.0.max(broker_versions.0) {
+            return Err(ClientError::NoCommonVersion { api: A::NAME, ours: client_versions, theirs: broker_versions });
         }
         Ok(highest)
     }

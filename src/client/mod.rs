@@ -6,11 +6,13 @@
 
 mod cluster;
 mod connection;
+mod deprecated;
 mod login;
 mod retry;
 
 pub use cluster::{Broker, Cluster, Partition, Topic};
 pub use connection::{Connection, Handshake, Response, Version};
+pub use deprecated::*;
 pub use login::{Login, LoginError, LoginStep};
 pub use retry::{Retry, Verdict, verdict};
 
@@ -100,6 +102,3 @@ pub fn frame_length(bytes: [u8; 4]) -> Result<usize, ClientError> {
 
 #[cfg(test)]
 mod tests;
-
-#[deprecated(note = "renamed to `Response`")]
-pub use self::Response as Answer;

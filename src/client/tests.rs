@@ -53,7 +53,7 @@ fn a_request_with_an_overlong_string_is_not_sent() {
 }
 
 #[test]
-fn an_old_broker_is_asked_again_at_its_version() {
+fn api_versions_is_retried_at_an_old_brokers_version() {
     // A broker that supports ApiVersions up to v2 receives v4 and responds in v0 with error 35 (KIP-511).
     let mut connection = Connection::new("test", ("kq", "0"));
     connection.negotiate();
@@ -71,7 +71,7 @@ fn an_old_broker_is_asked_again_at_its_version() {
 }
 
 #[test]
-fn a_broker_that_always_refuses_is_given_up() {
+fn negotiation_fails_if_the_broker_rejects_every_version() {
     let mut connection = Connection::new("test", ("kq", "0"));
     connection.negotiate();
     let refusal = |id| {
@@ -86,7 +86,7 @@ fn a_broker_that_always_refuses_is_given_up() {
 }
 
 #[test]
-fn versions_that_do_not_meet_are_named() {
+fn the_error_for_no_common_version_names_both_ranges() {
     let connection = ready(vec![key(3, 90, 99)]);
     let error = connection.version_of::<Metadata>().unwrap_err();
     assert!(error.to_string().starts_with("no common version of Metadata"), "{error}");
@@ -95,7 +95,7 @@ fn versions_that_do_not_meet_are_named() {
 }
 
 #[test]
-fn answers_out_of_order_and_garbage_are_refused() {
+fn out_of_order_and_malformed_responses_are_rejected() {
     let mut connection = ready(vec![key(3, 0, 9)]);
     connection.request::<Metadata>(&MetadataRequest::default()).unwrap();
     let wrong = answer::<Metadata>(9, 9, &MetadataResponse::default());
@@ -111,7 +111,7 @@ fn answers_out_of_order_and_garbage_are_refused() {
 }
 
 #[test]
-fn leaders_are_found_and_their_absence_explained() {
+fn leader_lookup_returns_the_leader_or_an_error() {
     let mut cluster = Cluster::default();
     let partition = |index, leader_id, error_code| MetadataResponsePartition {
         partition_index: index,
@@ -138,7 +138,7 @@ fn leaders_are_found_and_their_absence_explained() {
 }
 
 #[test]
-fn pauses_grow_and_end() {
+fn retry_backoff_grows_until_the_deadline() {
     let mut retry = Retry::until(100);
     assert_eq!(retry.pause_ms(0), Some(20));
     assert_eq!(retry.pause_ms(20), Some(40));

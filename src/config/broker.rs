@@ -191,11 +191,11 @@ impl BrokerSettings {
 
     /// The directory of `server.log`: `server.log.dir`, or else the first log directory's path with `-logs` appended.
     pub fn server_log_dir(&self) -> String {
-        let beside = || {
+        let sibling_listener = || {
             let data = self.log_dirs.first().map_or("kq-data", String::as_str);
             format!("{}-logs", data.trim_end_matches('/'))
         };
-        self.server_log_dir.clone().unwrap_or_else(beside)
+        self.server_log_dir.clone().unwrap_or_else(sibling_listener)
     }
 
     /// Whether a listener index refers to a controller listener. These are numbered after the client listeners.
@@ -205,8 +205,8 @@ impl BrokerSettings {
 
     /// Whether the listener is dedicated to traffic between nodes, and is therefore exempt from client limits.
     pub fn is_for_nodes(&self, listener: usize) -> bool {
-        let apart = self.listeners.len() > 1 && listener == self.cluster.inter_broker_listener;
-        apart || self.is_controller_listener(listener)
+        let is_dedicated = self.listeners.len() > 1 && listener == self.cluster.inter_broker_listener;
+        is_dedicated || self.is_controller_listener(listener)
     }
 
     /// Whether the listener carries both client requests and requests to the controller, as it does in ZooKeeper mode.
@@ -436,10 +436,10 @@ impl Reader<'_> {
             Ok(all.into_iter().partition(|listener| !controllers.contains(&listener.name)))
         };
         let (listeners, controllers) = sorted("listeners")?;
-        let given = self.raw("listeners").unwrap_or_default();
+        let configured = self.raw("listeners").unwrap_or_default();
         let is_broker = Roles::read(self.raw("process.roles").unwrap_or_default()).broker;
         if listeners.is_empty() && is_broker {
-            return Err(ConfigError::invalid("listeners", given, "No client listener is defined")
+            return Err(ConfigError::invalid("listeners", configured, "No client listener is defined")
                 .hint("add PLAINTEXT://127.0.0.1:9092"));
         }
         let (mut advertised, advertised_controllers) = sorted("advertised.listeners")?;
@@ -468,14 +468,3 @@ impl Reader<'_> {
 
 #[cfg(test)]
 mod tests;
-
-impl BrokerSettings {
-    #[deprecated(note = "renamed to `with_valid_dynamic`")]
-    pub fn with_dynamic_that_holds(
-        &self,
-        cluster: &BTreeMap<String, String>,
-        broker: &BTreeMap<String, String>,
-    ) -> (Option<BrokerSettings>, Option<ConfigError>) {
-        self.with_valid_dynamic(cluster, broker)
-    }
-}

@@ -80,7 +80,9 @@ pub fn apply_op(
     };
     let before = values.get(name).map(String::as_str).or(inherited).unwrap_or_default();
     let after = match op {
-        Op::Append => join(list(before).chain(list(value).filter(|item| !list(before).any(|had| had == *item)))),
+        Op::Append => {
+            join(list(before).chain(list(value).filter(|item| !list(before).any(|existing| existing == *item))))
+        }
         Op::Subtract => join(list(before).filter(|item| !list(value).any(|out| out == *item))),
         Op::Set | Op::Delete => value.to_owned(),
     };

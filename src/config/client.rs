@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_holds() {
+    fn the_client_setting_table_is_consistent() {
         assert!(ROWS.is_sorted_by(|a, b| a.name < b.name));
         for row in ROWS {
             if let Some(default) = row.default {
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn values_arrive() {
+    fn configured_values_reach_the_client_settings() {
         let text = "bootstrap.servers=a:1,b,[::1]:3\nacks=1\ncompression.type=zstd\ncompression.zstd.level=7\n\
                     linger.ms=9\nauto.offset.reset=earliest\nisolation.level=read_committed";
         let (settings, warnings) = load(text).expect("valid");

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dynamic_family_member_beats_the_file() {
+    fn a_dynamic_synonym_overrides_the_file() {
         let dynamic: BTreeMap<String, String> = [("log.retention.ms".to_owned(), "9".to_owned())].into();
         let settings = broker("log.retention.minutes=5").with_dynamic(&dynamic, &BTreeMap::new()).expect("valid");
         assert_eq!(settings.topic.retention_ms, 9);

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_java_reads() {
+    fn durations_parse_as_in_java() {
         for (text, ms) in [
             ("P2DT3H4M5.6S", 183_845_600),
             ("pt30s", 30_000),

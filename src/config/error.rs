@@ -85,7 +85,7 @@ mod tests {
     use super::ConfigError;
 
     #[test]
-    fn says_where_what_and_what_next() {
+    fn an_error_shows_location_message_and_hint() {
         let error = ConfigError::invalid("num.partitions", "0", "Value must be at least 1").at(7).hint("use 1");
         assert_eq!(
             error.to_string(),
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_value_is_cut_and_control_characters_do_not_reach_the_terminal() {
+    fn a_long_value_is_truncated_and_control_characters_do_not_reach_the_terminal() {
         let message = ConfigError::invalid("x", &format!("\u{1b}[2J{}", "v".repeat(5000)), "no").message;
         assert!(message.len() < 300, "{}", message.len());
         assert!(!message.contains('\u{1b}'));

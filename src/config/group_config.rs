@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_kafkas_words() {
+    fn error_messages_match_kafkas() {
         let why = |own: &[(&str, &str)]| match check(&BrokerSettings::default(), &map(own)) {
             Ok(()) => String::new(),
             Err(error) => error.message,
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn links_to_the_broker_hold() {
+    fn linked_broker_settings_exist() {
         for row in all() {
             if let Some(of_broker) = synonym(row.name) {
                 assert_eq!((of_broker.default, of_broker.kind), (row.default, row.kind), "{}", row.name);

@@ -92,8 +92,9 @@ pub fn load_file(
     environment: &impl Environment,
     working_dir: &Path,
 ) -> Result<(), ConfigError> {
-    let given = |name: &str| entries.iter().rfind(|entry| entry.key == name).filter(|e| !e.value.trim().is_empty());
-    let Some(entry) = given(FILE) else { return Ok(()) };
+    let configured =
+        |name: &str| entries.iter().rfind(|entry| entry.key == name).filter(|e| !e.value.trim().is_empty());
+    let Some(entry) = configured(FILE) else { return Ok(()) };
     let line = entry.line;
     // Java also takes `-Dname==path` and a URL.
     let path = entry.value.trim().trim_start_matches('=');
@@ -102,7 +103,7 @@ pub fn load_file(
         let message = format!("cannot use the JAAS file {}: {why}", excerpt(path));
         ConfigError { name: Some(FILE.to_owned()), ..ConfigError::new(message) }.at(line)
     };
-    if given(SECTIONS).is_some() {
+    if configured(SECTIONS).is_some() {
         return Err(failed(format!("{SECTIONS} is set as well")).hint("remove one of the two"));
     }
     let bytes = environment.file(&working_dir.join(path)).map_err(failed)?;

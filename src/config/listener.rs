@@ -148,7 +148,7 @@ mod tests {
     use super::{SecurityProtocol, parse_listeners, parse_protocol_map, split_host_port};
 
     #[test]
-    fn addresses_in_every_shape() {
+    fn all_listener_address_forms_are_parsed() {
         let got = parse_listeners(
             "listeners",
             "PLAINTEXT://:9092, inside://[::1]:9093,SSL://a.b:0",
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_cannot_be_served() {
+    fn invalid_listeners_are_rejected() {
         let why = |text| parse_listeners("listeners", text, &[]).expect_err("bad").to_string();
         assert!(why("localhost:9092").contains("Expected NAME://host:port"));
         assert!(why("PLAINTEXT://localhost").contains("Expected NAME://host:port"));

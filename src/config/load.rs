@@ -220,8 +220,8 @@ fn default_listeners(values: &mut Values) -> Option<ConfigError> {
     if values.get("listeners").is_some() {
         return None;
     }
-    let given = |name: &str| values.get(name).filter(|value| !value.is_empty()).map(str::to_owned);
-    let [host, port, advertised_host, advertised_port] = LEGACY_ADDRESS.map(given);
+    let configured = |name: &str| values.get(name).filter(|value| !value.is_empty()).map(str::to_owned);
+    let [host, port, advertised_host, advertised_port] = LEGACY_ADDRESS.map(configured);
     let names_remote_host = |name: &&str| {
         let servers = values.get(name).unwrap_or_default().split('/').next().unwrap_or_default();
         let mut servers = list(servers).map(|server| server.rsplit('@').next().unwrap_or(server));
@@ -229,7 +229,7 @@ fn default_listeners(values: &mut Values) -> Option<ConfigError> {
     };
     let advertised = ["advertised.listeners", "advertised.host.name", "advertised.port"].into_iter();
     let remote = ["zookeeper.connect", "controller.quorum.voters", "controller.quorum.bootstrap.servers"].into_iter();
-    let sign = advertised.filter(|name| given(name).is_some()).chain(remote.filter(names_remote_host)).next();
+    let sign = advertised.filter(|name| configured(name).is_some()).chain(remote.filter(names_remote_host)).next();
     if sign.is_none() && host.is_none() && port.is_none() {
         return None;
     }
@@ -239,19 +239,19 @@ fn default_listeners(values: &mut Values) -> Option<ConfigError> {
     };
     let bind_host = host.as_deref().unwrap_or(if sign.is_some() { "" } else { "127.0.0.1" });
     let port = port.as_deref().unwrap_or("9092");
-    if given("advertised.listeners").is_none() && (advertised_host.is_some() || advertised_port.is_some()) {
+    if configured("advertised.listeners").is_none() && (advertised_host.is_some() || advertised_port.is_some()) {
         let advertised =
             url(advertised_host.as_deref().unwrap_or(bind_host), advertised_port.as_deref().unwrap_or(port));
         values.insert("advertised.listeners", advertised);
     }
     values.insert("listeners", url(bind_host, port));
     (!is_loopback(bind_host)).then(|| {
-        let (cause, place) = match &host {
+        let (cause, scope) = match &host {
             Some(host) => ("host.name", excerpt(host)),
             None => (sign.unwrap_or_default(), "all interfaces".to_owned()),
         };
         ConfigError::new(format!(
-            "{cause} is set and listeners is not, so kqd listens on {place}, port {port}; clients are not authenticated"
+            "{cause} is set and listeners is not, so kqd listens on {scope}, port {port}; clients are not authenticated"
         ))
         .hint("set listeners to an address that only trusted machines can reach")
     })

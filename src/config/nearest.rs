@@ -21,7 +21,7 @@ mod tests {
     use super::nearest;
 
     #[test]
-    fn finds_what_was_meant() {
+    fn suggests_the_nearest_name() {
         let known = || ["log.retention.hours", "log.retention.bytes", "num.partitions"].into_iter();
         assert_eq!(nearest("log.retention.hour", known()), Some("log.retention.hours"));
         assert_eq!(nearest("num_partitions", known()), Some("num.partitions"));

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_properties_say_the_line() {
+    fn properties_errors_give_the_line() {
         assert_eq!(parse_properties("a=1\nb=\\u00g0").expect_err("bad").line, Some(2));
     }
 
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_toml_says_the_line_and_a_way_out() {
+    fn toml_errors_give_the_line_and_a_hint() {
         assert_eq!(parse_toml("a = 1\nb = \n").expect_err("bad").line, Some(2));
         let clash = parse_toml("max.connections = 5\nmax.connections.per.ip = 2\n").expect_err("clash");
         assert!(clash.to_string().contains("in quotes"), "{clash}");

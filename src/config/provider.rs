@@ -82,8 +82,8 @@ impl<E: Environment> Providers<'_, E> {
             }
             out.push_str(before);
             match reference.split_once(':').filter(|(name, _)| list(names).any(|known| known == *name)) {
-                Some((name, place)) => {
-                    let (path, key) = place.split_once(':').unwrap_or(("", place));
+                Some((name, location)) => {
+                    let (path, key) = location.split_once(':').unwrap_or(("", location));
                     let value = self.lookup(name, path, key);
                     let value = value.map_err(|why| format!("cannot resolve ${{{}}}: {why}", excerpt(reference)))?;
                     self.expanded_bytes += value.len();

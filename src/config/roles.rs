@@ -45,12 +45,13 @@ pub(super) fn own_address(addresses: &Addresses, servers: &[(String, u16)]) -> O
     let listener = addresses.controllers.first()?;
     let advertised =
         addresses.advertised_controllers.iter().find(|advertised| advertised.name == listener.name).unwrap_or(listener);
-    let here = |(host, port): &&(String, u16)| *port == advertised.port && is_loopback(host);
-    if let Some(server) = servers.iter().find(here) {
+    let is_local = |(host, port): &&(String, u16)| *port == advertised.port && is_loopback(host);
+    if let Some(server) = servers.iter().find(is_local) {
         return Some(server.clone());
     }
-    let somewhere = advertised.host.is_empty() || advertised.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-    (!somewhere && advertised.port != 0).then(|| (advertised.host.clone(), advertised.port))
+    let is_wildcard =
+        advertised.host.is_empty() || advertised.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+    (!is_wildcard && advertised.port != 0).then(|| (advertised.host.clone(), advertised.port))
 }
 
 impl ClusterSettings {

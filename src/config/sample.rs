@@ -23,9 +23,9 @@ pub fn server_toml() -> String {
         text.push_str(&format!("\n\n# == {title}\n"));
         for row in effective {
             text.push_str(&format!("\n# {}\n", row.doc));
-            let facts = facts(row);
-            if !facts.is_empty() {
-                text.push_str(&format!("# {facts}\n"));
+            let attributes = attributes(row);
+            if !attributes.is_empty() {
+                text.push_str(&format!("# {attributes}\n"));
             }
             text.push_str(&line(row));
         }
@@ -95,7 +95,7 @@ fn client_properties(command: &str, names: &[&str]) -> String {
 }
 
 /// Describes a setting's unit, whether it is dynamic, and the topic config that overrides it.
-fn facts(row: &Setting) -> String {
+fn attributes(row: &Setting) -> String {
     let unit = match row.unit() {
         "" => String::new(),
         unit => format!("In {unit}. "),
@@ -112,9 +112,9 @@ fn facts(row: &Setting) -> String {
 }
 
 fn line(row: &Setting) -> String {
-    let begins = |other: &str| row.name.len() > other.len() && row.name.starts_with(other);
+    let has_prefix = |other: &str| row.name.len() > other.len() && row.name.starts_with(other);
     let quoted =
-        table::all().any(|other| begins(other.name) && row.name.as_bytes().get(other.name.len()) == Some(&b'.'));
+        table::all().any(|other| has_prefix(other.name) && row.name.as_bytes().get(other.name.len()) == Some(&b'.'));
     let name = if quoted { format!("\"{}\"", row.name) } else { row.name.to_owned() };
     match row.default {
         Some(default) => format!("#{name} = {}\n", toml_value(row.kind, default)),

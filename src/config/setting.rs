@@ -269,13 +269,6 @@ fn throttled_replicas(value: &str) -> bool {
     value == "*" || list(value).all(|pair| pair.split_once(':').is_some_and(|(p, b)| number(p) && number(b)))
 }
 
-impl Setting {
-    #[deprecated(note = "renamed to `ignored`")]
-    pub const fn accepted(self, why: &'static str) -> Setting {
-        self.ignored(why)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::{Kind, Rule, Setting, list};

@@ -58,7 +58,7 @@ pub fn strip_bom(bytes: &[u8]) -> (Option<Utf16>, &[u8]) {
 /// # Errors
 /// Reports the first line that is not valid text.
 pub fn decode(bytes: &[u8], legacy: Legacy) -> Result<String, ConfigError> {
-    let not_text = |what: &str| ConfigError::new(what).hint("save the file as UTF-8");
+    let not_text = |problem: &str| ConfigError::new(problem).hint("save the file as UTF-8");
     let (utf16, mut rest) = strip_bom(bytes);
     let mut converted = Vec::new();
     if let Some(order) = utf16 {
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_and_line_ends() {
+    fn byte_order_marks_and_line_endings() {
         let big: Vec<u8> = "\u{feff}a=😀\r\nb\n".encode_utf16().flat_map(u16::to_be_bytes).collect();
         let little: Vec<u8> = big.chunks(2).flat_map(|pair| [pair[1], pair[0]]).collect();
         for bytes in ["a=😀\nb\n".as_bytes(), "\u{feff}a=😀\r\nb\r\n".as_bytes(), "a=😀\rb\r".as_bytes(), &big, &little]

@@ -45,7 +45,7 @@ mod tests {
     use super::ThrottledReplicas;
 
     #[test]
-    fn pairs_a_star_and_nothing() {
+    fn parses_pairs_the_wildcard_and_an_empty_list() {
         let has = |value: &str, partition, broker| ThrottledReplicas::read(value).has(partition, broker);
         assert!(has("*", 3, 1) && has("0:1, 3:1", 3, 1));
         assert!(!has("", 3, 1) && !has("0:1,3:2", 3, 1));

@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn the_topic_beats_the_broker_beats_the_default() {
+    fn topic_configs_override_broker_settings_and_defaults() {
         const HOUR_MS: i64 = 3_600_000;
         assert_eq!(resolve("", &[]).retention_ms, 168 * HOUR_MS);
         assert_eq!(resolve("log.retention.hours=2", &[]).retention_ms, 2 * HOUR_MS);
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_kafkas_words() {
+    fn error_messages_match_kafkas() {
         let why = |own: &[(&str, &str)]| {
             TopicSettings::resolve(&BrokerSettings::default(), &map(own)).expect_err("refused").message
         };

@@ -26,14 +26,15 @@ impl ZooKeeperSettings {
     /// # Errors
     /// Fails if the value does not have the form `host:port,host:port/chroot`.
     pub(super) fn read<'v>(raw: impl Fn(&str) -> &'v str) -> Result<Option<ZooKeeperSettings>, ConfigError> {
-        let given = raw(CONNECT).trim();
-        if given.is_empty() {
+        let configured = raw(CONNECT).trim();
+        if configured.is_empty() {
             return Ok(None);
         }
-        let bad = |why: String| ConfigError::invalid(CONNECT, given, why).hint("write host1:2181,host2:2181/chroot");
-        let (servers, chroot) = match given.find('/') {
-            Some(at) => (&given[..at], given[at..].trim_end_matches('/')),
-            None => (given, ""),
+        let bad =
+            |why: String| ConfigError::invalid(CONNECT, configured, why).hint("write host1:2181,host2:2181/chroot");
+        let (servers, chroot) = match configured.find('/') {
+            Some(at) => (&configured[..at], configured[at..].trim_end_matches('/')),
+            None => (configured, ""),
         };
         if chroot.split('/').skip(1).any(|name| matches!(name, "" | "." | "..")) {
             return Err(bad(format!("{chroot} is not a valid path")));

@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_round_trip_and_damage_is_seen() {
+    fn offsets_round_trip_and_corruption_is_detected() {
         let offsets: Offsets = [(("a-b".into(), 0), 7), (("t".into(), 12), 1 << 40)].into();
         let text = format_offsets(&offsets);
         assert_eq!(text, "0\n2\na-b 0 7\nt 12 1099511627776\n");

@@ -23,7 +23,7 @@ pub enum DiskErrorKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
     pub kind: DiskErrorKind,
-    /// Operation and path.
+    /// The error message, with the operation and the path.
     pub what: String,
 }
 

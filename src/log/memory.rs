@@ -15,7 +15,7 @@ const ROOT: u64 = 0;
 #[derive(Clone)]
 pub struct MemoryDisk {
     state: Arc<Mutex<State>>,
-    life: u64,
+    incarnation: u64,
 }
 
 /// An open file of a [`MemoryDisk`].
@@ -30,7 +30,7 @@ struct State {
     nodes: BTreeMap<u64, Node>,
     next_node: u64,
     /// Incremented on every crash, which invalidates older handles.
-    life: u64,
+    incarnation: u64,
     frozen: bool,
     syncs: u64,
     changes: u64,
@@ -43,7 +43,7 @@ struct State {
 }
 
 enum Node {
-    Folder(Directory),
+    Dir(Directory),
     File(File),
 }
 
@@ -86,8 +86,8 @@ impl MemoryDisk {
     /// Creates an empty directory.
     pub fn new() -> MemoryDisk {
         let mut state = State { next_node: ROOT + 1, ..State::default() };
-        state.nodes.insert(ROOT, Node::Folder(Directory::default()));
-        MemoryDisk { state: Arc::new(Mutex::new(state)), life: 0 }
+        state.nodes.insert(ROOT, Node::Dir(Directory::default()));
+        MemoryDisk { state: Arc::new(Mutex::new(state)), incarnation: 0 }
     }
 
     /// Simulates a process kill: handles become invalid, but unsynced writes survive. Data from a failed sync is lost,
@@ -96,12 +96,12 @@ impl MemoryDisk {
         let mut state = self.lock();
         for node in state.nodes.values_mut() {
             match node {
-                Node::Folder(folder) => folder.evict(),
+                Node::Dir(directory) => directory.evict(),
                 Node::File(file) => file.evict(),
             }
         }
         state.revive();
-        MemoryDisk { state: self.state.clone(), life: state.life }
+        MemoryDisk { state: self.state.clone(), incarnation: state.incarnation }
     }
 
     /// Simulates a power failure: `chance` decides which unsynced changes are kept, lost, torn or reordered. Returns
@@ -110,13 +110,13 @@ impl MemoryDisk {
         let mut state = self.lock();
         for node in state.nodes.values_mut() {
             match node {
-                Node::Folder(folder) => folder.power_cut(chance),
+                Node::Dir(directory) => directory.power_cut(chance),
                 Node::File(file) => file.power_cut(chance),
             }
         }
         state.collect_garbage();
         state.revive();
-        MemoryDisk { state: self.state.clone(), life: state.life }
+        MemoryDisk { state: self.state.clone(), incarnation: state.incarnation }
     }
 
     /// Simulates a power failure that loses all unsynced changes.
@@ -191,10 +191,10 @@ impl MemoryDisk {
     /// Durably removes a file, simulating external deletion. Returns false if the file does not exist.
     pub fn take_away(&self, path: &str) -> bool {
         let mut state = self.lock();
-        let Ok((folder, name)) = state.parent(path) else { return false };
-        folder.durable.remove(name);
-        folder.pending.retain(|change| !matches!(change, NameChange::Put(put, _) if put == name));
-        folder.names.remove(name).is_some()
+        let Ok((directory, name)) = state.parent(path) else { return false };
+        directory.durable.remove(name);
+        directory.pending.retain(|change| !matches!(change, NameChange::Put(put, _) if put == name));
+        directory.names.remove(name).is_some()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -204,7 +204,7 @@ impl MemoryDisk {
     /// Locks the state, or fails if this handle predates a crash.
     fn alive(&self) -> DiskResult<MutexGuard<'_, State>> {
         let state = self.lock();
-        match state.life == self.life {
+        match state.incarnation == self.incarnation {
             true => Ok(state),
             false => Err(error(DiskErrorKind::Io, "this process is dead")),
         }
@@ -213,7 +213,7 @@ impl MemoryDisk {
 
 impl State {
     fn revive(&mut self) {
-        self.life += 1;
+        self.incarnation += 1;
         self.frozen = false;
         self.freeze_at_sync = None;
         self.freeze_at_change = None;
@@ -221,14 +221,14 @@ impl State {
         self.fail_change = None;
     }
 
-    fn change(&mut self, what: &str, path: &str) -> DiskResult<()> {
+    fn change(&mut self, operation: &str, path: &str) -> DiskResult<()> {
         self.changes += 1;
         self.frozen |= self.freeze_at_change.is_some_and(|n| self.changes >= n);
         if self.frozen {
-            return Err(error(DiskErrorKind::Io, &format!("{what} {path}: the disk is frozen")));
+            return Err(error(DiskErrorKind::Io, &format!("{operation} {path}: the disk is frozen")));
         }
         match self.fail_change {
-            Some((n, kind)) if n == self.changes => Err(error(kind, &format!("{what} {path}: injected failure"))),
+            Some((n, kind)) if n == self.changes => Err(error(kind, &format!("{operation} {path}: injected failure"))),
             _ => Ok(()),
         }
     }
@@ -244,23 +244,23 @@ impl State {
     fn find(&self, path: &str) -> Option<u64> {
         let mut node = ROOT;
         for name in path.split('/').filter(|name| !name.is_empty()) {
-            let Some(Node::Folder(folder)) = self.nodes.get(&node) else { return None };
-            node = *folder.names.get(name)?;
+            let Some(Node::Dir(directory)) = self.nodes.get(&node) else { return None };
+            node = *directory.names.get(name)?;
         }
         Some(node)
     }
 
-    fn folder(&mut self, path: &str) -> DiskResult<&mut Directory> {
+    fn directory(&mut self, path: &str) -> DiskResult<&mut Directory> {
         let node = self.find(path);
         match node.and_then(|node| self.nodes.get_mut(&node)) {
-            Some(Node::Folder(folder)) => Ok(folder),
+            Some(Node::Dir(directory)) => Ok(directory),
             _ => Err(error(DiskErrorKind::NotFound, &format!("no directory {path}"))),
         }
     }
 
     fn parent<'p>(&mut self, path: &'p str) -> DiskResult<(&mut Directory, &'p str)> {
-        let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-        Ok((self.folder(folder)?, name))
+        let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
+        Ok((self.directory(directory)?, name))
     }
 
     fn file(&mut self, node: u64) -> DiskResult<&mut File> {
@@ -272,9 +272,9 @@ impl State {
 
     fn add(&mut self, path: &str, node: Node) -> DiskResult<u64> {
         let id = self.next_node;
-        let (folder, name) = self.parent(path)?;
-        folder.names.insert(name.to_owned(), id);
-        folder.pending.push(NameChange::Put(name.to_owned(), id));
+        let (directory, name) = self.parent(path)?;
+        directory.names.insert(name.to_owned(), id);
+        directory.pending.push(NameChange::Put(name.to_owned(), id));
         self.nodes.insert(id, node);
         self.next_node += 1;
         Ok(id)
@@ -285,8 +285,8 @@ impl State {
             Some(Node::File(file)) => {
                 image.insert(path, file.content.clone());
             }
-            Some(Node::Folder(folder)) => {
-                for (name, child) in &folder.names {
+            Some(Node::Dir(directory)) => {
+                for (name, child) in &directory.names {
                     let path = if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
                     self.collect(*child, path, image);
                 }
@@ -298,7 +298,7 @@ impl State {
     fn size_of(&self, node: u64) -> u64 {
         match self.nodes.get(&node) {
             Some(Node::File(file)) => file.content.len() as u64,
-            Some(Node::Folder(folder)) => folder.names.values().map(|child| self.size_of(*child)).sum(),
+            Some(Node::Dir(directory)) => directory.names.values().map(|child| self.size_of(*child)).sum(),
             None => 0,
         }
     }
@@ -307,8 +307,8 @@ impl State {
         let mut reached = vec![ROOT];
         let mut i = 0;
         while i < reached.len() {
-            if let Some(Node::Folder(folder)) = self.nodes.get(&reached[i]) {
-                reached.extend(folder.names.values().copied());
+            if let Some(Node::Dir(directory)) = self.nodes.get(&reached[i]) {
+                reached.extend(directory.names.values().copied());
             }
             i += 1;
         }
@@ -426,8 +426,8 @@ fn write_into(content: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     content[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
-fn error(kind: DiskErrorKind, what: &str) -> DiskError {
-    DiskError { kind, what: what.to_owned() }
+fn error(kind: DiskErrorKind, message: &str) -> DiskError {
+    DiskError { kind, what: message.to_owned() }
 }
 
 impl Disk for MemoryDisk {
@@ -437,13 +437,13 @@ impl Disk for MemoryDisk {
         let mut state = self.alive()?;
         if state.find(path).is_none() {
             state.change("create directory", path)?;
-            state.add(path, Node::Folder(Directory::default()))?;
+            state.add(path, Node::Dir(Directory::default()))?;
         }
         Ok(())
     }
 
     fn list(&self, path: &str) -> DiskResult<Vec<String>> {
-        Ok(self.alive()?.folder(path)?.names.keys().cloned().collect())
+        Ok(self.alive()?.directory(path)?.names.keys().cloned().collect())
     }
 
     fn open(&self, path: &str) -> DiskResult<MemoryFile> {
@@ -475,19 +475,19 @@ impl Disk for MemoryDisk {
     fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
         let mut state = self.alive()?;
         state.change("rename", from)?;
-        let (folder, target) = to.rsplit_once('/').unwrap_or(("", to));
-        assert_eq!(from.rsplit_once('/').map_or("", |(f, _)| f), folder, "renames must stay within one directory");
+        let (directory, target) = to.rsplit_once('/').unwrap_or(("", to));
+        assert_eq!(from.rsplit_once('/').map_or("", |(f, _)| f), directory, "renames must stay within one directory");
         let target_node = state.find(to);
-        if target_node.is_some_and(|node| matches!(state.nodes.get(&node), Some(Node::Folder(_)))) {
+        if target_node.is_some_and(|node| matches!(state.nodes.get(&node), Some(Node::Dir(_)))) {
             return Err(error(DiskErrorKind::Exists, &format!("rename {from}: directory {to} already exists")));
         }
         let replaced = target_node.map_or(0, |node| state.size_of(node));
-        let (folder, source) = state.parent(from)?;
-        let Some(node) = folder.names.remove(source) else {
+        let (directory, source) = state.parent(from)?;
+        let Some(node) = directory.names.remove(source) else {
             return Err(error(DiskErrorKind::NotFound, &format!("rename {from}: no such file or directory")));
         };
-        folder.names.insert(target.to_owned(), node);
-        folder.pending.push(NameChange::Rename(source.to_owned(), target.to_owned()));
+        directory.names.insert(target.to_owned(), node);
+        directory.pending.push(NameChange::Rename(source.to_owned(), target.to_owned()));
         state.used_bytes = state.used_bytes.saturating_sub(replaced);
         Ok(())
     }
@@ -496,11 +496,11 @@ impl Disk for MemoryDisk {
         let mut state = self.alive()?;
         state.change("remove", path)?;
         let freed = state.find(path).map_or(0, |node| state.size_of(node));
-        let (folder, name) = state.parent(path)?;
-        if folder.names.remove(name).is_none() {
+        let (directory, name) = state.parent(path)?;
+        if directory.names.remove(name).is_none() {
             return Err(error(DiskErrorKind::NotFound, &format!("remove {path}: no such file")));
         }
-        folder.pending.push(NameChange::Remove(name.to_owned()));
+        directory.pending.push(NameChange::Remove(name.to_owned()));
         state.used_bytes = state.used_bytes.saturating_sub(freed);
         Ok(())
     }
@@ -512,13 +512,13 @@ impl Disk for MemoryDisk {
     fn sync_dir(&self, path: &str) -> DiskResult<()> {
         let mut state = self.alive()?;
         let works = state.sync(path)?;
-        let folder = state.folder(path)?;
-        for change in std::mem::take(&mut folder.pending) {
+        let directory = state.directory(path)?;
+        for change in std::mem::take(&mut directory.pending) {
             if works {
-                change.apply(&mut folder.durable);
+                change.apply(&mut directory.durable);
             }
         }
-        folder.sync_failed |= !works;
+        directory.sync_failed |= !works;
         if works { Ok(()) } else { Err(error(DiskErrorKind::Io, &format!("sync {path}: injected failure"))) }
     }
 }
@@ -544,17 +544,17 @@ impl DiskFile for MemoryFile {
         let wanted = bytes.len();
         let length = state.file(self.node)?.content.len() as u64;
         if let Some(capacity) = state.capacity_bytes {
-            let room = (length + capacity.saturating_sub(state.used_bytes)).saturating_sub(position);
-            bytes.truncate(room.try_into().unwrap_or(usize::MAX));
+            let free_bytes = (length + capacity.saturating_sub(state.used_bytes)).saturating_sub(position);
+            bytes.truncate(free_bytes.try_into().unwrap_or(usize::MAX));
         }
-        let whole = bytes.len() == wanted;
+        let is_complete = bytes.len() == wanted;
         state.used_bytes += (position + bytes.len() as u64).saturating_sub(length);
         let file = state.file(self.node)?;
         if !bytes.is_empty() {
             write_into(&mut file.content, position as usize, &bytes);
             file.pending.push(ContentChange::Write(position, bytes));
         }
-        if whole { Ok(()) } else { Err(error(DiskErrorKind::Full, "write: no space left")) }
+        if is_complete { Ok(()) } else { Err(error(DiskErrorKind::Full, "write: no space left")) }
     }
 
     fn set_len(&self, bytes: u64) -> DiskResult<()> {

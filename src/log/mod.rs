@@ -92,6 +92,7 @@ pub mod checkpoint;
 pub mod compact;
 mod config;
 mod deferred;
+mod deprecated;
 mod disk;
 mod epochs;
 mod index;
@@ -119,6 +120,7 @@ pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
 pub(crate) use deferred::DeferredIo;
+pub use deprecated::*;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub use names::{
@@ -130,10 +132,3 @@ pub use recover::{Opening, Recovered, exists};
 pub(crate) use roll::PendingRoll;
 pub use transfer::Transfer;
 pub use truncate::Truncation;
-
-#[deprecated(note = "renamed to `Truncation`")]
-pub use self::Truncation as Cut;
-#[deprecated(note = "renamed to `restore_aside`")]
-pub use self::restore_aside as take_back;
-#[deprecated(note = "renamed to `set_aside`")]
-pub use self::set_aside as give_way;

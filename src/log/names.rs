@@ -156,16 +156,16 @@ pub(super) fn remove_optional<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
 
 /// Atomically replaces a small file: a crash leaves either the complete old or the complete new content.
 ///
-/// `folder` is the parent directory, or empty for the log directory itself.
+/// `dir` is the parent directory, or empty for the log directory itself.
 ///
 /// # Errors
 /// Any disk error. The old content then remains in place.
-pub fn replace_file<D: Disk>(disk: &D, folder: &str, name: &str, content: &[u8]) -> DiskResult<()> {
-    let path = if folder.is_empty() { name.to_owned() } else { format!("{folder}/{name}") };
+pub fn replace_file<D: Disk>(disk: &D, dir: &str, name: &str, content: &[u8]) -> DiskResult<()> {
+    let path = if dir.is_empty() { name.to_owned() } else { format!("{dir}/{name}") };
     let staged = format!("{path}.tmp");
     let file = disk.create(&staged)?;
     file.write_at(&[content], 0)?;
     file.sync()?;
     disk.rename(&staged, &path)?;
-    disk.sync_dir(folder)
+    disk.sync_dir(dir)
 }

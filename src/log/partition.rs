@@ -450,8 +450,8 @@ impl<D: Disk> Log<D> {
     /// Fails if the leader epoch checkpoint could not be written, because a clean open would trust the stale file.
     pub(super) fn check_epochs(&self) -> DiskResult<()> {
         if self.epochs.due {
-            let what = format!("{}: no disk space for the leader epoch checkpoint", self.dir);
-            return Err(DiskError { kind: DiskErrorKind::Full, what });
+            let message = format!("{}: no disk space for the leader epoch checkpoint", self.dir);
+            return Err(DiskError { kind: DiskErrorKind::Full, what: message });
         }
         Ok(())
     }
@@ -483,9 +483,9 @@ impl<D: Disk> Log<D> {
     /// Any disk error.
     pub fn delete(self) -> DiskResult<String> {
         let disk = self.disk.clone();
-        let gone = self.move_away()?;
+        let deleted = self.move_away()?;
         disk.sync_dir("")?;
-        Ok(gone)
+        Ok(deleted)
     }
 
     /// Like [`Log::delete`], but durable only after [`Disk::sync_dir`] of the log directory, so deletions can share a
@@ -517,8 +517,8 @@ impl<D: Disk> Log<D> {
         self.segments.last_mut().expect("a log has a segment")
     }
 
-    pub(super) fn corruption_error(&self, what: &str) -> DiskError {
-        DiskError { kind: DiskErrorKind::Damaged, what: format!("log {}: {what}", self.dir) }
+    pub(super) fn corruption_error(&self, message: &str) -> DiskError {
+        DiskError { kind: DiskErrorKind::Damaged, what: format!("log {}: {message}", self.dir) }
     }
 }
 
@@ -559,11 +559,4 @@ pub(super) fn create_segment<D: Disk>(disk: &D, dir: &str, base: Offset, config:
         file.set_len(u64::from(config.segment_bytes))?;
     }
     Ok(file)
-}
-
-impl<D: Disk> Log<D> {
-    #[deprecated(note = "renamed to `write_topic_id`")]
-    pub fn claim(&mut self) -> DiskResult<()> {
-        self.write_topic_id()
-    }
 }

@@ -64,8 +64,8 @@ impl<D: Disk> Log<D> {
             let segment = &self.segments[i];
             if stopped < u64::from(segment.size) {
                 // Continuing in the next segment would silently skip records.
-                let what = format!("the batch at byte {stopped} of segment {} cannot be read", segment.base);
-                return Err(self.corruption_error(&what));
+                let message = format!("the batch at byte {stopped} of segment {} cannot be read", segment.base);
+                return Err(self.corruption_error(&message));
             }
             i += 1;
         }

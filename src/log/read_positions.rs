@@ -82,21 +82,21 @@ mod tests {
 
     #[test]
     fn a_reader_keeps_one_entry() {
-        let mut places = ReadPositionCache::default();
-        assert_eq!(places.take(0, 7), None);
+        let mut positions = ReadPositionCache::default();
+        assert_eq!(positions.take(0, 7), None);
         for i in 0..8 {
-            places.insert(0, i * 100, i as u32);
+            positions.insert(0, i * 100, i as u32);
         }
         // A sequential reader does not evict the others.
         for i in 0..20 {
-            assert_eq!(places.take(0, 300 + i), Some(3 + i as u32));
-            places.insert(0, 301 + i, 4 + i as u32);
+            assert_eq!(positions.take(0, 300 + i), Some(3 + i as u32));
+            positions.insert(0, 301 + i, 4 + i as u32);
         }
-        assert_eq!(places.take(9, 100), None, "another segment");
-        let known = |places: &mut ReadPositionCache| (0..8).filter(|i| places.take(0, i * 100).is_some()).count();
-        assert_eq!(known(&mut places), 7);
-        places.clear();
-        assert_eq!(known(&mut places), 0);
+        assert_eq!(positions.take(9, 100), None, "another segment");
+        let known = |positions: &mut ReadPositionCache| (0..8).filter(|i| positions.take(0, i * 100).is_some()).count();
+        assert_eq!(known(&mut positions), 7);
+        positions.clear();
+        assert_eq!(known(&mut positions), 0);
     }
 
     /// Lets `readers` read `rounds` times in turn, from distinct offsets. Returns the number of index lookups.

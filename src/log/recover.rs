@@ -78,10 +78,10 @@ impl<D: Disk> Log<D> {
         disk: D,
         name: &LogName,
         config: Arc<LogConfig>,
-        how: Opening,
+        opening: Opening,
         now: Millis,
     ) -> DiskResult<(Log<D>, Recovered)> {
-        let (mut log, found) = Log::open_unsynced(disk, name, config, how, now)?;
+        let (mut log, found) = Log::open_unsynced(disk, name, config, opening, now)?;
         let dirty = log.take_dirty();
         dirty.sync(&log.disk)?;
         log.synced(dirty.end);
@@ -97,18 +97,18 @@ impl<D: Disk> Log<D> {
         disk: D,
         name: &LogName,
         config: Arc<LogConfig>,
-        how: Opening,
+        opening: Opening,
         now: Millis,
     ) -> DiskResult<(Log<D>, Recovered)> {
         let dir = name.dir_name();
-        let mut found = Recovered { scanned: !how.clean, ..Recovered::default() };
-        let bases = finish_interrupted_operations(&disk, &dir, how.clean, &mut found)?;
-        let bases = drop_below_start(&disk, &dir, bases, how.log_start)?;
-        let (mut segments, file) = stat(&disk, &dir, &bases, how.log_start, &config, now)?;
-        let end = match how.clean {
+        let mut found = Recovered { scanned: !opening.clean, ..Recovered::default() };
+        let bases = finish_interrupted_operations(&disk, &dir, opening.clean, &mut found)?;
+        let bases = drop_below_start(&disk, &dir, bases, opening.log_start)?;
+        let (mut segments, file) = stat(&disk, &dir, &bases, opening.log_start, &config, now)?;
+        let end = match opening.clean {
             // Compare with the end offset checkpointed at shutdown, because the CRC does not cover base offsets.
             true => end_offset_from_indexes(&disk, &dir, &mut segments, &file, config.index_interval_bytes)?
-                .filter(|end| *end == how.recovery_point),
+                .filter(|end| *end == opening.recovery_point),
             false => None,
         };
         let mut log = Log::with_segments(disk, name, config, segments, file);
@@ -117,17 +117,17 @@ impl<D: Disk> Log<D> {
             Some(end) => log.end = end,
             None => {
                 found.scanned = true;
-                log.scan(how.recovery_point, now, &mut found)?;
+                log.scan(opening.recovery_point, now, &mut found)?;
             }
         }
-        if log.end < how.recovery_point {
+        if log.end < opening.recovery_point {
             found.damaged = true;
             found.notes.push(format!(
                 "{dir}: the log ends at offset {}, below its recovery point {}: the disk is damaged",
-                log.end, how.recovery_point
+                log.end, opening.recovery_point
             ));
         }
-        log.start = log.start.max(how.log_start);
+        log.start = log.start.max(opening.log_start);
         if log.start > log.end {
             found.notes.push(format!(
                 "{dir}: log end offset {} is below log start offset {}: truncating the whole log",
@@ -135,7 +135,7 @@ impl<D: Disk> Log<D> {
             ));
             log.restart_at(log.start, now)?;
         }
-        log.recovery_point = if found.scanned { how.recovery_point.min(log.end) } else { log.end };
+        log.recovery_point = if found.scanned { opening.recovery_point.min(log.end) } else { log.end };
         log.load_first_timestamp();
         log.load_epochs(&mut found)?;
         let replayed_from = log.load_producers(&mut found)?;
@@ -148,14 +148,14 @@ impl<D: Disk> Log<D> {
     fn scan(&mut self, recovery_point: Offset, now: Millis, found: &mut Recovered) -> DiskResult<()> {
         // Include a segment that ends at the recovery point: if it rolled after the sync, its indexes are unsynced.
         let first = self.segment_floor(recovery_point.saturating_sub(1));
-        let mut cut = None;
+        let mut first_dropped = None;
         let mut files = Vec::new();
         for i in first..self.segments.len() {
             let base = self.segments[i].base;
             // kq's compaction leaves no gaps between segments and never touches offsets above the recovery point.
             if i > first && base != self.end && base > recovery_point {
                 found.notes.push(format!("{}: offsets {} to {base} are missing", self.dir, self.end));
-                cut = Some(i);
+                first_dropped = Some(i);
                 break;
             }
             let file = self.disk.open(&segment_path(&self.dir, base, LOG))?;
@@ -171,11 +171,11 @@ impl<D: Disk> Log<D> {
                 found.truncated_bytes += length - good;
                 found.notes.push(format!("{}: segment {base} truncated to {good} of {length} bytes", self.dir));
                 file.set_len(good)?;
-                cut = Some(i + 1);
+                first_dropped = Some(i + 1);
                 break;
             }
         }
-        self.drop_from(cut.unwrap_or(self.segments.len()), found)?;
+        self.drop_from(first_dropped.unwrap_or(self.segments.len()), found)?;
         let last = self.segments.len() - 1;
         for i in first..self.segments.len() {
             let renewed = match i == last {
@@ -455,8 +455,8 @@ fn finish_interrupted_operations<D: Disk>(
 
 /// Deletes segments entirely below the log start offset, which retention had not deleted before the shutdown.
 fn drop_below_start<D: Disk>(disk: &D, dir: &str, mut bases: Vec<Offset>, start: Offset) -> DiskResult<Vec<Offset>> {
-    let gone = bases.partition_point(|base| *base <= start).saturating_sub(1);
-    for base in bases.drain(..gone) {
+    let below_start = bases.partition_point(|base| *base <= start).saturating_sub(1);
+    for base in bases.drain(..below_start) {
         remove_segment(disk, dir, base)?;
     }
     Ok(bases)

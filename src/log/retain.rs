@@ -53,24 +53,25 @@ impl<D: Disk> Log<D> {
             transactions.forget_committed(upto);
             transactions.trim(self.segments[0].base);
         }
-        let mut gone = self.segments.iter().enumerate().take_while(|(i, _)| self.segment_end(*i) <= self.start).count();
-        gone = gone.min(self.segments.len() - 1);
+        let mut delete_count =
+            self.segments.iter().enumerate().take_while(|(i, _)| self.segment_end(*i) <= self.start).count();
+        delete_count = delete_count.min(self.segments.len() - 1);
         if self.config.delete {
-            gone = gone.max(self.expired(clock, upto)?).max(self.excess(upto));
+            delete_count = delete_count.max(self.expired(clock, upto)?).max(self.excess(upto));
         }
-        if gone == 0 {
+        if delete_count == 0 {
             return Ok(None);
         }
-        if gone == self.segments.len()
+        if delete_count == self.segments.len()
             && let Err(error) = self.roll_over(now, true)
         {
-            gone -= 1;
-            if error.kind != DiskErrorKind::Full || gone == 0 {
+            delete_count -= 1;
+            if error.kind != DiskErrorKind::Full || delete_count == 0 {
                 return Err(error);
             }
             // There is no space for a new segment. Still remove the closed ones, which frees some.
         }
-        for segment in self.segments.drain(..gone) {
+        for segment in self.segments.drain(..delete_count) {
             self.sizes_bytes -= u64::from(segment.size);
             self.pending_deletes.push(PendingDelete { base: segment.base, since: now });
         }
@@ -173,15 +174,15 @@ impl<D: Disk> Log<D> {
             return 0;
         }
         let mut over = self.sizes_bytes as i64 - self.config.retention_bytes;
-        let mut gone = 0;
+        let mut delete_count = 0;
         for (i, segment) in self.segments.iter().enumerate() {
             over -= i64::from(segment.size);
             let last_empty = segment.size == 0 && i + 1 == self.segments.len();
             if over < 0 || self.segment_end(i) > upto || last_empty {
                 break;
             }
-            gone += 1;
+            delete_count += 1;
         }
-        gone
+        delete_count
     }
 }

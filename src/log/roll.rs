@@ -42,8 +42,8 @@ impl<D: Disk> Log<D> {
         let (segment, roll_ms) = (self.active_segment(), self.roll_ms());
         // Record age matters because the segment may predate this process. `ROLL_AGAIN_MS` keeps a producer of old
         // timestamps from causing a roll at every check.
-        let here_ms = now.saturating_sub(segment.created);
-        let is_old = here_ms > roll_ms || (here_ms > ROLL_AGAIN_MS && segment.age(now, now) > roll_ms);
+        let created_age_ms = now.saturating_sub(segment.created);
+        let is_old = created_age_ms > roll_ms || (created_age_ms > ROLL_AGAIN_MS && segment.age(now, now) > roll_ms);
         segment.size > 0 && is_old
     }
 
@@ -67,9 +67,9 @@ impl<D: Disk> Log<D> {
         self.roll_over(now, false)
     }
 
-    /// Like `roll`. `goes` means that the old segment is about to be deleted, so its indexes may be left incomplete if
-    /// the disk is full.
-    pub(super) fn roll_over(&mut self, now: Millis, goes: bool) -> DiskResult<()> {
+    /// Like `roll`. `is_expired` means that the old segment is about to be deleted, so its indexes may be left
+    /// incomplete if the disk is full.
+    pub(super) fn roll_over(&mut self, now: Millis, is_expired: bool) -> DiskResult<()> {
         let base = self.end;
         let old = self.active_mut();
         if old.base == base {
@@ -78,7 +78,7 @@ impl<D: Disk> Log<D> {
         old.seal();
         let last = self.segments.len() - 1;
         match self.segments[last].flush_indexes(&self.disk, &self.dir) {
-            Err(error) if error.kind == DiskErrorKind::Full && goes => {}
+            Err(error) if error.kind == DiskErrorKind::Full && is_expired => {}
             flushed => drop(flushed?),
         }
         self.begin_roll();

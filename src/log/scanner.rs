@@ -75,13 +75,13 @@ pub(super) struct BatchScanner<'a, F> {
     buffer_at: u64,
     chunk: usize,
     /// Read size for the next header.
-    hop: usize,
+    stride: usize,
 }
 
 impl<'a, F: DiskFile> BatchScanner<'a, F> {
     /// Scans from the batch at `position` up to `end`, reading `chunk` bytes at a time.
     pub(super) fn new(file: &'a F, position: u64, end: u64, chunk: usize) -> Self {
-        BatchScanner { file, next: position, end, buffer: Vec::new(), buffer_at: position, chunk, hop: chunk }
+        BatchScanner { file, next: position, end, buffer: Vec::new(), buffer_at: position, chunk, stride: chunk }
     }
 
     /// Tunes the read size for batches of about `size` bytes.
@@ -93,7 +93,7 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
     /// For large batches, read only the headers.
     fn expect(&mut self, size: u32) {
         let sparse = self.chunk <= HEADER_SCAN_BYTES && size as usize >= self.chunk;
-        self.hop = if sparse { HEADER_BYTES } else { self.chunk };
+        self.stride = if sparse { HEADER_BYTES } else { self.chunk };
     }
 
     /// The position of the next batch, or where the scan stopped.
@@ -104,7 +104,7 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
     /// The next batch's position and header. Returns `None` at the end, or at an invalid or incomplete batch.
     pub(super) fn next(&mut self) -> DiskResult<Option<(u64, BatchSummary)>> {
         let at = self.next;
-        if self.end.saturating_sub(at) < HEADER_BYTES as u64 || !self.fill(at, HEADER_BYTES, self.hop)? {
+        if self.end.saturating_sub(at) < HEADER_BYTES as u64 || !self.fill(at, HEADER_BYTES, self.stride)? {
             return Ok(None);
         }
         let from = (at - self.buffer_at) as usize;

@@ -297,8 +297,8 @@ impl Segment {
                 self.max = Some((head.max_timestamp, head.last_offset));
             }
         }
-        let whole = walk.position() == u64::from(self.size);
-        Ok(if whole { Some(end.unwrap_or(self.base)) } else { None })
+        let is_complete = walk.position() == u64::from(self.size);
+        Ok(if is_complete { Some(end.unwrap_or(self.base)) } else { None })
     }
 
     /// The position of the last offset index entry, or 0 if there is none.

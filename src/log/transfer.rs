@@ -12,7 +12,7 @@ use crate::types::Offset;
 use std::collections::BTreeMap;
 
 /// Size of the copy buffer.
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// Suffix of temporary files, which are not copied.
 const STAGED: &str = ".tmp";
 /// Whether the file may be replaced rather than appended to. Such files are copied last.
@@ -133,14 +133,14 @@ impl<D: Disk> Transfer<D> {
         // A file that shrank was preallocated and has since been written in place, so copy it again.
         let from = copied_bytes.filter(|copied_bytes| *copied_bytes <= end).unwrap_or(0);
         let mut at = from;
-        let mut piece = vec![0; PIECE_BYTES.min(usize::try_from(end.saturating_sub(at)).unwrap_or(PIECE_BYTES))];
+        let mut chunk = vec![0; CHUNK_BYTES.min(usize::try_from(end.saturating_sub(at)).unwrap_or(CHUNK_BYTES))];
         while at < end {
-            let wanted = piece.len().min(usize::try_from(end - at).unwrap_or(PIECE_BYTES));
-            let read = source.read_at(&mut piece[..wanted], at)?;
+            let wanted = chunk.len().min(usize::try_from(end - at).unwrap_or(CHUNK_BYTES));
+            let read = source.read_at(&mut chunk[..wanted], at)?;
             if read == 0 {
                 break;
             }
-            target.write_at(&[&piece[..read]], at)?;
+            target.write_at(&[&chunk[..read]], at)?;
             at += read as u64;
         }
         if copied_bytes.is_some_and(|copied_bytes| copied_bytes > end) || at > end {

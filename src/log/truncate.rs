@@ -28,10 +28,10 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// Any disk error, including no space for the leader epoch checkpoint. The log must then be reopened.
-    pub fn apply_truncation(&mut self, cut: Truncation, now: Millis) -> DiskResult<()> {
+    pub fn apply_truncation(&mut self, truncation: Truncation, now: Millis) -> DiskResult<()> {
         // A swap that was completed later would bring back truncated records.
         self.complete_swap()?;
-        match cut {
+        match truncation {
             // Retention has moved the log start past `to`, so nothing remains.
             Truncation::From(to) if to < self.start => self.truncate_fully_and_start_at(to, now)?,
             Truncation::From(to) => self.truncate(to)?,
@@ -64,9 +64,9 @@ impl<D: Disk> Log<D> {
         // Compaction may have left a gap before `to`, so the log ends after its last batch.
         let end = end.max(self.start);
         self.recovery_point = self.recovery_point.min(end);
-        for gone in self.segments.drain(i + 1..) {
+        for removed in self.segments.drain(i + 1..) {
             for ext in [LOG, INDEX, TIME_INDEX] {
-                remove_optional(&self.disk, &segment_path(&self.dir, gone.base, ext))?;
+                remove_optional(&self.disk, &segment_path(&self.dir, removed.base, ext))?;
             }
         }
         file.set_len(u64::from(segment.size))?;
@@ -79,9 +79,9 @@ impl<D: Disk> Log<D> {
 
     fn truncate_fully_and_start_at(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
         self.recovery_point = self.recovery_point.min(start);
-        for doomed in std::mem::take(&mut self.pending_deletes) {
+        for pending in std::mem::take(&mut self.pending_deletes) {
             for ext in [LOG, INDEX, TIME_INDEX] {
-                remove_optional(&self.disk, &segment_path(&self.dir, doomed.base, ext))?;
+                remove_optional(&self.disk, &segment_path(&self.dir, pending.base, ext))?;
             }
         }
         self.restart_at(start, now)?;
@@ -108,9 +108,9 @@ impl<D: Disk> Log<D> {
     /// Any disk error.
     pub fn resume_after_failed_append(&mut self, durable: Offset) -> DiskResult<Option<Recovered>> {
         // Segments pending deletion are still on disk, and a restart would load them.
-        let first = self.pending_deletes.first().map_or(self.segments[0].base, |doomed| doomed.base);
-        let is_told = self.start <= durable.max(first);
-        if !is_told || self.preallocated || self.active.len()? != u64::from(self.active_segment().size) {
+        let first = self.pending_deletes.first().map_or(self.segments[0].base, |pending| pending.base);
+        let is_start_durable = self.start <= durable.max(first);
+        if !is_start_durable || self.preallocated || self.active.len()? != u64::from(self.active_segment().size) {
             return Ok(None);
         }
         let epochs = self.epochs.clone();
@@ -140,22 +140,5 @@ impl<D: Disk> Log<D> {
             self.invalidate_txn_checkpoint()?;
         }
         self.rewrite_txn_indexes()
-    }
-}
-
-impl<D: Disk> Log<D> {
-    #[deprecated(note = "renamed to `apply_truncation`")]
-    pub fn cut(&mut self, cut: Truncation, now: Millis) -> DiskResult<()> {
-        self.apply_truncation(cut, now)
-    }
-
-    #[deprecated(note = "renamed to `reload_state`")]
-    pub fn stand(&mut self) -> DiskResult<Recovered> {
-        self.reload_state()
-    }
-
-    #[deprecated(note = "renamed to `resume_after_failed_append`")]
-    pub fn go_on(&mut self, durable: Offset) -> DiskResult<Option<Recovered>> {
-        self.resume_after_failed_append(durable)
     }
 }

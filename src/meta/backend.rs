@@ -95,12 +95,12 @@ impl MetaLog {
         }
     }
 
-    /// Starts a leadership check. [`Ready::confirmed`] reports `question` once it is certain that no other node was the
+    /// Starts a leadership check. [`Ready::confirmed`] reports `check_id` once it is certain that no other node was the
     /// leader at the time of this call. Check ids must increase.
-    pub fn confirm(&mut self, question: u64) {
+    pub fn confirm(&mut self, check_id: u64) {
         match self {
-            MetaLog::Quorum(quorum) => quorum.confirm(question),
-            MetaLog::Ensemble(ensemble) => ensemble.confirm(question),
+            MetaLog::Quorum(quorum) => quorum.confirm(check_id),
+            MetaLog::Ensemble(ensemble) => ensemble.confirm(check_id),
         }
     }
 
@@ -151,12 +151,5 @@ impl MetaLog {
             MetaLog::Quorum(_) => None,
             MetaLog::Ensemble(ensemble) => Some(ensemble),
         }
-    }
-}
-
-impl MetaLog {
-    #[deprecated(note = "renamed to `take_zk_requests`")]
-    pub fn take_asks(&mut self) -> Vec<ZkRequest> {
-        self.take_zk_requests()
     }
 }

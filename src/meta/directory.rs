@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_serves_where_its_directory_does() {
+    fn a_replica_is_online_if_its_directory_is() {
         let (a, b) = (Uuid([7; 16]), Uuid([8; 16]));
         assert!(is_online(a, &[a]) && !is_online(a, &[b]) && is_online(a, &[]));
         assert!(is_online(UNASSIGNED, &[b]) && is_online(MIGRATING, &[b]) && !is_online(LOST, &[]));

@@ -1,5 +1,6 @@
 //! Cluster-wide feature levels (KIP-584). Every broker must support a level before it can be set.
 
+pub use super::deprecated::feature_items::*;
 use super::image::Image;
 
 /// A feature and the levels that this kqd supports.
@@ -30,9 +31,6 @@ pub const TRANSACTION: Feature = Feature { name: "transaction.version", min: 0, 
 
 /// All supported features, sorted by name.
 pub const SUPPORTED: &[Feature] = &[ELIGIBLE_LEADER_REPLICAS, GROUP, METADATA, SHARE, TRANSACTION];
-/// The features of release 0.1.0.
-#[deprecated(note = "use SUPPORTED, which lists every feature")]
-pub const FEATURES: [Feature; 2] = [ELIGIBLE_LEADER_REPLICAS, GROUP];
 
 impl Feature {
     /// Looks up a feature by name.
@@ -47,13 +45,13 @@ impl Feature {
 }
 
 /// Explains why a node that supports `range` cannot run at `level`, or returns `None` if it can.
-pub(super) fn unsupported_reason(who: &str, name: &str, range: Option<(i16, i16)>, level: i16) -> Option<String> {
+pub(super) fn unsupported_reason(node: &str, name: &str, range: Option<(i16, i16)>, level: i16) -> Option<String> {
     match range {
         // Level 0 means disabled, which every node supports. Transactions work at every recorded level.
         None if level == 0 && name != TRANSACTION.name => None,
-        None => Some(format!("{who} does not support this feature.")),
+        None => Some(format!("{node} does not support this feature.")),
         Some((min, max)) if (min..=max).contains(&level) => None,
-        Some((only, max)) if only == max => Some(format!("{who} only supports versions {only}")),
-        Some((min, max)) => Some(format!("{who} only supports versions {min}-{max}")),
+        Some((only, max)) if only == max => Some(format!("{node} only supports versions {only}")),
+        Some((min, max)) => Some(format!("{node} only supports versions {min}-{max}")),
     }
 }

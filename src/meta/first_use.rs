@@ -49,7 +49,7 @@ mod tests {
     use crate::meta::Refusal;
 
     #[test]
-    fn refusals_of_released_controllers_are_told_apart() {
+    fn errors_from_released_controllers_are_classified() {
         let check = |code, text: &str| FirstUse::from_reply(Some(Reply::Refused(Refusal::new(code, text))));
         let lower = "Invalid update version 1 for feature share.version. Can't downgrade to a newer version.";
         let old = "Invalid update version 1 for feature share.version. Broker 2 does not support this feature.";

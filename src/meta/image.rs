@@ -427,15 +427,3 @@ impl Image {
         partition.replay(r);
     }
 }
-
-impl PartitionImage {
-    #[deprecated(note = "renamed to `replication_factor`")]
-    pub fn copies(&self) -> usize {
-        self.replication_factor()
-    }
-
-    #[deprecated(note = "renamed to `effective_min_isr`")]
-    pub fn enough_in_sync(&self, min_isr: usize) -> usize {
-        self.effective_min_isr(min_isr)
-    }
-}

@@ -4,6 +4,7 @@
 mod backend;
 mod cluster_id;
 pub(crate) mod controller;
+mod deprecated;
 pub mod directory;
 pub mod feature;
 mod first_use;
@@ -23,6 +24,7 @@ pub use controller::{
     PRODUCER_ID_BLOCK, PartitionResult, PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
     TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name, splitmix, static_config_features,
 };
+pub use deprecated::*;
 pub use image::{BrokerImage, Image, Overrides, PartitionImage, ResourceType, TopicImage};
 pub use security::{InitialCredential, SCRAM_MECHANISMS, SecurityChange, has_secret_value};
 
@@ -41,14 +43,3 @@ pub const NO_LEADER: i32 = -1;
 
 #[cfg(test)]
 mod tests;
-
-#[deprecated(note = "renamed to `zookeeper`")]
-pub use self::zookeeper as ensemble;
-#[deprecated(note = "renamed to `PartitionSelection`")]
-pub type Chosen = PartitionSelection;
-#[deprecated(note = "renamed to `OngoingReassignment`")]
-pub type Ongoing = OngoingReassignment;
-#[deprecated(note = "renamed to `DirectoryAssignment`")]
-pub type Placing = DirectoryAssignment;
-#[deprecated(note = "renamed to `static_config_features`")]
-pub use self::static_config_features as told_by_file;

@@ -451,8 +451,8 @@ fn owned(r: RegisterBrokerRecord<'_>) -> RegisterBrokerRecord<'static> {
 pub struct BadRecord(String);
 
 impl BadRecord {
-    pub(super) fn new(what: impl Into<String>) -> Self {
-        BadRecord(what.into())
+    pub(super) fn new(reason: impl Into<String>) -> Self {
+        BadRecord(reason.into())
     }
 }
 
@@ -499,7 +499,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_reads_back() {
+    fn a_batch_round_trips() {
         let id = Uuid([7; 16]);
         let all = vec![
             Record::topic("orders", id),

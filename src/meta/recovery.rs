@@ -78,8 +78,8 @@ impl StoredMetadata {
     /// The bytes are not a whole export.
     pub fn import(bytes: &[u8]) -> Result<StoredMetadata, String> {
         let mut all = batches(bytes);
-        let is_whole = all.next().is_some_and(|batch| batch.is_ok()) && all.rest().is_empty();
-        let decoded = if is_whole { StoredMetadata::decode(bytes, None)? } else { None };
+        let is_complete = all.next().is_some_and(|batch| batch.is_ok()) && all.rest().is_empty();
+        let decoded = if is_complete { StoredMetadata::decode(bytes, None)? } else { None };
         decoded.ok_or_else(|| "it is not a complete export of metadata".to_owned())
     }
 

@@ -35,10 +35,10 @@ fn code(result: &Result<Created, Refusal>) -> ErrorCode {
 }
 
 #[test]
-fn topics_are_made_once_and_names_are_checked() {
+fn topics_are_created_once_and_names_are_validated() {
     let mut c = controller();
-    let made = create(&mut c, vec![topic("a.b", 3)]);
-    assert_eq!(made[0].as_ref().map(|made| made.partitions), Ok(3));
+    let created = create(&mut c, vec![topic("a.b", 3)]);
+    assert_eq!(created[0].as_ref().map(|created| created.partitions), Ok(3));
     let cases = [
         (topic("a.b", 1), ErrorCode::TopicAlreadyExists),
         (topic("a_b", 1), ErrorCode::InvalidTopicException),
@@ -77,7 +77,7 @@ fn a_dry_run_changes_nothing() {
 }
 
 #[test]
-fn one_batch_is_in_flight_and_what_arrives_meanwhile_forms_the_next() {
+fn commands_that_arrive_while_a_batch_is_in_flight_form_the_next_batch() {
     let mut c = controller();
     let command = |name: &str| Command::CreateTopics { topics: vec![topic(name, 1)], dry_run: DryRun::No };
     c.submit(0, 1, command("a"));
@@ -100,9 +100,9 @@ fn one_batch_is_in_flight_and_what_arrives_meanwhile_forms_the_next() {
 }
 
 #[test]
-fn a_topic_made_again_has_another_id() {
+fn a_recreated_topic_has_a_new_id() {
     let mut c = controller();
-    let id = |results: Vec<Result<Created, Refusal>>| results[0].as_ref().map(|made| made.id).expect("made");
+    let id = |results: Vec<Result<Created, Refusal>>| results[0].as_ref().map(|created| created.id).expect("made");
     let first = id(create(&mut c, vec![topic("t", 1)]));
     run(&mut c, Command::DeleteTopics(vec![first]));
     let second = id(create(&mut c, vec![topic("t", 1)]));
@@ -142,9 +142,9 @@ fn replaying_the_log_makes_the_same_image_twice() {
 }
 
 #[test]
-fn a_new_leader_grows_both_epochs() {
+fn a_leader_change_bumps_the_leader_and_partition_epochs() {
     let mut c = controller();
-    let id = create(&mut c, vec![topic("t", 1)])[0].as_ref().map(|made| made.id).expect("made");
+    let id = create(&mut c, vec![topic("t", 1)])[0].as_ref().map(|created| created.id).expect("made");
     let (records, _) = run(&mut c, Command::BumpLeaderEpochs(vec![(id, 0)]));
     let mut image = Image::default();
     image.replay(&Record::topic("t", id));

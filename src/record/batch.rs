@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_records_than_there_can_be() {
+    fn an_impossible_record_count_is_rejected() {
         let mut bytes = batch(&["a"]);
         for (count, is_right) in [(1i32, true), (1_000, false), (i32::MAX, false)] {
             bytes[23..27].copy_from_slice(&(count - 1).to_be_bytes());

@@ -3,6 +3,7 @@
 use super::batch::{BatchHeader, HEADER_BYTES, TimestampType};
 use super::builder::{Builder, Fields};
 use super::compress::Codec;
+pub use super::deprecated::compact::*;
 use super::error::RecordError;
 use super::records::{Decoded, Record, decode};
 use crate::types::{Epoch, Millis, Offset};
@@ -117,9 +118,6 @@ fn finish(mut builder: Builder, old: &BatchHeader) -> Vec<u8> {
     builder.finish()
 }
 
-#[deprecated(note = "renamed to `FilterResult`")]
-pub use self::FilterResult as Kept;
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -139,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_sequences_and_timestamps_stay() {
+    fn offsets_sequences_and_timestamps_are_preserved() {
         for codec in Codec::ALL {
             let old = batch(codec);
             let FilterResult::Part(new) = filter(&old, None, MAX, |r| r.offset == 102 || r.offset == 104).unwrap()
@@ -158,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_and_everything() {
+    fn a_filter_may_retain_all_records_or_none() {
         let old = batch(Codec::Zstd);
         assert_eq!(filter(&old, None, MAX, |_| true).unwrap(), FilterResult::Whole);
         assert_eq!(filter(&old, None, MAX, |_| false).unwrap(), FilterResult::Nothing);
@@ -181,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn append_time_stays() {
+    fn log_append_time_is_preserved() {
         let mut old = batch(Codec::None);
         crate::record::batch::stamp_append_time(&mut old, 7777);
         let FilterResult::Part(new) = filter(&old, None, MAX, |r| r.offset > 103).unwrap() else {

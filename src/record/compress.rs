@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn bombs_are_refused() {
+    fn decompression_bombs_are_rejected() {
         let zeros = vec![0u8; MAX + 1];
         for codec in Codec::ALL {
             let packed = compress(codec, None, &zeros);

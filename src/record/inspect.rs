@@ -5,6 +5,7 @@
 
 use super::batch::{self, BatchHeader, NO_TIMESTAMP, TimestampType, UNPACKED_BYTES_MAX};
 use super::compress::Codec;
+pub use super::deprecated::inspect::*;
 use super::error::RecordError;
 use super::records::{self, KEYLESS_MAX};
 use super::scan::scan;
@@ -59,11 +60,11 @@ impl ValidationRules {
         self.codec.is_some() || (reads_records && header.codec() != Ok(Codec::None))
     }
 
-    /// Validates a batch, whose checksum the caller verifies. `room` is the remaining decompression budget in bytes.
+    /// Validates a batch, whose checksum the caller verifies. `budget` is the remaining decompression budget in bytes.
     ///
     /// # Errors
     /// Returns the first rule violation.
-    pub fn validate(&self, batch: &[u8], room: &mut usize) -> ValidationResult {
+    pub fn validate(&self, batch: &[u8], budget: &mut usize) -> ValidationResult {
         let header = BatchHeader::peek(batch)?;
         let own_codec = header.codec()?;
         let allowed =
@@ -75,8 +76,8 @@ impl ValidationRules {
         let (mut keyless, mut mistimed) = (Vec::new(), Vec::new());
         let (mut max_timestamp, mut is_consecutive) = (NO_TIMESTAMP, true);
         // A batch that is rewritten is decompressed twice, but counts against the budget once.
-        let mut rewrite_room = *room;
-        scan(batch, &header, room, |index, record| {
+        let mut rewrite_budget = *budget;
+        scan(batch, &header, budget, |index, record| {
             if self.keys && !record.has_key && keyless.len() < KEYLESS_MAX {
                 keyless.push(index);
             }
@@ -94,8 +95,8 @@ impl ValidationRules {
         }
         let (codec, level) = self.codec.unwrap_or((own_codec, None));
         let mut rewritten = match is_consecutive {
-            false => Some(records::renumber(batch, codec, level, &mut rewrite_room)?),
-            true if self.codec.is_some() => Some(records::recompress(batch, codec, level, &mut rewrite_room)?),
+            false => Some(records::renumber(batch, codec, level, &mut rewrite_budget)?),
+            true if self.codec.is_some() => Some(records::recompress(batch, codec, level, &mut rewrite_budget)?),
             true => None,
         };
         if let Some(rewritten) = rewritten.as_ref().filter(|rewritten| rewritten.len() > self.max_bytes) {
@@ -117,24 +118,8 @@ pub struct LogValidator(pub Vec<(Vec<u8>, ValidationRules)>);
 impl LogValidator {
     /// Validates each batch and returns the results in order. This may take seconds.
     pub fn run(self) -> Vec<ValidationResult> {
-        let mut room = DECOMPRESSION_BUDGET_BYTES;
-        self.0.into_iter().map(|(batch, demands)| demands.validate(&batch, &mut room)).collect()
-    }
-}
-
-#[deprecated(note = "renamed to `ValidationRules`")]
-pub type Demands = ValidationRules;
-#[deprecated(note = "renamed to `ValidationError`")]
-pub use self::ValidationError as Unfit;
-#[deprecated(note = "renamed to `ValidationResult`")]
-pub type Finding = ValidationResult;
-#[deprecated(note = "renamed to `LogValidator`")]
-pub use self::LogValidator as Inspection;
-
-impl ValidationRules {
-    #[deprecated(note = "renamed to `validate`")]
-    pub fn meet(&self, batch: &[u8], room: &mut usize) -> ValidationResult {
-        self.validate(batch, room)
+        let mut budget = DECOMPRESSION_BUDGET_BYTES;
+        self.0.into_iter().map(|(batch, rules)| rules.validate(&batch, &mut budget)).collect()
     }
 }
 
@@ -233,7 +218,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn what_is_accepted_can_be_read(at: proptest::sample::Index, byte: u8) {
+        fn accepted_batches_can_be_decoded(at: proptest::sample::Index, byte: u8) {
             let batch = timed(Codec::None, &[5, 9, 6]);
             let mut payload = batch[HEADER_BYTES..].to_vec();
             let at = at.index(payload.len());
@@ -252,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn each_batch_gets_its_finding() {
+    fn each_batch_gets_its_own_validation_result() {
         let (good, mut untimed) = (zeros(Some(b"k")), zeros(Some(b"k")));
         batch::set_max_timestamp(&mut untimed, -1);
         let batches = vec![
@@ -269,8 +254,8 @@ mod tests {
     /// Otherwise one request could force the decompression of any number of invalid batches.
     #[test]
     fn failed_batches_consume_the_budget() {
-        let mut room = 900;
-        let found = KEYS.validate(&zeros(Some(b"k")), &mut room);
-        assert_eq!((found, room), (Err(RecordError::TooLarge { max_bytes: 900 }.into()), 0));
+        let mut budget = 900;
+        let found = KEYS.validate(&zeros(Some(b"k")), &mut budget);
+        assert_eq!((found, budget), (Err(RecordError::TooLarge { max_bytes: 900 }.into()), 0));
     }
 }

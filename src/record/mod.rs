@@ -17,6 +17,7 @@ pub mod builder;
 pub mod compact;
 pub mod compress;
 pub mod crc;
+mod deprecated;
 mod error;
 pub mod inspect;
 mod marker;

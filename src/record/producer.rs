@@ -9,6 +9,7 @@ mod snapshot;
 mod transactional;
 
 use super::batch::{BatchHeader, NO_SEQUENCE, sub_sequence};
+pub use super::deprecated::producer::*;
 use super::transactions::Transactions;
 use crate::error::ErrorCode;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
@@ -320,9 +321,9 @@ impl Producers {
         let mut last = None;
         self.by_id.retain(|id, producer| {
             let for_ms = if producer.is_only_expected() { expiration_ms.min(RETRY_MS) } else { expiration_ms };
-            let stays = producer.txn_first_offset.is_some() || now.saturating_sub(producer.last_active) < for_ms;
-            last = if stays { last } else { Some(*id) };
-            stays
+            let is_retained = producer.txn_first_offset.is_some() || now.saturating_sub(producer.last_active) < for_ms;
+            last = if is_retained { last } else { Some(*id) };
+            is_retained
         });
         last
     }
@@ -358,23 +359,6 @@ fn active_producer<'a>(
     producer.last_timestamp = batch.max_timestamp;
     producer.last_active = now;
     producer
-}
-
-#[deprecated(note = "renamed to `SequenceCheck`")]
-pub use self::SequenceCheck as Verdict;
-#[deprecated(note = "renamed to `BatchMetadata`")]
-pub type Sent = BatchMetadata;
-
-impl Producers {
-    #[deprecated(note = "renamed to `mark_all_active`")]
-    pub fn heard_at(&mut self, at: Millis) {
-        self.mark_all_active(at)
-    }
-
-    #[deprecated(note = "renamed to `count_without_batches`")]
-    pub fn awaited(&self) -> usize {
-        self.count_without_batches()
-    }
 }
 
 #[cfg(test)]

@@ -91,13 +91,13 @@ pub fn decode(batch: &[u8], max_bytes: usize) -> Result<Decoded<'_>, RecordError
     Ok(Decoded { header, payload })
 }
 
-/// Like [`decode`], but charges the decompressed size to the shared budget `room`. Uncompressed batches are free.
-fn decode_within<'a>(batch: &'a [u8], room: &mut usize) -> Result<Decoded<'a>, RecordError> {
-    let max_bytes = (*room).min(UNPACKED_BYTES_MAX);
+/// Like [`decode`], but charges the decompressed size to the shared budget `budget`. Uncompressed batches are free.
+fn decode_within<'a>(batch: &'a [u8], budget: &mut usize) -> Result<Decoded<'a>, RecordError> {
+    let max_bytes = (*budget).min(UNPACKED_BYTES_MAX);
     // Charge the full limit on failure, because decompression may have failed at the last byte.
-    let decoded = decode(batch, max_bytes).inspect_err(|_| *room -= max_bytes)?;
+    let decoded = decode(batch, max_bytes).inspect_err(|_| *budget -= max_bytes)?;
     if let Cow::Owned(bytes) = &decoded.payload {
-        *room = room.saturating_sub(bytes.len());
+        *budget = budget.saturating_sub(bytes.len());
     }
     Ok(decoded)
 }
@@ -152,20 +152,20 @@ impl<'a> Iterator for Records<'a> {
 }
 
 fn record<'a>(r: &mut Reader<'a>, batch: &BatchHeader) -> Result<Record<'a>, &'static str> {
-    const CUT: &str = "it is truncated";
-    let size = r.varint().map_err(|_| CUT)?;
+    const TRUNCATED: &str = "it is truncated";
+    let size = r.varint().map_err(|_| TRUNCATED)?;
     let size = usize::try_from(size).map_err(|_| "its length is negative")?;
-    let body = r.take(size).map_err(|_| CUT)?;
+    let body = r.take(size).map_err(|_| TRUNCATED)?;
     let mut r = Reader::new(body);
-    let _attributes = r.i8().map_err(|_| CUT)?;
-    let timestamp_delta = r.varlong().map_err(|_| CUT)?;
-    let offset_delta = r.varint().map_err(|_| CUT)?;
+    let _attributes = r.i8().map_err(|_| TRUNCATED)?;
+    let timestamp_delta = r.varlong().map_err(|_| TRUNCATED)?;
+    let offset_delta = r.varint().map_err(|_| TRUNCATED)?;
     if !(0..=batch.last_offset_delta).contains(&offset_delta) {
         return Err("its offset is outside of the batch");
     }
     let key = bytes(&mut r).ok_or("its key has an invalid length")?;
     let value = bytes(&mut r).ok_or("its value has an invalid length")?;
-    let count = r.varint().map_err(|_| CUT)?;
+    let count = r.varint().map_err(|_| TRUNCATED)?;
     let count = usize::try_from(count).map_err(|_| "its number of headers is negative")?;
     let headers = &body[r.position()..];
     for _ in 0..count {
@@ -216,14 +216,14 @@ pub fn validate(batch: &[u8], max_bytes: usize) -> Result<BatchHeader, RecordErr
     Ok(header)
 }
 
-/// The indexes of the first records without a key, which compacted topics reject. `room` is the remaining decompression
-/// budget in bytes.
+/// The indexes of the first records without a key, which compacted topics reject. `budget` is the remaining
+/// decompression budget in bytes.
 ///
 /// # Errors
 /// Fails if the batch cannot be decoded.
-pub fn without_key(batch: &[u8], room: &mut usize) -> Result<Vec<i32>, RecordError> {
+pub fn without_key(batch: &[u8], budget: &mut usize) -> Result<Vec<i32>, RecordError> {
     let mut found = Vec::new();
-    for (index, record) in (0..).zip(&decode_within(batch, room)?) {
+    for (index, record) in (0..).zip(&decode_within(batch, budget)?) {
         if record?.key.is_none() {
             found.push(index);
             if found.len() == KEYLESS_MAX {
@@ -235,13 +235,13 @@ pub fn without_key(batch: &[u8], room: &mut usize) -> Result<Vec<i32>, RecordErr
 }
 
 /// The offset and timestamp of the first record with the batch's largest timestamp, or `None` if the batch is empty.
-/// `room` is the same as in [`without_key`].
+/// `budget` is the same as in [`without_key`].
 ///
 /// # Errors
 /// Fails if the batch cannot be decoded.
-pub fn max_timestamp(batch: &[u8], room: &mut usize) -> Result<Option<(Offset, Millis)>, RecordError> {
+pub fn max_timestamp(batch: &[u8], budget: &mut usize) -> Result<Option<(Offset, Millis)>, RecordError> {
     let mut max: Option<(Offset, Millis)> = None;
-    for record in &decode_within(batch, room)? {
+    for record in &decode_within(batch, budget)? {
         let record = record?;
         if max.is_none_or(|(_, timestamp)| record.timestamp > timestamp) {
             max = Some((record.offset, record.timestamp));
@@ -276,8 +276,8 @@ pub fn find_time(
 ///
 /// # Errors
 /// Fails if the batch cannot be decoded.
-pub fn recompress(batch: &[u8], codec: Codec, level: Option<i32>, room: &mut usize) -> Result<Vec<u8>, RecordError> {
-    let decoded = decode_within(batch, room)?;
+pub fn recompress(batch: &[u8], codec: Codec, level: Option<i32>, budget: &mut usize) -> Result<Vec<u8>, RecordError> {
+    let decoded = decode_within(batch, budget)?;
     Ok(assemble(decoded.header, codec, level, &decoded.payload))
 }
 
@@ -286,9 +286,9 @@ pub(super) fn renumber(
     batch: &[u8],
     codec: Codec,
     level: Option<i32>,
-    room: &mut usize,
+    budget: &mut usize,
 ) -> Result<Vec<u8>, RecordError> {
-    let decoded = decode_within(batch, room)?;
+    let decoded = decode_within(batch, budget)?;
     let (mut records, mut payload) = (Reader::new(&decoded.payload), Writer::with_capacity(decoded.payload.len()));
     for index in 0..decoded.header.count {
         let size = records.varint()?;

@@ -47,7 +47,7 @@ fn some_records() -> impl Strategy<Value = Vec<Owned>> {
 
 proptest! {
     #[test]
-    fn what_goes_in_comes_out(records in some_records()) {
+    fn records_round_trip(records in some_records()) {
         for codec in Codec::ALL {
             let mut batch = build(codec, &records);
             prop_assert!(check_produced(&batch).is_ok());
@@ -102,7 +102,7 @@ fn walk(batch: &[u8]) {
 }
 
 #[test]
-fn every_byte_changed_and_every_cut() {
+fn every_changed_byte_and_every_truncation_is_handled() {
     let records = [
         Owned { timestamp: 5, key: Some(b"k".to_vec()), value: None, headers: vec![(b"h".to_vec(), None)] },
         Owned { timestamp: 9, key: None, value: Some(b"value".to_vec()), headers: vec![] },

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_with_the_largest_epoch_not_above() {
+    fn lookup_returns_the_largest_epoch_not_above_the_requested_one() {
         let mut epochs = Epochs::default();
         assert_eq!(epochs.end_of(3, 0), None);
         for (epoch, offset) in [(0, 0), (2, 10), (5, 20)] {
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_start_keeps_its_epoch() {
+    fn the_log_start_offset_keeps_its_epoch() {
         let mut epochs = Epochs::new(vec![(0, 0), (1, 7), (3, 9)]);
         epochs.trim_to(8);
         assert_eq!(epochs.entries(), [(1, 8), (3, 9)]);

@@ -124,16 +124,16 @@ impl Follower {
     }
 
     fn with(log: LogId, generation: u32, epoch: Epoch, leader: NodeId, local: Local) -> Self {
-        let (told_high_watermark, told_start) = (local.high_watermark, local.start);
+        let (leader_high_watermark, leader_log_start) = (local.high_watermark, local.start);
         Follower {
             log,
             generation,
             epoch,
             leader,
             local,
-            leader_high_watermark: told_high_watermark,
-            leader_log_start: told_start,
-            trim_requested: told_start,
+            leader_high_watermark,
+            leader_log_start,
+            trim_requested: leader_log_start,
             not_before: Millis::MIN,
             saw_gap: false,
         }
@@ -227,25 +227,25 @@ impl Follower {
         })
     }
 
-    /// Handles the leader's response to the fetch at `asked`. A response for an outdated position is ignored.
+    /// Handles the leader's response to the fetch at `requested`. A response for an outdated position is ignored.
     pub fn handle_response<'a>(
         &mut self,
         now: Millis,
-        asked: &Position,
-        heard: &FetchPartitionResponse<'a>,
+        requested: &Position,
+        response: &FetchPartitionResponse<'a>,
     ) -> Step<'a> {
-        let open = self.current_position().map(|place| (place.offset, place.last_epoch, place.epoch));
-        let is_open = open == Some((asked.offset, asked.last_epoch, asked.epoch));
+        let open = self.current_position().map(|position| (position.offset, position.last_epoch, position.epoch));
+        let is_open = open == Some((requested.offset, requested.last_epoch, requested.epoch));
         if !is_open && !Flaw::LateAnswerTaken.is_planted() {
             return Step::Nothing;
         }
-        match heard.error {
+        match response.error {
             ErrorCode::None => {}
             // The leader's log starts after our log end, or our log is empty and starts beyond the leader's end.
             ErrorCode::OffsetOutOfRange
-                if heard.start > self.local.end || (heard.start >= 0 && self.local.start == self.local.end) =>
+                if response.start > self.local.end || (response.start >= 0 && self.local.start == self.local.end) =>
             {
-                return Step::Restart(heard.start, &[]);
+                return Step::Restart(response.start, &[]);
             }
             ErrorCode::FencedLeaderEpoch
             | ErrorCode::UnknownLeaderEpoch
@@ -255,15 +255,15 @@ impl Follower {
             | ErrorCode::UnknownTopicOrPartition => return self.back_off(now, FOLLOW_RETRY_MS),
             _ => return self.back_off(now, FOLLOW_BACKOFF_MS),
         }
-        if let Some((epoch, end)) = heard.diverging {
-            return self.handle_divergence(now, epoch, end, heard.start);
+        if let Some((epoch, end)) = response.diverging {
+            return self.handle_divergence(now, epoch, end, response.start);
         }
-        self.leader_high_watermark = self.leader_high_watermark.max(heard.high_watermark);
-        self.leader_log_start = self.leader_log_start.max(heard.start);
-        if let Some(base) = self.begins_within_a_batch(heard.batches) {
-            return Step::Restart(base, heard.batches);
+        self.leader_high_watermark = self.leader_high_watermark.max(response.high_watermark);
+        self.leader_log_start = self.leader_log_start.max(response.start);
+        if let Some(base) = self.begins_within_a_batch(response.batches) {
+            return Step::Restart(base, response.batches);
         }
-        let step = self.copy(now, heard.batches);
+        let step = self.copy(now, response.batches);
         self.local.commit(self.leader_high_watermark.min(self.local.safe()));
         step
     }
@@ -343,7 +343,7 @@ impl Follower {
 
     /// Handles a diverging epoch: the leader's `epoch` ends at `end`. Truncates to the lower of the two end offsets of
     /// that epoch. If this log has only an earlier epoch, the next response continues the search.
-    fn handle_divergence<'a>(&mut self, now: Millis, epoch: Epoch, end: Offset, leader_start: Offset) -> Step<'a> {
+    fn handle_divergence<'a>(&mut self, now: Millis, epoch: Epoch, end: Offset, leader_log_start: Offset) -> Step<'a> {
         let to = match self.local.epochs.end_of(epoch, self.local.end) {
             Some((own, own_end)) if own == epoch => own_end.min(end),
             Some((_, own_end)) => own_end,
@@ -353,11 +353,11 @@ impl Follower {
         let to = to.min(self.local.end);
         let to = if Flaw::CutAtHighWatermark.is_planted() { self.local.high_watermark } else { to };
         if to < self.local.start || (to == self.local.start && to < self.local.end) {
-            return Step::Restart(to.max(leader_start), &[]);
+            return Step::Restart(to.max(leader_log_start), &[]);
         }
-        if self.local.start == self.local.end || (to == self.local.end && to == leader_start) {
+        if self.local.start == self.local.end || (to == self.local.end && to == leader_log_start) {
             // Only an epoch unknown to the leader and records that the leader has deleted remain.
-            return Step::Restart(leader_start.max(0), &[]);
+            return Step::Restart(leader_log_start.max(0), &[]);
         }
         if to == self.local.end {
             // The logs diverge but there is nothing to truncate, so the leader must be describing a different log.
@@ -422,17 +422,5 @@ impl Follower {
             // No valid batch: the response was torn, or the leader's disk is corrupt.
             (true, false) => self.back_off(now, FOLLOW_BACKOFF_MS),
         }
-    }
-}
-
-impl Follower {
-    #[deprecated(note = "renamed to `pause_until`")]
-    pub fn rest(&mut self, until: Millis) {
-        self.pause_until(until)
-    }
-
-    #[deprecated(note = "renamed to `handle_response`")]
-    pub fn heard<'a>(&mut self, now: Millis, asked: &Position, heard: &FetchPartitionResponse<'a>) -> Step<'a> {
-        self.handle_response(now, asked, heard)
     }
 }

@@ -81,13 +81,13 @@ impl Progress {
     /// Records a fetch at `offset`. `end` is the leader's log end offset.
     fn fetched(&mut self, now: Millis, broker_epoch: i64, offset: Offset, end: Offset) {
         // It has reached the leader's log end as of its previous fetch.
-        let had = offset >= self.leader_end_at_fetch.0 && self.leader_end_at_fetch.0 >= 0;
-        if offset >= end || had {
+        let reached_previous_end = offset >= self.leader_end_at_fetch.0 && self.leader_end_at_fetch.0 >= 0;
+        if offset >= end || reached_previous_end {
             let since = if offset >= end { now } else { self.leader_end_at_fetch.1 };
             self.caught_up_at = self.caught_up_at.max(since);
         }
-        self.nearly_caught_up =
-            offset >= end || (had && now.saturating_sub(self.leader_end_at_fetch.1) <= NEARLY_CAUGHT_UP_MS);
+        self.nearly_caught_up = offset >= end
+            || (reached_previous_end && now.saturating_sub(self.leader_end_at_fetch.1) <= NEARLY_CAUGHT_UP_MS);
         (self.leader_end_at_fetch, self.fetched, self.broker_epoch) = ((end, now), offset, broker_epoch);
         self.start = self.start.max(0);
     }
@@ -133,7 +133,7 @@ impl Isr {
     }
 
     /// Whether this node is the only replica.
-    pub(super) fn is_alone(&self) -> bool {
+    pub(super) fn has_no_followers(&self) -> bool {
         self.followers.is_empty()
     }
 
@@ -251,9 +251,9 @@ impl Isr {
     /// Whether a follower's latest fetch may qualify it for the ISR.
     pub(super) fn may_grow_by(&self, node: NodeId, high_watermark: Offset, epoch_start: Offset) -> bool {
         let follower = self.followers.iter().find(|follower| follower.node == node);
-        let is_there =
+        let is_eligible =
             |f: &Progress| f.fetched >= high_watermark.max(epoch_start) || (f.nearly_caught_up && !f.joining);
-        follower.is_some_and(|f| !self.is_maximal_member(node) && is_there(f))
+        follower.is_some_and(|f| !self.is_maximal_member(node) && is_eligible(f))
     }
 
     /// Whether a member is lagging or a proposal needs to be sent again.
@@ -338,8 +338,8 @@ impl Isr {
     }
 
     /// Handles a proposal that was rejected or whose outcome is unknown.
-    pub(super) fn rejected(&mut self, asked: &IsrChange, code: ErrorCode) -> Refused {
-        let Some(pending) = self.pending.as_mut().filter(|pending| pending.change == *asked) else {
+    pub(super) fn rejected(&mut self, proposal: &IsrChange, code: ErrorCode) -> Refused {
+        let Some(pending) = self.pending.as_mut().filter(|pending| pending.change == *proposal) else {
             return Refused::Late;
         };
         match code {

@@ -191,7 +191,7 @@ impl Leader {
 
     /// Whether the partition has other replicas.
     pub fn has_followers(&self) -> bool {
-        !self.isr.is_alone()
+        !self.isr.has_no_followers()
     }
 
     /// Whether the ISR is smaller than `min.insync.replicas`. If so, acks=all is rejected and nothing more is
@@ -425,8 +425,8 @@ impl Leader {
     }
 
     /// Handles an ISR change that was rejected or whose response was lost.
-    pub fn isr_rejected(&mut self, asked: &IsrChange, code: ErrorCode) -> (Refused, Moved) {
-        let refused = self.isr.rejected(asked, code);
+    pub fn isr_rejected(&mut self, proposal: &IsrChange, code: ErrorCode) -> (Refused, Moved) {
+        let refused = self.isr.rejected(proposal, code);
         (refused, self.advance())
     }
 
@@ -454,35 +454,8 @@ impl Leader {
 
     fn advance(&mut self) -> Moved {
         let safe = self.local.safe();
-        let upto = if self.isr.is_alone() { Some(safe) } else { self.isr.committed(safe) };
+        let upto = if self.isr.has_no_followers() { Some(safe) } else { self.isr.committed(safe) };
         let high_watermark = upto.is_some_and(|upto| self.local.commit(upto));
         Moved { high_watermark, sync: false }
-    }
-}
-
-impl Leader {
-    #[deprecated(note = "renamed to `in_sync_range`")]
-    pub fn in_sync_part(&self, node: NodeId) -> Option<(Offset, Offset)> {
-        self.in_sync_range(node)
-    }
-
-    #[deprecated(note = "renamed to `record_retriable_rejection`")]
-    pub fn refused_for_now(&mut self, now: Millis, batch: &[u8]) {
-        self.record_retriable_rejection(now, batch)
-    }
-
-    #[deprecated(note = "renamed to `set_follower_start`")]
-    pub fn begins_at(&mut self, node: NodeId, start: Offset) {
-        self.set_follower_start(node, start)
-    }
-
-    #[deprecated(note = "renamed to `isr_accepted`")]
-    pub fn isr_taken(&mut self, leader_epoch: Epoch, partition_epoch: Epoch, isr: Vec<NodeId>) -> Moved {
-        self.isr_accepted(leader_epoch, partition_epoch, isr)
-    }
-
-    #[deprecated(note = "renamed to `isr_rejected`")]
-    pub fn isr_refused(&mut self, asked: &IsrChange, code: ErrorCode) -> (Refused, Moved) {
-        self.isr_rejected(asked, code)
     }
 }

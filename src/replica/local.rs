@@ -142,7 +142,7 @@ impl Local {
         if self.sync_in_flight || self.synced >= self.appended {
             return false;
         }
-        let wants = match self.durability {
+        let is_due = match self.durability {
             Durability::Disk => true,
             Durability::PageCache { flush_messages, .. } => {
                 self.rolled
@@ -150,9 +150,9 @@ impl Local {
                     || self.appended - self.dirty_from >= flush_messages
             }
         };
-        self.sync_in_flight = wants;
-        self.rolled &= !wants;
-        wants
+        self.sync_in_flight = is_due;
+        self.rolled &= !is_due;
+        is_due
     }
 
     pub(super) fn moved(&mut self, high_watermark: bool) -> Moved {

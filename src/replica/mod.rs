@@ -1,5 +1,6 @@
 //! The replication state machine of one partition.
 
+mod deprecated;
 mod epochs;
 mod follower;
 mod isr;
@@ -10,6 +11,7 @@ mod tests;
 mod throttle;
 mod view;
 
+pub use deprecated::*;
 pub use epochs::Epochs;
 pub use follower::{
     FOLLOW_BACKOFF_MS, FOLLOW_RETRY_MS, FetchPartitionResponse, Follower, Position, ReplicatedBatch, Step,
@@ -18,10 +20,3 @@ pub use isr::{Assignment, IsrChange, Refused};
 pub use leader::{Accepted, Durability, Leader, Moved};
 pub use throttle::Throttle;
 pub use view::ReplicaView;
-
-#[deprecated(note = "renamed to `ReplicatedBatch`")]
-pub type Copied<'a> = ReplicatedBatch<'a>;
-#[deprecated(note = "renamed to `FetchPartitionResponse`")]
-pub type Heard<'a> = FetchPartitionResponse<'a>;
-#[deprecated(note = "renamed to `ReplicaView`")]
-pub use self::ReplicaView as Copy;

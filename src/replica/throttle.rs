@@ -32,7 +32,7 @@ mod tests {
     use super::Throttle;
 
     #[test]
-    fn what_was_copied_is_paid_for_at_the_rate() {
+    fn replicated_bytes_are_throttled_at_the_rate() {
         let mut throttle = Throttle::default();
         assert_eq!(throttle.free_at(5_000), 5_000);
         throttle.copied(5_000, 1_000, 500);

@@ -62,7 +62,7 @@ impl QuotaKind {
     /// The message for INVALID_REQUEST.
     pub fn check(self, limit: f64) -> Result<(), String> {
         let key = self.name();
-        let (max, is_whole) = match self {
+        let (max, is_integer) = match self {
             QuotaKind::ProducerByteRate | QuotaKind::ConsumerByteRate => (i64::MAX as f64, true),
             QuotaKind::ConnectionCreationRate => (f64::from(i32::MAX), true),
             QuotaKind::RequestPercentage | QuotaKind::ControllerMutationRate => (f64::MAX, false),
@@ -71,7 +71,7 @@ impl QuotaKind {
             Err(format!("Quota {key} must be greater than 0"))
         } else if limit > max {
             Err(format!("Proposed value for {key} is too large."))
-        } else if is_whole && (limit < 1.0 || limit.fract() > FRACTION_MAX) {
+        } else if is_integer && (limit < 1.0 || limit.fract() > FRACTION_MAX) {
             Err(format!("{key} cannot be a fractional value."))
         } else {
             Ok(())

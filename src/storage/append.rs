@@ -2,7 +2,7 @@
 
 use super::flush::Task;
 use super::roll::Held;
-use super::{LogManager, storage_fault};
+use super::{LogManager, storage_error};
 use crate::event::{Appended, Input, StorageError};
 use crate::log::{AppendBatch, Disk, DiskErrorKind};
 use crate::types::{Epoch, LogId, META_LOG, Millis, Offset};
@@ -49,7 +49,7 @@ impl<D: Disk> LogManager<D> {
         pass.appends.sort_by_key(|append| append.log);
         for batches in pass.appends.chunk_by(|a, b| a.log == b.log && a.generation == b.generation) {
             self.append_or_hold(now, batches);
-            if self.rolls.holds_too_much() {
+            if self.rolls.is_over_limit() {
                 self.wait_for_roll(now, batches[0].log);
             }
         }
@@ -66,8 +66,8 @@ impl<D: Disk> LogManager<D> {
             let position = self.out.inputs.len();
             let (written, end) = match self.append(now, batches) {
                 Ok(appended) => appended,
-                Err(fault) => {
-                    return self.out.inputs.insert(position, Input::Appended { log, generation, result: Err(fault) });
+                Err(error) => {
+                    return self.out.inputs.insert(position, Input::Appended { log, generation, result: Err(error) });
                 }
             };
             if written > 0 {
@@ -114,7 +114,7 @@ impl<D: Disk> LogManager<D> {
         {
             self.disk_failed(dir, error);
         }
-        result.map_err(|error| storage_fault(&error))
+        result.map_err(|error| storage_error(&error))
     }
 
     pub(super) fn sync(&mut self, log: LogId, generation: u32) {
@@ -125,7 +125,7 @@ impl<D: Disk> LogManager<D> {
                 self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
                 return self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty });
             }
-            Err(fault) => Err(fault),
+            Err(error) => Err(error),
         };
         self.out.inputs.push(Input::Synced { log, generation, result });
     }

@@ -4,7 +4,7 @@ use super::delete::Removal;
 use super::flush::{FlushJob, FlushResult, Task};
 use super::job::{Work, Worker};
 use super::roll::Held;
-use super::{Entry, LogManager, checkpoint_key, storage_fault};
+use super::{Entry, LogManager, checkpoint_key, storage_error};
 use crate::event::Input;
 use crate::flaw::Flaw;
 use crate::log::checkpoint::{CLEANED, HIGH_WATERMARKS, Offsets, RECOVERY_POINTS};
@@ -68,7 +68,7 @@ impl<D: Disk> LogManager<D> {
 
     pub(super) fn flushed(&mut self, now: Millis, result: FlushResult<D>) {
         let dir = result.dir;
-        let fault = result.failure.as_ref().map(storage_fault);
+        let sync_error = result.failure.as_ref().map(storage_error);
         let checkpoint_error = result.failure.clone().or_else(|| result.checkpoint_failure.clone());
         for error in &result.deferred_errors {
             self.disk_failed(dir, error);
@@ -82,13 +82,13 @@ impl<D: Disk> LogManager<D> {
                 self.run_or_hold(now, log, Held::Sync { generation });
                 continue;
             }
-            if let (None, Ok((_, open))) = (&fault, self.open_log(log, generation)) {
+            if let (None, Ok((_, open))) = (&sync_error, self.open_log(log, generation)) {
                 open.synced(end);
             }
             let entry = self.entry(log).filter(|entry| entry.generation == generation);
             // A log that has moved away meanwhile was synced in its new directory.
             let has_left = entry.as_ref().is_some_and(|entry| entry.dir != dir);
-            let result = fault.clone().filter(|_| !has_left).map_or(Ok(()), Err);
+            let result = sync_error.clone().filter(|_| !has_left).map_or(Ok(()), Err);
             let input = match entry.and_then(|entry| entry.unsynced_recovery.take()) {
                 Some(opened) => {
                     self.awaiting_sync -= 1;
@@ -102,15 +102,15 @@ impl<D: Disk> LogManager<D> {
         for (name, renamed) in result.renamed {
             self.renamed_for_deletion(dir, name, renamed);
         }
-        let start_fault = checkpoint_error.as_ref().map(storage_fault);
+        let start_error = checkpoint_error.as_ref().map(storage_error);
         for &(log, generation, start) in &result.advanced_starts {
-            if let (None, Some(entry)) = (&start_fault, self.entry(log)) {
+            if let (None, Some(entry)) = (&start_error, self.entry(log)) {
                 entry.start = entry.start.max(Some(start));
             }
             self.out.inputs.push(Input::Trimmed {
                 log,
                 generation,
-                result: start_fault.clone().map_or(Ok(start), Err),
+                result: start_error.clone().map_or(Ok(start), Err),
             });
         }
         match (result.failure, &result.checkpoint_failure) {
@@ -138,7 +138,7 @@ impl<D: Disk> LogManager<D> {
                 continue;
             }
             if let Some(emptied) = self.emptied.remove(&name).filter(|_| checkpoint_error.is_none()) {
-                let removal = Removal::whole(self.dirs[dir].disk.clone(), emptied);
+                let removal = Removal::with_directory(self.dirs[dir].disk.clone(), emptied);
                 self.spawn(Worker::Recovery(dir), Work::Remove(removal));
             }
             self.release_name(now, &name);

@@ -16,7 +16,7 @@ impl<D: Disk> LogManager<D> {
                 // A snapshot of the records must be on disk before the records go.
                 self.sync_if_dirty(log, generation);
             }
-            Err(fault) => self.out.inputs.push(Input::Trimmed { log, generation, result: Err(fault) }),
+            Err(error) => self.out.inputs.push(Input::Trimmed { log, generation, result: Err(error) }),
         }
     }
 

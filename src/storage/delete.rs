@@ -21,7 +21,7 @@ pub(super) struct Removal<D: Disk> {
 }
 
 impl<D: Disk> Removal<D> {
-    pub fn whole(disk: D, name: String) -> Self {
+    pub fn with_directory(disk: D, name: String) -> Self {
         Removal { disk, name, keeps_dir: false }
     }
 

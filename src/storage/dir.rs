@@ -98,7 +98,7 @@ impl<D: Disk> LogDir<D> {
             }
         }
         let is_current = stale.is_empty() || write_offsets(&disk, RECOVERY_POINTS, &recovery_points).is_ok();
-        let remove = if is_current { Removal::whole } else { Removal::files_only };
+        let remove = if is_current { Removal::with_directory } else { Removal::files_only };
         let unopened: BTreeSet<String> = names.into_iter().filter(|name| parse_dir_name(name).is_some()).collect();
         Ok(LogDir {
             path,

@@ -108,7 +108,7 @@ impl<D: Disk> FlushJob<D> {
     pub fn run(self) -> FlushResult<D> {
         let disk = &self.disk;
         let mut flusher = self.flusher.lock().unwrap_or_else(PoisonError::into_inner);
-        let began = disk.elapsed_us();
+        let started = disk.elapsed_us();
         let mut result = FlushResult {
             dir: self.dir,
             elapsed_us: 0,
@@ -175,7 +175,7 @@ impl<D: Disk> FlushJob<D> {
         // Writing a checkpoint syncs the log directory, so its IO errors are reported only once as well.
         let checkpoint_error = result.checkpoint_failure.clone().filter(|error| error.kind == DiskErrorKind::Io);
         flusher.failure = result.failure.clone().or(checkpoint_error);
-        result.elapsed_us = disk.elapsed_us() - began;
+        result.elapsed_us = disk.elapsed_us() - started;
         result
     }
 }
@@ -257,19 +257,19 @@ impl<D: Disk> DirtySet<D> {
         self.dirs.dedup();
         let count = self.files.len() + self.dirs.len();
         let install_epochs = || self.epochs.iter().try_for_each(|epochs| ignore_missing(epochs.put_in_place(disk)));
-        let began = disk.elapsed_us();
+        let started = disk.elapsed_us();
         if (self.everything || costs.prefers_syncfs(count)) && disk.try_sync_file_system() {
             install_epochs()?;
             if !self.epochs.is_empty() && !disk.try_sync_file_system() {
                 sync_each_log(disk)?;
             }
             // A large round says little about smaller ones, so `syncfs` stays in use until a round finds it slower.
-            let us = disk.elapsed_us() - began;
+            let us = disk.elapsed_us() - started;
             let was_faster = self.everything || us <= costs.file_us * count as u64;
             costs.file_system_us = if was_faster { 0 } else { us };
             return Ok(());
         }
-        let began = disk.elapsed_us();
+        let started = disk.elapsed_us();
         if self.files.len() > 1 {
             self.files.iter().for_each(DiskFile::start_writeback);
         }
@@ -284,7 +284,7 @@ impl<D: Disk> DirtySet<D> {
             sync_each_log(disk)?;
         }
         if count > 0 && !self.everything {
-            let us = (disk.elapsed_us() - began) / count as u64;
+            let us = (disk.elapsed_us() - started) / count as u64;
             costs.file_us = if costs.file_us == 0 { us } else { (costs.file_us * 7 + us) / 8 };
         }
         Ok(())
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn many_files_are_synced_the_faster_way() {
+    fn many_files_are_synced_with_the_faster_method() {
         let mut costs = SyncCosts { file_us: 100, file_system_us: 0, rounds: 0 };
         assert!(!costs.prefers_syncfs(15));
         assert!(costs.prefers_syncfs(16));

@@ -3,7 +3,7 @@
 
 use super::job::{Outcome, Work, Worker};
 use super::query::LocateQuery;
-use super::{LogManager, storage_fault};
+use super::{LogManager, storage_error};
 use crate::event::{DirUse, Effect, QueryResult, Read, StorageError, StorageQuery, Tombstones};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log};
 use crate::types::{LogId, Millis, Offset};
@@ -91,8 +91,8 @@ fn search<D: Disk>(log: &mut Log<D>, query: TimeQuery) -> DiskResult<Option<(Off
         None => log.max_timestamp(query.upto),
     }));
     found.unwrap_or_else(|_| {
-        let what = format!("log {}: decompression failed in a lookup by time", log.name().dir_name());
-        Err(DiskError { kind: DiskErrorKind::Damaged, what })
+        let message = format!("log {}: decompression failed in a lookup by time", log.name().dir_name());
+        Err(DiskError { kind: DiskErrorKind::Damaged, what: message })
     })
 }
 
@@ -116,7 +116,7 @@ impl<D: Disk> LogManager<D> {
     pub(super) fn look_up_time(&mut self, log: LogId, query: TimeQuery) {
         match self.read_snapshot(log, 0) {
             Ok(snapshot) => self.start_lookup(Lookup::Time { query, snapshot, found: Ok(None) }),
-            Err(fault) => self.answer(query.token, QueryResult::Found(Err(fault))),
+            Err(error) => self.answer(query.token, QueryResult::Found(Err(error))),
         }
     }
 
@@ -154,15 +154,15 @@ impl<D: Disk> LogManager<D> {
             }
             Lookup::Time { query, snapshot, .. } if self.was_promoted_since(&snapshot) => {
                 let (log, TimeQuery { token, timestamp, upto }) = (snapshot.id, query);
-                let question = match timestamp {
+                let storage_query = match timestamp {
                     Some(timestamp) => StorageQuery::FindTime { log, timestamp, upto },
                     None => StorageQuery::MaxTimestamp { log, upto },
                 };
-                self.query(now, token, question);
+                self.query(now, token, storage_query);
             }
             Lookup::Content { token, read, snapshot, .. } => match self.adopt_indexes(&snapshot) {
                 Ok(()) => self.read_content(token, &read),
-                Err(fault) => self.answer(token, QueryResult::Content(Err(fault))),
+                Err(error) => self.answer(token, QueryResult::Content(Err(error))),
             },
             Lookup::Time { query, snapshot, found } => self.found_time(query, &snapshot, found),
             Lookup::Cleanup { snapshot, upto, tombstones, .. } => {
@@ -176,8 +176,8 @@ impl<D: Disk> LogManager<D> {
     }
 
     fn found_time(&mut self, query: TimeQuery, snapshot: &Snapshot<D>, found: DiskResult<Option<(Offset, Millis)>>) {
-        if let Err(fault) = self.adopt_indexes(snapshot) {
-            return self.answer(query.token, QueryResult::Found(Err(fault)));
+        if let Err(error) = self.adopt_indexes(snapshot) {
+            return self.answer(query.token, QueryResult::Found(Err(error)));
         }
         // Compaction may have replaced files while the job read them, and retention may have deleted some.
         let is_stale = self.log_mut(snapshot.id).is_some_and(|open| {
@@ -191,7 +191,7 @@ impl<D: Disk> LogManager<D> {
             if error.kind != DiskErrorKind::NotFound {
                 self.disk_failed(snapshot.dir, &error);
             }
-            storage_fault(&error)
+            storage_error(&error)
         });
         self.answer(query.token, QueryResult::Found(found));
     }
@@ -211,7 +211,7 @@ impl<D: Disk> LogManager<D> {
         }
         open.adopt_indexes(&snapshot.log).map_err(|error| {
             self.disk_failed(dir, &error);
-            storage_fault(&error)
+            storage_error(&error)
         })
     }
 }

@@ -301,8 +301,8 @@ impl<D: Disk> LogManager<D> {
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
             Outcome::Answer { token, answer } => {
-                if let QueryResult::Content(Err(fault)) = &answer {
-                    self.report_failed_read(fault);
+                if let QueryResult::Content(Err(error)) = &answer {
+                    self.report_failed_read(error);
                 }
                 self.answer(token, answer);
             }
@@ -436,7 +436,7 @@ fn checkpoint_key(name: &LogName) -> (String, Partition) {
     (name.topic.clone(), name.partition)
 }
 
-fn storage_fault(error: &DiskError) -> StorageError {
+fn storage_error(error: &DiskError) -> StorageError {
     StorageError { passes: error.kind == DiskErrorKind::Full, ..StorageError::new(error.what.clone()) }
 }
 

@@ -4,7 +4,7 @@ use super::delete::Removal;
 use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenJob, OpenMode, OpenResult};
-use super::{Entry, LogManager, checkpoint_key, storage_fault};
+use super::{Entry, LogManager, checkpoint_key, storage_error};
 use crate::event::{Input, Level, LogName, Opened, StorageError};
 use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, Log, LogConfig, Opening, aside_dir_name};
@@ -186,7 +186,7 @@ impl<D: Disk> LogManager<D> {
         self.move_targets.remove(&log);
         done.warnings.drain(..).for_each(|warning| self.report(Level::Warn, warning));
         if let Some((source, name)) = done.moved_from.take() {
-            let removal = Removal::whole(self.dirs[source].disk.clone(), name);
+            let removal = Removal::with_directory(self.dirs[source].disk.clone(), name);
             self.spawn(Worker::Recovery(dir), Work::Remove(removal));
         }
         let dir_name = done.name.dir_name();
@@ -215,7 +215,7 @@ impl<D: Disk> LogManager<D> {
                 Ok((open, opened)) => self.install(log, generation, dir, open, opened),
                 Err(error) => {
                     self.disk_failed(dir, &error);
-                    self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_fault(&error)) });
+                    self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_error(&error)) });
                 }
             }
         }

@@ -136,8 +136,8 @@ impl<D: Disk> LogManager<D> {
             // A later request has cancelled or redirected the move, and the log remains in use.
             None if generation == previous => {}
             None => {
-                let fault = StorageError::new(format!("cannot move {name}: the log has no copy"));
-                self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
+                let error = StorageError::new(format!("cannot move {name}: the log has no copy"));
+                self.out.inputs.push(Input::Opened { log, generation, result: Err(error) });
             }
         }
     }
@@ -217,8 +217,8 @@ impl<D: Disk> LogManager<D> {
             open.configure(config);
         }
         self.opened(done);
-        for (token, question) in queries {
-            self.resume_query(now, token, question);
+        for (token, query) in queries {
+            self.resume_query(now, token, query);
         }
         true
     }

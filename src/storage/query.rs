@@ -2,7 +2,7 @@
 
 use super::job::{Outcome, Work, Worker};
 use super::lookup::{Lookup, TimeQuery};
-use super::{LogManager, storage_fault};
+use super::{LogManager, storage_error};
 use crate::event::{DirUse, Input, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
 use crate::log::{Disk, DiskFile, DiskResult, Log};
 use crate::record::RecordError;
@@ -60,17 +60,17 @@ pub(super) fn validate(inspection: LogValidator) -> QueryResult {
 }
 
 impl<D: Disk> LogManager<D> {
-    pub(super) fn query(&mut self, now: Millis, token: u64, question: StorageQuery) {
-        let promoted = match &question {
+    pub(super) fn query(&mut self, now: Millis, token: u64, query: StorageQuery) {
+        let promoted = match &query {
             StorageQuery::Locate { reads, .. } => self.first_promoted(reads),
             StorageQuery::FindTime { log, .. } | StorageQuery::MaxTimestamp { log, .. } => Some(*log),
             StorageQuery::Content(read) => Some(read.log),
             StorageQuery::Dirs | StorageQuery::Inspect(_) => None,
         };
         if let Some(promotion) = promoted.and_then(|log| self.promotions.get_mut(&log)) {
-            return promotion.queries.push((token, question));
+            return promotion.queries.push((token, query));
         }
-        match question {
+        match query {
             StorageQuery::Locate { reads, max_bytes } => {
                 self.locate_or_prefetch(now, LocateQuery { token, reads, max_bytes, skipped: BTreeSet::new() });
             }
@@ -102,8 +102,8 @@ impl<D: Disk> LogManager<D> {
 
     /// Runs a query that has waited for a promotion. A fetch goes through a job, because a driver expects located
     /// ranges only from [such a completion](super::JobResult::is_cold_fetch).
-    pub(super) fn resume_query(&mut self, now: Millis, token: u64, question: StorageQuery) {
-        let (reads, max_bytes) = match question {
+    pub(super) fn resume_query(&mut self, now: Millis, token: u64, query: StorageQuery) {
+        let (reads, max_bytes) = match query {
             StorageQuery::Locate { reads, max_bytes } => (reads, max_bytes),
             other => return self.query(now, token, other),
         };
@@ -177,7 +177,7 @@ impl<D: Disk> LogManager<D> {
         match self.read_job(token, read) {
             Ok(Some(job)) => self.spawn(Worker::Reader, Work::Read(job)),
             Ok(None) => self.answer(token, QueryResult::Content(Ok(Vec::new()))),
-            Err(fault) => self.answer(token, QueryResult::Content(Err(fault))),
+            Err(error) => self.answer(token, QueryResult::Content(Err(error))),
         }
     }
 
@@ -205,14 +205,14 @@ impl<D: Disk> LogManager<D> {
     fn read_job(&mut self, token: u64, read: &Read) -> Result<Option<ReadJob<D>>, StorageError> {
         let Some(range) = self.with_log(read.log, |open| open.next_run(read))? else { return Ok(None) };
         let file =
-            self.file_of(&range).map_err(StorageError::new).inspect_err(|fault| self.report_failed_read(fault))?;
+            self.file_of(&range).map_err(StorageError::new).inspect_err(|error| self.report_failed_read(error))?;
         let dir_name = self.entry(read.log).map(|entry| entry.name.dir_name()).unwrap_or_default();
         Ok(Some(ReadJob { token, dir_name, file, range }))
     }
 
     /// Logs the failure of a [`StorageQuery::Content`], of which a client gets only the error code.
-    pub(super) fn report_failed_read(&mut self, fault: &StorageError) {
-        self.report(Level::Error, format!("cannot read records: {}", fault.message));
+    pub(super) fn report_failed_read(&mut self, error: &StorageError) {
+        self.report(Level::Error, format!("cannot read records: {}", error.message));
     }
 
     fn locate(&mut self, read: &Read) -> Result<Option<FileRange>, StorageError> {
@@ -231,7 +231,7 @@ impl<D: Disk> LogManager<D> {
         let (dir, open) = self.open_log(log, generation)?;
         read(open).map_err(|error| {
             self.disk_failed(dir, &error);
-            storage_fault(&error)
+            storage_error(&error)
         })
     }
 

@@ -4,7 +4,7 @@
 
 use super::append::PendingAppend;
 use super::job::{Work, Worker};
-use super::{LogManager, storage_fault};
+use super::{LogManager, storage_error};
 use crate::event::{Appended, Effect, Input};
 use crate::log::{Disk, DiskErrorKind};
 use crate::types::{LogId, META_LOG, Millis, Offset};
@@ -26,7 +26,7 @@ impl Rolls {
         self.by_log.contains_key(&log)
     }
 
-    pub fn holds_too_much(&self) -> bool {
+    pub fn is_over_limit(&self) -> bool {
         self.held_bytes > HELD_BYTES_MAX
     }
 
@@ -185,7 +185,7 @@ impl<D: Disk> LogManager<D> {
                 // Later appends then fail too, because they do not start at the log end offset.
                 let failed = held.pop_front_if(|first| matches!(first, Held::Appends(_)));
                 if failed.is_some() {
-                    self.out.inputs.push(Input::Appended { log, generation, result: Err(storage_fault(&error)) });
+                    self.out.inputs.push(Input::Appended { log, generation, result: Err(storage_error(&error)) });
                 }
                 // The node itself logs an append that failed for lack of space, and cleaning tries again.
                 if error.kind != DiskErrorKind::Full {

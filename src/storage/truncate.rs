@@ -6,7 +6,7 @@
 use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
-use super::{LogManager, checkpoint_key, storage_fault};
+use super::{LogManager, checkpoint_key, storage_error};
 use crate::event::{Input, StorageError};
 use crate::log::{Disk, DiskResult, Log, Truncation};
 use crate::types::{LogId, Millis};
@@ -40,11 +40,11 @@ impl<D: Disk> LogManager<D> {
         let dir = entry.dir;
         let marked = self.dirs[dir].mark_in_use();
         let Some(open) = entry.log.take().filter(|_| marked.is_ok() && self.dirs[dir].online) else {
-            let fault = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
+            let not_open = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
             if let Err(error) = marked {
                 self.disk_failed(dir, &error);
             }
-            return self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
+            return self.out.inputs.push(Input::Opened { log, generation, result: Err(not_open) });
         };
         let affected_segment = match truncation {
             Truncation::From(to) => open.segments().map(|(base, _)| base).take_while(|base| *base <= to).last(),
@@ -74,7 +74,7 @@ impl<D: Disk> LogManager<D> {
             if let Some(entry) = self.entry(log).filter(|entry| entry.generation == generation) {
                 entry.in_job = false;
             }
-            return self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_fault(&error)) });
+            return self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_error(&error)) });
         }
         if let (Some(entry), Truncation::All(start)) = (self.entry(log), truncation)
             && entry.generation == generation

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_comes_back_in_every_version() {
+    fn a_subscription_round_trips_in_every_version() {
         for version in 0..=VERSION {
             let bytes = subscription().to_bytes(version);
             let (read_version, read) = ConsumerProtocolSubscription::from_bytes(&bytes).unwrap();
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_version_is_read_as_the_newest_we_know() {
+    fn a_newer_version_is_read_as_the_latest_supported_one() {
         let mut bytes = subscription().to_bytes(VERSION);
         bytes[..2].copy_from_slice(&9i16.to_be_bytes());
         bytes.extend_from_slice(b"fields of the future");
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn an_assignment_comes_back_and_none_is_empty() {
+    fn an_assignment_round_trips_and_a_missing_one_is_empty() {
         let assignment = ConsumerProtocolAssignment {
             assigned_partitions: vec![AssignedPartitions { topic: "a".into(), partitions: vec![1] }],
             user_data: None,

@@ -47,7 +47,7 @@ fn is_effective_security(name: &str) -> bool {
 }
 
 #[test]
-fn kafkas_own_table_is_known_and_only_reasoned_defaults_differ() {
+fn all_kafka_settings_are_known_and_only_listed_defaults_differ() {
     let mut different = Vec::new();
     let mut seen = 0;
     for line in include_str!("../table/kafka-4.3.tsv").lines().filter(|line| !line.starts_with('#')) {
@@ -55,8 +55,8 @@ fn kafkas_own_table_is_known_and_only_reasoned_defaults_differ() {
         let [of, name, kind, default, dynamic] = fields[..] else { panic!("{line}") };
         let row = if of == "b" { table::find(name) } else { topic::find(name) };
         let row = row.unwrap_or_else(|| panic!("{name} is not known"));
-        let theirs = Some(default).filter(|default| !matches!(*default, "\\N" | "\\R"));
-        if row.default != theirs {
+        let kafka_default = Some(default).filter(|default| !matches!(*default, "\\N" | "\\R"));
+        if row.default != kafka_default {
             different.push(name);
         }
         assert_eq!(format!("{:?}", row.kind).to_uppercase(), kind, "{name}");
@@ -367,7 +367,7 @@ fn an_older_file_is_accepted() {
 }
 
 #[test]
-fn unknown_names_and_wrong_values_say_what_where_and_what_next() {
+fn unknown_names_and_invalid_values_are_reported_with_location_and_hint() {
     assert_eq!(bad("a.b.c=1"), "line 1: unknown setting a.b.c (hint: config/server.toml lists every setting)");
     assert_eq!(
         bad("num.partitions=1\n\nlog.retention.hour=1"),
@@ -399,7 +399,7 @@ fn insecure_or_unusable_listener_settings_are_rejected() {
 }
 
 #[test]
-fn values_that_replace_others_are_noted_and_passwords_never_are() {
+fn overridden_values_are_logged_without_passwords() {
     let (settings, notes) = load("num.partitions=1\nnum.partitions=2\nssl.key.password=hunter2").expect("valid");
     assert_eq!(settings.num_partitions, 2);
     assert_eq!(notes[0], "line 2: num.partitions overrides the value on line 1");
@@ -408,7 +408,7 @@ fn values_that_replace_others_are_noted_and_passwords_never_are() {
 }
 
 #[test]
-fn toml_and_properties_give_the_same() {
+fn toml_and_properties_give_the_same_settings() {
     let toml = "num.partitions = 3\n[log]\ndirs = [\"a\", \"b\"]\nretention.hours = 5\n";
     let from_toml = BrokerSettings::load(&parse_toml(toml).expect("TOML")).expect("valid").0;
     assert_eq!(from_toml, good("num.partitions=3\nlog.dirs=a,b\nlog.retention.hours=5"));

@@ -43,7 +43,7 @@ fn three_nodes() {
 }
 
 #[test]
-fn a_node_alone_opens_no_controller_listener() {
+fn a_standalone_node_opens_no_controller_listener() {
     let (settings, notes) = load("listeners=PLAINTEXT://:1,CONTROLLER://:2").expect("valid");
     assert!(!settings.cluster.is_cluster() && settings.cluster.controller_listeners.is_empty());
     assert_eq!(settings.cluster.new_cluster_id(), None);
@@ -56,7 +56,7 @@ fn a_node_alone_opens_no_controller_listener() {
 }
 
 #[test]
-fn the_listener_of_brokers() {
+fn the_inter_broker_listener_is_selected() {
     let listeners = "listeners=A://:1,PLAINTEXT://:2\nlistener.security.protocol.map=A:PLAINTEXT,PLAINTEXT:PLAINTEXT\n";
     let index = |more: &str| load(&format!("{listeners}{more}")).map(|(s, _)| s.cluster.inter_broker_listener);
     assert_eq!(index(""), Ok(1));
@@ -67,7 +67,7 @@ fn the_listener_of_brokers() {
 }
 
 #[test]
-fn what_could_not_become_a_cluster_says_why() {
+fn invalid_cluster_settings_are_rejected_with_a_reason() {
     let why = |more: &str| node(more).expect_err(more);
     assert!(why("node.id=4").contains("not among the voters"), "{}", why("node.id=4"));
     assert!(why("process.roles=broker").contains("is a controller listener"));
@@ -105,7 +105,7 @@ fn a_mapped_port_is_taken_from_advertised_listeners() {
 }
 
 #[test]
-fn voters_that_cannot_be_read() {
+fn malformed_voters_are_rejected() {
     let why = |voters: &str| load(&format!("controller.quorum.voters={voters}")).expect_err(voters);
     for bad in ["1", "1@h", "x@h:1", "-1@h:1", "1@:1", "1@h:0", "1@h:70000"] {
         assert!(why(bad).contains("Expected id@host:port"), "{bad}: {}", why(bad));

@@ -92,8 +92,8 @@ fn expand_quotes(mut rest: &str) -> String {
     out + rest
 }
 
-fn unsupported(what: &str) -> String {
-    format!("kq does not support {what}")
+fn unsupported(construct: &str) -> String {
+    format!("kq does not support {construct}")
 }
 
 /// What an escape sequence or a member of a class stands for.

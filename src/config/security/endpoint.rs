@@ -41,8 +41,8 @@ pub(super) fn token_options(lookup: &Lookup<'_>) -> Result<EndpointOptions, Conf
     let lookup = lookup.for_mechanism(Mechanism::OAuthBearer);
     // In Java, 0 means no limit. kq always has one.
     let timeout = |name: &str| -> Result<Option<u64>, ConfigError> {
-        let given = lookup.optional(name).map(|_| lookup.number::<u64>(name)).transpose()?;
-        Ok(given.filter(|ms| *ms > 0))
+        let configured = lookup.optional(name).map(|_| lookup.number::<u64>(name)).transpose()?;
+        Ok(configured.filter(|ms| *ms > 0))
     };
     Ok(EndpointOptions {
         tls: stores(&lookup, sasl::TOKEN_URL)?,

@@ -52,11 +52,11 @@ impl<'a> ScramEntry<'a> {
     }
 
     /// Returns the first entry, and the text after it.
-    fn parse_prefix(text: &'a str, is_whole: bool) -> Result<(ScramEntry<'a>, &'a str), ScramEntryError> {
+    fn parse_prefix(text: &'a str, must_consume_all: bool) -> Result<(ScramEntry<'a>, &'a str), ScramEntryError> {
         let (mechanism, text) = text.split_once("=[").ok_or(ScramEntryError::Malformed)?;
         let mechanism = Mechanism::from_name(mechanism.trim()).filter(|mechanism| mechanism.is_scram());
         let mechanism = mechanism.ok_or(ScramEntryError::Mechanism)?;
-        let (mut fields, rest) = parse_fields(text, is_whole).ok_or(ScramEntryError::Malformed)?;
+        let (mut fields, rest) = parse_fields(text, must_consume_all).ok_or(ScramEntryError::Malformed)?;
         let [name, iterations, password, salt, salted_password] =
             ["name", "iterations", "password", "salt", "saltedpassword"].map(|key| fields.remove(key));
         if !fields.is_empty() {
@@ -64,7 +64,7 @@ impl<'a> ScramEntry<'a> {
         }
         let name = name.filter(|name| !name.is_empty()).ok_or(ScramEntryError::Name)?;
         let iterations = iterations
-            .filter(|count| is_whole || !count.is_empty())
+            .filter(|count| must_consume_all || !count.is_empty())
             .map_or(Some(ITERATIONS_MIN), |count| count.trim().parse::<i32>().ok())
             .filter(|count| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(count))
             .ok_or(ScramEntryError::Iterations)?;
@@ -114,13 +114,13 @@ fn parse_user(text: &str) -> Result<(InitialUser, &str), &'static str> {
 }
 
 /// Parses `key=value,key="value"]`, and returns the text after the bracket.
-fn parse_fields(mut rest: &str, is_whole: bool) -> Option<(BTreeMap<&str, &str>, &str)> {
+fn parse_fields(mut rest: &str, must_consume_all: bool) -> Option<(BTreeMap<&str, &str>, &str)> {
     let mut fields = BTreeMap::new();
     loop {
         let (key, text) = rest.split_once('=')?;
         let (value, after) = match text.strip_prefix('"') {
             // As in Kafka, only a comma ends a value. The quotes around it are dropped.
-            _ if is_whole => {
+            _ if must_consume_all => {
                 let (value, after) = text.split_at(text.find(',').or_else(|| text.rfind(']'))?);
                 (value.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')).unwrap_or(value), after)
             }
@@ -129,7 +129,7 @@ fn parse_fields(mut rest: &str, is_whole: bool) -> Option<(BTreeMap<&str, &str>,
         };
         fields.insert(key.trim(), value);
         if let Some(after) = after.trim_start_matches(',').strip_prefix(']') {
-            return (!is_whole || after.is_empty()).then_some((fields, after));
+            return (!must_consume_all || after.is_empty()).then_some((fields, after));
         }
         rest = after.strip_prefix(',')?;
     }

@@ -89,8 +89,8 @@ impl<'a> Lookup<'a> {
 
     /// The value or the default, which may be empty.
     pub fn text(&self, name: &str) -> &'a str {
-        let given = self.prefixes.iter().find_map(|prefix| self.get(format!("{prefix}{name}")));
-        given.or_else(|| table::find(name).and_then(|setting| setting.default)).unwrap_or_default()
+        let configured = self.prefixes.iter().find_map(|prefix| self.get(format!("{prefix}{name}")));
+        configured.or_else(|| table::find(name).and_then(|setting| setting.default)).unwrap_or_default()
     }
 
     /// The value or the default, unless it is empty.

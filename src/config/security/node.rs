@@ -218,13 +218,13 @@ impl BrokerSettings {
         if read_node(&source.lookup(), &self.listeners, &self.cluster).is_err() {
             return Vec::new();
         }
-        let read_elsewhere = ["security.inter.broker.protocol", jaas::FILE, jaas::SECTIONS];
+        let read_by_other_modules = ["security.inter.broker.protocol", jaas::FILE, jaas::SECTIONS];
         let unused = self.static_values.iter().filter(|&(key, value)| {
             let plain = || table::security_setting(key).filter(|setting| setting.default != Some(value));
             let setting = table::listener_setting(key).map(|(_, setting)| setting).or_else(plain);
             setting.is_some_and(|setting| setting.usage == Use::Effective && setting.name != CONNECTION_RATE)
                 && !source.is_used(key)
-                && !read_elsewhere.contains(&key)
+                && !read_by_other_modules.contains(&key)
         });
         unused.map(|(key, _)| key).collect()
     }

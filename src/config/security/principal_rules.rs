@@ -14,12 +14,12 @@ pub struct PrincipalRules {
 #[derive(Clone, Debug)]
 enum MappingRule {
     Default,
-    Replace { whole: Regex, pattern: Regex, replacement: Vec<Piece>, case: Case },
+    Replace { full_match: Regex, pattern: Regex, replacement: Vec<ReplacementPart>, case: Case },
 }
 
 /// A part of a replacement.
 #[derive(Clone, Debug)]
-enum Piece {
+enum ReplacementPart {
     Literal(char),
     Group(usize),
 }
@@ -67,14 +67,16 @@ impl PrincipalRules {
     pub fn apply(&self, subject: &str) -> Option<String> {
         self.rules.iter().find_map(|rule| match rule {
             MappingRule::Default => Some(subject.to_owned()),
-            MappingRule::Replace { whole, pattern, replacement, case } => whole.is_match(subject).then(|| {
-                let name = replace_all(pattern, subject, replacement);
-                match case {
-                    Case::Keep => name,
-                    Case::Lower => name.to_lowercase(),
-                    Case::Upper => name.to_uppercase(),
-                }
-            }),
+            MappingRule::Replace { full_match, pattern, replacement, case } => {
+                full_match.is_match(subject).then(|| {
+                    let name = replace_all(pattern, subject, replacement);
+                    match case {
+                        Case::Keep => name,
+                        Case::Lower => name.to_lowercase(),
+                        Case::Upper => name.to_uppercase(),
+                    }
+                })
+            }
         })
     }
 }
@@ -96,9 +98,9 @@ fn parse_rule(text: &str) -> Result<(MappingRule, &str), String> {
         _ => return Err(malformed()),
     };
     let unusable = |why: String| format!("has a pattern that kq cannot use ({why})");
-    let (pattern, whole) = (compile(pattern).map_err(unusable)?, compile_whole(pattern).map_err(unusable)?);
+    let (pattern, full_match) = (compile(pattern).map_err(unusable)?, compile_whole(pattern).map_err(unusable)?);
     let replacement = parse_replacement(replacement, &pattern).ok_or("has a $ that refers to no group")?;
-    Ok((MappingRule::Replace { whole, pattern, replacement, case }, rest))
+    Ok((MappingRule::Replace { full_match, pattern, replacement, case }, rest))
 }
 
 /// Splits at the first slash that is not escaped by a backslash.
@@ -114,16 +116,18 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
 
 /// Parses a replacement as Java does: a group number takes as many digits as still name a group. As in Kafka, a number
 /// that names no group is literal text.
-fn parse_replacement(text: &str, pattern: &Regex) -> Option<Vec<Piece>> {
+fn parse_replacement(text: &str, pattern: &Regex) -> Option<Vec<ReplacementPart>> {
     let groups = pattern.captures_len();
-    let mut pieces = Vec::new();
+    let mut replacement_parts = Vec::new();
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         match c {
-            '\\' => pieces.push(Piece::Literal(chars.next()?)),
+            '\\' => replacement_parts.push(ReplacementPart::Literal(chars.next()?)),
             '$' if chars.next_if_eq(&'{').is_some() => {
                 let name: String = chars.by_ref().take_while(|c| *c != '}').collect();
-                pieces.push(Piece::Group(pattern.capture_names().position(|known| known == Some(name.as_str()))?));
+                replacement_parts.push(ReplacementPart::Group(
+                    pattern.capture_names().position(|known| known == Some(name.as_str()))?,
+                ));
             }
             '$' => {
                 let mut group: Option<usize> = None;
@@ -136,17 +140,18 @@ fn parse_replacement(text: &str, pattern: &Regex) -> Option<Vec<Piece>> {
                     chars.next();
                 }
                 let is_number = chars.peek().is_some_and(char::is_ascii_digit);
-                pieces.push(group.map(Piece::Group).or(is_number.then_some(Piece::Literal('$')))?);
+                replacement_parts
+                    .push(group.map(ReplacementPart::Group).or(is_number.then_some(ReplacementPart::Literal('$')))?);
             }
-            other => pieces.push(Piece::Literal(other)),
+            other => replacement_parts.push(ReplacementPart::Literal(other)),
         }
     }
-    Some(pieces)
+    Some(replacement_parts)
 }
 
 /// Java's `String.replaceAll`, which Kafka applies once the whole subject matches. Unlike Rust's, it also replaces an
 /// empty match that directly follows another match, and existing ACLs depend on the resulting names.
-fn replace_all(pattern: &Regex, subject: &str, replacement: &[Piece]) -> String {
+fn replace_all(pattern: &Regex, subject: &str, replacement: &[ReplacementPart]) -> String {
     let (mut name, mut copied, mut from) = (String::new(), 0, 0);
     while let Some(groups) = pattern.captures_at(subject, from)
         && let Some(found) = groups.get(0)
@@ -163,11 +168,11 @@ fn replace_all(pattern: &Regex, subject: &str, replacement: &[Piece]) -> String 
     name + &subject[copied..]
 }
 
-fn expand(groups: &Captures<'_>, replacement: &[Piece], name: &mut String) {
-    for piece in replacement {
-        match piece {
-            Piece::Literal(c) => name.push(*c),
-            Piece::Group(index) => name.push_str(groups.get(*index).map_or("", |group| group.as_str())),
+fn expand(groups: &Captures<'_>, replacement: &[ReplacementPart], name: &mut String) {
+    for part in replacement {
+        match part {
+            ReplacementPart::Literal(c) => name.push(*c),
+            ReplacementPart::Group(index) => name.push_str(groups.get(*index).map_or("", |group| group.as_str())),
         }
     }
 }

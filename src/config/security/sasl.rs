@@ -182,12 +182,12 @@ fn oauth_server(lookup: &Lookup<'_>, listener: &str) -> Result<OAuthSettings, Co
     endpoint::jwks_options(lookup)?;
     let expected = |claim: &str| -> Result<Vec<String>, ConfigError> {
         let name = format!("sasl.oauthbearer.expected.{claim}");
-        let waiver = format!("sasl.oauthbearer.allow.unverified.{claim}");
+        let opt_out = format!("sasl.oauthbearer.allow.unverified.{claim}");
         // An issuer is one value, even if it contains a comma.
         let values = lookup.text(&name).split(|c: char| c == ',' && claim == "audience").map(str::trim);
         let values: Vec<String> = values.filter(|value| !value.is_empty()).map(str::to_owned).collect();
-        if values.is_empty() && !lookup.boolean(&waiver)? {
-            return Err(missing(&name).hint(format!("set it, or accept any {claim} with {waiver}=true")));
+        if values.is_empty() && !lookup.boolean(&opt_out)? {
+            return Err(missing(&name).hint(format!("set it, or accept any {claim} with {opt_out}=true")));
         }
         Ok(values)
     };
@@ -208,10 +208,10 @@ fn oauth_client(lookup: &Lookup<'_>, module: Option<&LoginModule>) -> Result<OAu
     let token_endpoint_url =
         url(lookup, TOKEN_URL)?.ok_or_else(|| missing(TOKEN_URL).hint("kq does not create unsigned tokens"))?;
     endpoint::token_options(lookup)?;
-    let given = |name: &str, jaas_option: &str| {
+    let configured = |name: &str, jaas_option: &str| {
         lookup.optional(name).or_else(|| option(module?, jaas_option)).map(str::to_owned)
     };
-    let required = |name: &str, jaas_option: &str| match given(name, jaas_option) {
+    let required = |name: &str, jaas_option: &str| match configured(name, jaas_option) {
         Some(value) => Ok(value),
         None if token_endpoint_url.starts_with("file:") => Ok(String::new()),
         None => Err(missing(name).hint(format!("set it, or the option {jaas_option} in {JAAS_CONFIG}"))),
@@ -222,7 +222,7 @@ fn oauth_client(lookup: &Lookup<'_>, module: Option<&LoginModule>) -> Result<OAu
     let extensions = options
         .filter_map(|(name, value)| Some((name.strip_prefix("extension_")?.to_owned(), value.expose().to_owned())))
         .collect();
-    let scope = given("sasl.oauthbearer.scope", "scope");
+    let scope = configured("sasl.oauthbearer.scope", "scope");
     Ok(OAuthClient { token_endpoint_url, client_id, client_secret, scope, extensions })
 }
 

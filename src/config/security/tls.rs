@@ -104,12 +104,12 @@ fn truststore(lookup: &Lookup<'_>) -> Result<Option<TrustStore>, ConfigError> {
 
 /// Checks a store type, and returns whether it is PEM.
 fn is_pem_type(lookup: &Lookup<'_>, name: &str) -> Result<bool, ConfigError> {
-    let given = lookup.optional(name).unwrap_or(STORE_TYPES[0]);
-    if !STORE_TYPES.iter().any(|known| known.eq_ignore_ascii_case(given)) {
+    let configured = lookup.optional(name).unwrap_or(STORE_TYPES[0]);
+    if !STORE_TYPES.iter().any(|known| known.eq_ignore_ascii_case(configured)) {
         let error = lookup.invalid(name, "kq reads JKS, PKCS12 and PEM stores");
         return Err(error.hint("convert the store with keytool -importkeystore -deststoretype PKCS12"));
     }
-    Ok(given.eq_ignore_ascii_case("PEM"))
+    Ok(configured.eq_ignore_ascii_case("PEM"))
 }
 
 fn pem(lookup: &Lookup<'_>, name: &str) -> Result<Option<String>, ConfigError> {

@@ -17,6 +17,7 @@ mod security;
 mod share;
 pub mod topic;
 
+pub use super::deprecated::table::*;
 use super::error::ConfigError;
 use super::nearest::nearest;
 use super::setting::{Kind, Setting};
@@ -147,16 +148,13 @@ pub fn is_sensitive(name: &str) -> bool {
     }
 }
 
-#[deprecated(note = "renamed to `KnownName`")]
-pub use self::KnownName as Known;
-
 #[cfg(test)]
 mod tests {
     use super::{CATEGORIES, all, family, find, group, is_sensitive, topic};
     use crate::config::setting::Use;
 
     #[test]
-    fn every_theme_is_sorted_and_no_name_is_there_twice() {
+    fn every_category_is_sorted_and_names_are_unique() {
         for (title, rows) in CATEGORIES {
             assert!(rows.is_sorted_by(|a, b| a.name < b.name), "sort the rows of {title:?}");
         }
@@ -181,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn links_between_the_tables_hold() {
+    fn links_between_the_tables_are_valid() {
         for row in all() {
             let Some(name) = row.topic else { continue };
             let topic = super::super::topic::find(name).expect("the topic config of a row");

@@ -47,7 +47,7 @@ impl KeyMap {
 
     /// Whether the map is below its memory limit, and stays there if the table has to grow for `keys` more keys. The
     /// keys themselves may exceed the limit, because a batch is mapped as a whole.
-    pub(super) fn has_room_for(&self, keys: usize) -> bool {
+    pub(super) fn has_capacity_for(&self, keys: usize) -> bool {
         let needed = slots_for(self.keys + keys);
         // Both tables exist while the slots are moved.
         let slots = self.slots.len() + if needed > self.slots.len() { needed } else { 0 };
@@ -215,7 +215,7 @@ mod tests {
     fn memory_stays_within_the_limit() {
         let (limit, mut offset): (usize, Offset) = (1 << 20, 0);
         let mut map = KeyMap::new(limit, 1);
-        while map.has_room_for(1) {
+        while map.has_capacity_for(1) {
             map.insert(&offset.to_be_bytes(), offset);
             offset += 1;
         }

@@ -160,8 +160,8 @@ impl<D: Disk> Round<D> {
     /// Removes the output of a round whose step panicked, and returns the error to report.
     pub(crate) fn fail_after_panic(&self) -> DiskError {
         self.remove_files();
-        let what = format!("log {}: compaction panicked, and is tried again at the next check", self.plan.dir);
-        DiskError { kind: DiskErrorKind::Damaged, what }
+        let message = format!("log {}: compaction panicked, and is tried again at the next check", self.plan.dir);
+        DiskError { kind: DiskErrorKind::Damaged, what: message }
     }
 
     /// Removes the round's `.cleaned` files. Any that remain are removed when the log is next opened.
@@ -238,7 +238,7 @@ impl<D: Disk> Round<D> {
             }
         };
         // Every round maps at least one batch, however small the limit is.
-        if self.result.cleaned_to > self.plan.cleaned_to && !self.keys.has_room_for(decoded.header.count as usize) {
+        if self.result.cleaned_to > self.plan.cleaned_to && !self.keys.has_capacity_for(decoded.header.count as usize) {
             self.phase = Phase::Headers;
             return;
         }

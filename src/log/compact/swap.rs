@@ -221,8 +221,8 @@ impl<D: Disk> Log<D> {
             segment.is_staged = true;
             swap.bases.push(segment.base);
             let replaced = self.segments.splice(at..at + covers.len(), [segment]);
-            let gone: u64 = replaced.map(|s| u64::from(s.size)).sum();
-            self.sizes_bytes = self.sizes_bytes - gone + u64::from(self.segments[at].size);
+            let replaced_bytes: u64 = replaced.map(|s| u64::from(s.size)).sum();
+            self.sizes_bytes = self.sizes_bytes - replaced_bytes + u64::from(self.segments[at].size);
             swap.end = self.segment_end(at);
         }
         self.forget_files_below(swap.end);
@@ -240,7 +240,7 @@ impl<D: Disk> Log<D> {
     fn position_of_run(&self, bases: &[Offset]) -> Option<usize> {
         let closed = &self.segments[..self.segments.len() - 1];
         let at = closed.binary_search_by_key(bases.first()?, |s| s.base).ok()?;
-        let there = closed.get(at..at + bases.len())?;
-        there.iter().map(|s| s.base).eq(bases.iter().copied()).then_some(at)
+        let current = closed.get(at..at + bases.len())?;
+        current.iter().map(|s| s.base).eq(bases.iter().copied()).then_some(at)
     }
 }

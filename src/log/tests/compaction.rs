@@ -79,7 +79,7 @@ fn compact(model: &mut Model) -> DiskResult<bool> {
 }
 
 #[test]
-fn the_last_value_of_each_key_stays() {
+fn the_last_value_of_each_key_is_retained() {
     for seed in 0..60 {
         let mut chance = Rng(seed);
         let mut model = Model::new(config());
@@ -131,7 +131,7 @@ fn skip_empty_reads_pass_empty_batches() {
 
 /// Each partial round frees space for the next.
 #[test]
-fn a_disk_that_is_nearly_full_is_enough_to_compact_on() {
+fn compaction_succeeds_on_a_nearly_full_disk() {
     let (mut model, mut chance) = (Model::new(config()), Rng(1));
     append_some(&mut model, &mut chance, 300);
     model.sync().unwrap();
@@ -206,7 +206,7 @@ fn values_of(model: &mut Model, key: &str) -> Vec<Option<String>> {
 }
 
 #[test]
-fn tombstones_stay_for_a_while() {
+fn tombstones_are_retained_until_the_delete_horizon() {
     let mut model = Model::new(config());
     model.append(&[batch_of(&[(1, Some("a"), Some("1"))]), batch_of(&[(2, Some("a"), None)])]).unwrap();
     close_segment(&mut model);
@@ -248,7 +248,7 @@ fn rule_23_the_last_batch_of_a_live_producer_stays_without_records() {
 
 /// A producer may retry a batch whose records compaction removed before the response arrived.
 #[test]
-fn rule_25_whatever_a_live_producer_may_retry_is_known_after_compaction_and_a_crash() {
+fn rule_25_retries_are_detected_as_duplicates_after_compaction_and_a_crash() {
     let mut model = Model::new(config());
     for sequence in 0..7 {
         let mut builder = Builder::new(Codec::None, None);
@@ -272,7 +272,7 @@ fn rule_25_whatever_a_live_producer_may_retry_is_known_after_compaction_and_a_cr
 }
 
 #[test]
-fn what_is_not_on_disk_or_too_young_is_left_alone() {
+fn unsynced_and_recent_records_are_not_compacted() {
     let mut model = Model::new(LogConfig { min_compaction_lag_ms: 100, ..config() });
     model.append(&[batch_of(&[(50, Some("a"), Some("1"))]), batch_of(&[(50, Some("a"), Some("2"))])]).unwrap();
     let filler = "f".repeat(880);
@@ -311,7 +311,7 @@ fn many_keys_take_several_rounds() {
 }
 
 #[test]
-fn retention_may_win_the_race() {
+fn retention_may_delete_segments_during_compaction() {
     let mut model = Model::new(LogConfig { delete: true, retention_bytes: 0, ..config() });
     append_some(&mut model, &mut Rng(1), 60);
     model.sync().unwrap();

@@ -133,16 +133,16 @@ impl Workload {
         };
         // State for a producer whose batches are all below the log start offset is optional.
         let mut model = last(&self.producers);
-        let there = last(&found.producers);
-        model.retain(|p| p.3 >= found.start || there.contains(p));
-        assert_eq!(there, model);
+        let recovered = last(&found.producers);
+        model.retain(|p| p.3 >= found.start || recovered.contains(p));
+        assert_eq!(recovered, model);
     }
 }
 
 const STEPS: usize = 120;
 
 #[test]
-fn what_was_synced_survives_a_power_cut_at_every_sync() {
+fn synced_records_survive_a_power_failure_at_every_sync() {
     for seed in 0..4 {
         let mut n = 1;
         loop {
@@ -167,7 +167,7 @@ fn what_was_synced_survives_a_power_cut_at_every_sync() {
 }
 
 #[test]
-fn crashes_at_any_moment_again_and_again() {
+fn the_log_recovers_from_repeated_crashes_at_any_point() {
     for seed in 0..200 {
         let mut workload = Workload::new(seed);
         for _ in 0..6 {
@@ -209,8 +209,8 @@ fn a_crash_while_recovering_changes_nothing() {
         let mut disk = workload.model.disk.power_cut(&mut || workload.chance.bits());
         for n in 1..12 {
             disk.freeze_at_change(n);
-            let how = Opening { clean: false, recovery_point: 0, log_start: workload.saved_start };
-            let opened = Log::open(disk.clone(), &name(), workload.model.config.clone(), how, 0);
+            let opening = Opening { clean: false, recovery_point: 0, log_start: workload.saved_start };
+            let opened = Log::open(disk.clone(), &name(), workload.model.config.clone(), opening, 0);
             let opened = opened.is_ok();
             disk = disk.power_cut(&mut || workload.chance.bits());
             if opened {
@@ -222,7 +222,7 @@ fn a_crash_while_recovering_changes_nothing() {
 }
 
 #[test]
-fn rule_20_a_failed_sync_is_not_made_good_by_a_later_one() {
+fn rule_20_a_later_sync_does_not_hide_a_failed_one() {
     let mut model = Model::new(small());
     model.append(&[batch_of(&[(1, None, Some("kept"))])]).unwrap();
     model.sync().unwrap();
@@ -263,7 +263,7 @@ fn a_full_disk_stops_appends_and_nothing_else() {
 }
 
 #[test]
-fn a_clean_stop_does_not_rely_on_a_sync_under_way() {
+fn a_clean_shutdown_does_not_rely_on_a_sync_in_flight() {
     let mut model = Model::new(small());
     for i in 0..40 {
         model.append(&[batch_of(&[(i, None, Some("some value of some length"))])]).unwrap();
@@ -273,8 +273,8 @@ fn a_clean_stop_does_not_rely_on_a_sync_under_way() {
     let end = model.log.end();
     let other = Log::create(MemoryDisk::new(), &name(), model.config.clone(), 0).unwrap();
     std::mem::replace(&mut model.log, other).close().unwrap();
-    let how = Opening { clean: true, recovery_point: end, log_start: 0 };
-    let found = model.reopen(model.disk.power_cut_all_lost(), how);
+    let opening = Opening { clean: true, recovery_point: end, log_start: 0 };
+    let found = model.reopen(model.disk.power_cut_all_lost(), opening);
     assert_eq!((found.end, found.scanned), (end, false));
     model.check(&mut Rng(1));
 }

@@ -30,7 +30,7 @@ fn scan() -> Opening {
 }
 
 #[test]
-fn rule_19_damaged_tails_are_cut() {
+fn rule_19_corrupt_tails_are_truncated() {
     type Damage = fn(&mut Vec<u8>);
     let damages: [(&str, Damage); 5] = [
         ("zeros", |f| f.extend([0; 700])),
@@ -39,22 +39,22 @@ fn rule_19_damaged_tails_are_cut() {
         ("half a batch", |f| f.extend_from_within(..70)),
         ("duplicate batches", |f| f.extend_from_within(..)),
     ];
-    for (what, damage) in damages {
+    for (case, damage) in damages {
         let mut model = four_segments();
         let end = model.log.end();
         assert!(model.disk.tamper(&log_file(&model, 3), damage));
         let found = model.reopen(model.disk.kill(), scan());
-        assert_eq!(found.end, end, "{what}");
-        assert!(found.truncated_bytes > 0, "{what}");
+        assert_eq!(found.end, end, "{case}");
+        assert!(found.truncated_bytes > 0, "{case}");
         model.check(&mut Rng(1));
         model.append(&[batch_of(&[(1, None, None)])]).unwrap();
-        assert_eq!(model.reopen(model.disk.kill(), scan()).truncated_bytes, 0, "{what}");
+        assert_eq!(model.reopen(model.disk.kill(), scan()).truncated_bytes, 0, "{case}");
         model.check(&mut Rng(2));
     }
 }
 
 #[test]
-fn a_torn_last_batch_goes() {
+fn a_torn_last_batch_is_truncated() {
     let mut model = four_segments();
     let (last, _) = model.batches.last().cloned().unwrap();
     assert!(model.disk.tamper(&log_file(&model, 3), |file| file.truncate(file.len() - 1)));
@@ -65,7 +65,7 @@ fn a_torn_last_batch_goes() {
 }
 
 #[test]
-fn a_flipped_bit_above_the_recovery_point_cuts_the_log_there() {
+fn a_flipped_bit_above_the_recovery_point_truncates_the_log() {
     let mut model = four_segments();
     let second = model.log.segments().nth(1).unwrap().0;
     assert!(model.disk.tamper(&log_file(&model, 1), |file| file[100] ^= 4));
@@ -78,7 +78,7 @@ fn a_flipped_bit_above_the_recovery_point_cuts_the_log_there() {
 }
 
 #[test]
-fn a_flipped_bit_in_a_base_offset_is_seen() {
+fn a_flipped_bit_in_a_base_offset_is_detected() {
     for segment in 0..4 {
         for byte in 0..8 {
             let mut model = four_segments();
@@ -101,7 +101,7 @@ fn a_flipped_bit_in_a_base_offset_is_seen() {
 }
 
 #[test]
-fn a_log_that_ends_below_its_recovery_point_says_so() {
+fn a_log_that_ends_below_its_recovery_point_is_reported() {
     let mut model = four_segments();
     let (base, end) = (model.log.segments().last().unwrap().0, model.log.end());
     assert!(model.disk.tamper(&log_file(&model, 3), |file| file[100] ^= 4));
@@ -135,7 +135,7 @@ fn a_missing_segment_above_the_recovery_point_ends_the_log() {
 }
 
 #[test]
-fn rule_19_index_files_are_made_anew_when_missing_short_or_wrong() {
+fn rule_19_missing_short_or_corrupt_indexes_are_rebuilt() {
     type Damage = fn(&mut Vec<u8>);
     let damages: [(&str, Damage); 5] = [
         ("empty", Vec::clear),
@@ -147,22 +147,22 @@ fn rule_19_index_files_are_made_anew_when_missing_short_or_wrong() {
     for clean in [true, false] {
         for segment in 0..4 {
             for which in 0..2 {
-                for (what, damage) in damages {
+                for (case, damage) in damages {
                     let mut model = four_segments();
                     let (end, newest) = (model.log.end(), model.now);
                     model.restart();
                     assert!(model.disk.tamper(&index_files(&model, segment)[which], damage));
-                    let how = Opening { clean, recovery_point: end, log_start: 0 };
-                    assert_eq!(model.reopen(model.disk.kill(), how).end, end, "{what}");
+                    let opening = Opening { clean, recovery_point: end, log_start: 0 };
+                    assert_eq!(model.reopen(model.disk.kill(), opening).end, end, "{case}");
                     model.check(&mut Rng(1));
-                    assert_eq!(model.log.max_timestamp(end).unwrap(), Some((end - 1, newest)), "{what} {segment}");
+                    assert_eq!(model.log.max_timestamp(end).unwrap(), Some((end - 1, newest)), "{case} {segment}");
                 }
                 let mut model = four_segments();
                 let end = model.log.end();
                 model.restart();
                 assert!(model.disk.take_away(&index_files(&model, segment)[which]));
-                let how = Opening { clean, recovery_point: end, log_start: 0 };
-                assert_eq!(model.reopen(model.disk.kill(), how).end, end);
+                let opening = Opening { clean, recovery_point: end, log_start: 0 };
+                assert_eq!(model.reopen(model.disk.kill(), opening).end, end);
                 model.check(&mut Rng(1));
             }
         }
@@ -205,7 +205,7 @@ fn recovery_leaves_no_stale_entries_in_the_active_indexes() {
 }
 
 #[test]
-fn a_clean_start_that_finds_a_torn_file_scans_after_all() {
+fn a_torn_file_forces_a_scan_after_a_clean_shutdown() {
     let mut model = four_segments();
     let end = model.log.end();
     model.restart();
@@ -217,7 +217,7 @@ fn a_clean_start_that_finds_a_torn_file_scans_after_all() {
 }
 
 #[test]
-fn a_damaged_snapshot_is_passed_over() {
+fn a_corrupt_producer_snapshot_is_skipped() {
     let mut model = Model::new(small());
     let mut producers = crate::record::producer::Producers::new();
     for sequence in 0..30 {
@@ -232,12 +232,12 @@ fn a_damaged_snapshot_is_passed_over() {
         }
     }
     model.sync().unwrap();
-    for (break_them, replayed) in [(0, 0), (1, 10), (2, 20), (3, 30)] {
-        for offset in [30, 20, 10].iter().take(break_them) {
+    for (damaged_snapshots, replayed) in [(0, 0), (1, 10), (2, 20), (3, 30)] {
+        for offset in [30, 20, 10].iter().take(damaged_snapshots) {
             model.disk.tamper(&format!("{DIR}/{offset:020}.snapshot"), |file| file[8] ^= 1);
         }
-        let how = Opening { clean: true, recovery_point: 30, log_start: 0 };
-        let found = model.reopen(model.disk.kill(), how);
+        let opening = Opening { clean: true, recovery_point: 30, log_start: 0 };
+        let found = model.reopen(model.disk.kill(), opening);
         let producer = found.producers.get(9).unwrap();
         assert_eq!((producer.epoch, producer.last_sequence(), producer.last_offset()), (2, 29, 29));
         assert_eq!(found.replayed_batches, replayed);
@@ -246,7 +246,7 @@ fn a_damaged_snapshot_is_passed_over() {
 }
 
 #[test]
-fn leader_epochs_come_from_the_batches_when_the_file_is_gone() {
+fn a_missing_leader_epoch_checkpoint_is_rebuilt_from_the_batches() {
     let mut model = four_segments();
     assert_eq!(model.reopen(model.disk.kill(), scan()).epochs, [(7, 0)]);
     model.log.save_epochs(vec![(2, 0), (7, 3), (9, 1000)]);
@@ -255,7 +255,7 @@ fn leader_epochs_come_from_the_batches_when_the_file_is_gone() {
 }
 
 #[test]
-fn a_log_that_lost_what_is_above_its_start_begins_there() {
+fn a_log_that_ends_below_its_start_offset_restarts_at_that_offset() {
     let mut model = four_segments();
     let end = model.log.end();
     let found = model.reopen(model.disk.kill(), Opening { log_start: end + 50, ..scan() });
@@ -268,7 +268,7 @@ fn a_log_that_lost_what_is_above_its_start_begins_there() {
 }
 
 #[test]
-fn leftovers_of_other_files_do_no_harm() {
+fn leftover_files_do_not_affect_recovery() {
     let mut model = four_segments();
     let end = model.log.end();
     for name in ["00000000000000000000.log.cleaned", "00000000000000000003.log.deleted", "x.tmp", "notes", "1.log"] {
@@ -285,7 +285,7 @@ fn leftovers_of_other_files_do_no_harm() {
 }
 
 #[test]
-fn rule_17_a_folder_knows_its_topic() {
+fn rule_17_a_partition_directory_records_its_topic_id() {
     let model = Model::new(small());
     assert_eq!(crate::log::topic_id_of(&model.disk, DIR).unwrap(), Some(name().topic_id));
     assert_eq!(
@@ -295,8 +295,8 @@ fn rule_17_a_folder_knows_its_topic() {
     assert!(exists(&model.disk, &name()).unwrap());
     assert_eq!(crate::log::parse_dir_name("a-b-12"), Some(("a-b", 12)));
     assert_eq!(crate::log::parse_dir_name("a-01"), None);
-    let (disk, gone) = (model.disk.clone(), model.log.delete().unwrap());
-    assert_eq!(gone, "topic-0.19659105f0384b9a86d7241b0a04f9b2-delete");
-    assert!(crate::log::is_deleted_dir(&gone) && crate::log::parse_dir_name(&gone).is_none());
+    let (disk, deleted) = (model.disk.clone(), model.log.delete().unwrap());
+    assert_eq!(deleted, "topic-0.19659105f0384b9a86d7241b0a04f9b2-delete");
+    assert!(crate::log::is_deleted_dir(&deleted) && crate::log::parse_dir_name(&deleted).is_none());
     assert!(!exists(&disk, &name()).unwrap());
 }

@@ -33,7 +33,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn times_are_found_to_the_record(
+    fn timestamp_lookups_find_the_exact_record(
         batches in prop::collection::vec(prop::collection::vec(-1i64..50, 1..4), 1..80),
         segment_bytes in 300u32..3000,
         index_interval_bytes in 1u32..500,
@@ -88,7 +88,7 @@ proptest! {
 }
 
 #[test]
-fn a_batch_that_is_too_large_comes_only_when_asked_for() {
+fn an_oversized_batch_is_returned_only_if_one_batch_is_required() {
     let mut model = Model::new(small());
     model.append(&[batch_of(&[(1, None, Some("value"))])]).unwrap();
     let read = Read { log: LogId(4), offset: 0, upto: 1, max_bytes: 10, at_least_one: false, skip_empty: false };
@@ -101,7 +101,7 @@ fn a_batch_that_is_too_large_comes_only_when_asked_for() {
 }
 
 #[test]
-fn segments_close_by_size_time_and_index() {
+fn segments_roll_by_size_time_and_index() {
     let config = LogConfig { segment_bytes: 400, segment_ms: 100, ..LogConfig::default() };
     let mut model = Model::new(config);
     let at = |t| batch_of(&[(t, None, Some("v"))]);
@@ -131,7 +131,7 @@ fn segments_close_by_size_time_and_index() {
 }
 
 #[test]
-fn a_large_read_leaves_the_position_of_the_next() {
+fn a_large_read_caches_the_next_read_position() {
     let mut model = Model::new(LogConfig::default());
     let value = "x".repeat(10_000);
     for _ in 0..60 {

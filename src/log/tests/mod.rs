@@ -79,14 +79,14 @@ impl Model {
         Ok(dirty.end)
     }
 
-    pub(super) fn reopen(&mut self, disk: MemoryDisk, how: Opening) -> Recovered {
+    pub(super) fn reopen(&mut self, disk: MemoryDisk, opening: Opening) -> Recovered {
         self.disk = disk.clone();
         if !exists(&disk, &name()).unwrap() {
             // The log was never synced and was lost in the crash.
             self.log = Log::create(disk, &name(), self.config.clone(), self.now).unwrap();
-            return Recovered { scanned: !how.clean, ..Recovered::default() };
+            return Recovered { scanned: !opening.clean, ..Recovered::default() };
         }
-        let (log, found) = Log::open(disk, &name(), self.config.clone(), how, self.now).unwrap();
+        let (log, found) = Log::open(disk, &name(), self.config.clone(), opening, self.now).unwrap();
         assert_eq!((log.start(), log.end()), (found.start, found.end));
         self.log = log;
         found

@@ -23,7 +23,7 @@ fn five_segments(config: LogConfig) -> Model {
 }
 
 #[test]
-fn old_segments_go_by_their_newest_record() {
+fn segments_expire_by_their_largest_timestamp() {
     let mut model = five_segments(LogConfig { retention_ms: 1000, ..LogConfig::default() });
     assert_eq!(model.log.retain(2100, 2100, 10).unwrap(), None, "the first segment is exactly retention.ms old");
     assert_eq!(model.log.retain(2101, 2101, 10).unwrap(), Some(2));
@@ -36,14 +36,14 @@ fn old_segments_go_by_their_newest_record() {
 }
 
 #[test]
-fn when_all_is_too_old_the_end_stays() {
+fn the_log_end_offset_is_kept_when_all_segments_expire() {
     let mut model = five_segments(LogConfig { retention_ms: 1000, ..LogConfig::default() });
     assert_eq!(model.log.retain(9999, 9999, 10).unwrap(), Some(10));
     assert_eq!((bases(&model), model.log.size_bytes()), (vec![10], 0));
     model.log.sweep(9999).unwrap();
     // Offsets must not be reused, even after an immediate power failure.
-    for how in [Opening::default(), Opening { log_start: 10, ..Opening::default() }] {
-        let found = model.reopen(model.disk.power_cut_all_lost(), how);
+    for opening in [Opening::default(), Opening { log_start: 10, ..Opening::default() }] {
+        let found = model.reopen(model.disk.power_cut_all_lost(), opening);
         assert_eq!(found.end, 10);
     }
     model.batches.clear();
@@ -52,7 +52,7 @@ fn when_all_is_too_old_the_end_stays() {
 }
 
 #[test]
-fn segments_beyond_the_size_go() {
+fn segments_beyond_the_retention_size_are_deleted() {
     let two = 2 * at(0).len() as i64;
     let mut model = five_segments(LogConfig { retention_ms: -1, retention_bytes: 2 * two + 1, ..LogConfig::default() });
     assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(4), "at least retention.bytes remain");
@@ -95,7 +95,7 @@ fn resume_requires_a_durable_log_start() {
 }
 
 #[test]
-fn removed_segments_stay_readable_for_a_while() {
+fn removed_segments_stay_readable_until_the_delete_delay_ends() {
     let mut model = five_segments(LogConfig { retention_ms: 1000, ..LogConfig::default() });
     model.log.configure(Arc::new(LogConfig { file_delete_delay_ms: 60_000, ..(*model.config).clone() }));
     let read = Read { log: LogId(0), offset: 0, upto: 10, max_bytes: 1 << 20, at_least_one: true, skip_empty: false };

@@ -261,8 +261,8 @@ fn indexes_move_with_their_log() {
     replica.snapshot().unwrap();
     replica.model.log.finish().unwrap().sync(&replica.model.disk).unwrap();
     copy.finish().unwrap();
-    let how = Opening { clean: true, recovery_point: 13, log_start: 0 };
-    let found = replica.model.reopen(target.power_cut_all_lost(), how);
+    let opening = Opening { clean: true, recovery_point: 13, log_start: 0 };
+    let found = replica.model.reopen(target.power_cut_all_lost(), opening);
     assert_eq!(found.notes, [""; 0]);
     assert_eq!(found.producers.aborted(0, 13), replica.aborted());
 }

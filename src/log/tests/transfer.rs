@@ -35,15 +35,15 @@ fn a_log_is_copied_while_it_grows() {
         model.log.sync_all().unwrap();
         copy.finish().unwrap();
         // The finished copy survives a power failure.
-        let how = Opening { clean: true, recovery_point: model.log.end(), log_start: 0 };
-        let found = model.reopen(target.power_cut_all_lost(), how);
+        let opening = Opening { clean: true, recovery_point: model.log.end(), log_start: 0 };
+        let found = model.reopen(target.power_cut_all_lost(), opening);
         assert!(!found.scanned && found.notes.is_empty(), "{:?}", found.notes);
         model.check(&mut chance);
     }
 }
 
 #[test]
-fn half_a_copy_is_removed_at_a_start() {
+fn an_incomplete_copy_is_removed_at_startup() {
     let mut model = Model::new(small());
     more(&mut model, &mut Rng(1));
     let target = MemoryDisk::new();

@@ -15,7 +15,7 @@ struct FollowerWorkload {
     /// All lower offsets were acknowledged as durable.
     safe: Offset,
     /// The target offset of the truncation in progress.
-    cutting: Option<Offset>,
+    truncating_to: Option<Offset>,
 }
 
 impl FollowerWorkload {
@@ -26,7 +26,7 @@ impl FollowerWorkload {
             index_interval_bytes: 1 + chance.below(300) as u32,
             ..LogConfig::default()
         };
-        FollowerWorkload { model: Model::new(config), chance, epoch: 1, safe: 0, cutting: None }
+        FollowerWorkload { model: Model::new(config), chance, epoch: 1, safe: 0, truncating_to: None }
     }
 
     fn step(&mut self) -> DiskResult<()> {
@@ -88,11 +88,11 @@ impl FollowerWorkload {
         let to = start + self.chance.below((end - start + 1) as u64) as i64;
         let cut =
             if all { Truncation::All(end + self.chance.below(50) as i64 - 10.min(end)) } else { Truncation::From(to) };
-        self.cutting = Some(if all { 0 } else { to });
+        self.truncating_to = Some(if all { 0 } else { to });
         // Reset the recovery point, so that recovery scans the whole log.
         self.checkpoint(0)?;
         self.model.log.apply_truncation(cut, self.model.now)?;
-        self.cutting = None;
+        self.truncating_to = None;
         self.model.batches.retain(|(_, bytes)| !all && BatchHeader::peek(bytes).unwrap().next_offset() <= to);
         let model_end = self.model.batches.last().map(|(_, bytes)| BatchHeader::peek(bytes).unwrap().next_offset());
         let expected =
@@ -130,15 +130,15 @@ impl FollowerWorkload {
         let recovery_point = points.get(&("topic".into(), 0)).copied().unwrap_or(0);
         let found = self.model.reopen(disk, Opening { clean: false, recovery_point, log_start: 0 });
         assert!(!found.damaged, "{:?}", found.notes);
-        let cutting = self.cutting.take();
-        let kept = cutting.unwrap_or(i64::MAX).min(self.safe);
+        let truncating_to = self.truncating_to.take();
+        let kept = truncating_to.unwrap_or(i64::MAX).min(self.safe);
         // A batch that spans the truncation offset is removed whole.
-        let whole = self.model.batches.iter().map(|(_, bytes)| BatchHeader::peek(bytes).unwrap().next_offset());
-        let kept = whole.filter(|next| *next <= kept).max().unwrap_or(0);
+        let batch_ends = self.model.batches.iter().map(|(_, bytes)| BatchHeader::peek(bytes).unwrap().next_offset());
+        let kept = batch_ends.filter(|next| *next <= kept).max().unwrap_or(0);
         let (start, end) = (found.start, found.end);
         self.model.batches.retain(|(base, _)| *base >= start && *base < end);
         self.model.check(&mut self.chance);
-        if cutting == Some(0) {
+        if truncating_to == Some(0) {
             return false;
         }
         assert!(end >= kept, "synced up to {kept}, but recovered only up to {end}");
@@ -151,7 +151,7 @@ impl FollowerWorkload {
 }
 
 #[test]
-fn a_power_cut_at_any_change_leaves_a_first_part_of_what_was_there() {
+fn a_power_failure_at_any_write_leaves_a_prefix_of_the_log() {
     for seed in 0..300 {
         let mut workload = FollowerWorkload::new(seed);
         for _ in 0..5 {
@@ -172,7 +172,7 @@ fn a_power_cut_at_any_change_leaves_a_first_part_of_what_was_there() {
 }
 
 #[test]
-fn what_is_cut_stays_cut_after_a_clean_stop() {
+fn a_truncation_survives_a_clean_shutdown() {
     for seed in 0..100 {
         let mut workload = FollowerWorkload::new(seed);
         for _ in 0..200 {
@@ -186,7 +186,7 @@ fn what_is_cut_stays_cut_after_a_clean_stop() {
 }
 
 #[test]
-fn a_cut_within_a_batch_takes_the_whole_batch() {
+fn truncation_inside_a_batch_removes_the_whole_batch() {
     let mut model = Model::new(small());
     let three = batch_of(&[(1, None, Some("a")), (2, None, Some("b")), (3, None, Some("c"))]);
     model.append(&[three.clone(), three]).unwrap();

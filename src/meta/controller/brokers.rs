@@ -79,7 +79,7 @@ impl Controller {
 
     fn expires(&self, session: &Session) -> Millis {
         let silent = session.last_contact.saturating_add(self.settings.cluster.broker_session_timeout_ms.max(1));
-        session.reconnect_deadline.map_or(silent, |gone| gone.min(silent))
+        session.reconnect_deadline.map_or(silent, |reconnect| reconnect.min(silent))
     }
 
     /// Sessions of unfenced brokers.
@@ -91,8 +91,8 @@ impl Controller {
     /// Sessions that can time out. The session of the controller's own broker does not, once that broker has made
     /// contact or if the node is standalone and no other node could take over.
     fn expirable_sessions(&self) -> impl Iterator<Item = (NodeId, &Session)> {
-        let alone = !self.settings.cluster.is_cluster();
-        self.live_sessions().filter(move |(id, session)| *id != self.node || (!session.confirmed && !alone))
+        let is_standalone = !self.settings.cluster.is_cluster();
+        self.live_sessions().filter(move |(id, session)| *id != self.node || (!session.confirmed && !is_standalone))
     }
 
     pub(super) fn session_deadline(&self) -> Option<Millis> {
@@ -109,8 +109,8 @@ impl Controller {
         if now.saturating_sub(earliest) > PAUSE_THRESHOLD_MS {
             // This process was paused, possibly along with the others, so their heartbeats may still be unread.
             for session in self.sessions.values_mut() {
-                let gone_at = session.reconnect_deadline.map(|_| now.saturating_add(RECONNECT_GRACE_MS));
-                (session.last_contact, session.reconnect_deadline) = (now, gone_at);
+                let fence_at = session.reconnect_deadline.map(|_| now.saturating_add(RECONNECT_GRACE_MS));
+                (session.last_contact, session.reconnect_deadline) = (now, fence_at);
             }
             return;
         }
@@ -122,7 +122,7 @@ impl Controller {
             .collect();
         for (id, session) in ended {
             let why = match session.reconnect_deadline {
-                Some(gone) if gone <= now => "it disconnected and did not reconnect".to_owned(),
+                Some(reconnect) if reconnect <= now => "it disconnected and did not reconnect".to_owned(),
                 _ => format!("no heartbeat for {} ms", now.saturating_sub(session.last_contact)),
             };
             // When a whole cluster restarts, the last brokers to stop have no quorum that could fence them.
@@ -136,12 +136,12 @@ impl Controller {
     }
 
     /// Records that the broker's connection was lost, or that connecting to it was refused.
-    pub fn broker_gone(&mut self, now: Millis, id: NodeId, loss: DisconnectReason) {
+    pub fn broker_gone(&mut self, now: Millis, id: NodeId, reason: DisconnectReason) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         // Repeated reports do not extend the deadline.
-        let gone_at = session.reconnect_deadline.get_or_insert(now.saturating_add(RECONNECT_GRACE_MS));
-        if loss == DisconnectReason::Refused {
-            *gone_at = now.min(*gone_at);
+        let fence_at = session.reconnect_deadline.get_or_insert(now.saturating_add(RECONNECT_GRACE_MS));
+        if reason == DisconnectReason::Refused {
+            *fence_at = now.min(*fence_at);
         }
     }
 
@@ -220,17 +220,17 @@ impl Controller {
         (session.last_contact, session.confirmed, session.reconnect_deadline) = (now, true, None);
         session.caught_up = session.caught_up.max(caught_up);
         let session = *session;
-        let knows_itself = session.fenced_below.is_some_and(|below| session.caught_up >= below);
+        let has_seen_registration = session.fenced_below.is_some_and(|below| session.caught_up >= below);
         let moved = self.directories_failed(id, &offline_dirs);
         if !moved.is_empty() {
             // Any other state change depends on these records, so it waits for the next heartbeat.
             return (
                 moved,
-                Reply::Heartbeat { caught_up: knows_itself, fenced: broker.fenced, should_shutdown: false },
+                Reply::Heartbeat { caught_up: has_seen_registration, fenced: broker.fenced, should_shutdown: false },
             );
         }
         let (records, fenced, should_shutdown) = if broker.fenced {
-            match (want_shutdown, want_fence || !knows_itself) {
+            match (want_shutdown, want_fence || !has_seen_registration) {
                 (true, _) => (Vec::new(), true, true),
                 (false, true) => (Vec::new(), true, false),
                 (false, false) => (self.unfence(id, epoch), false, false),
@@ -258,7 +258,7 @@ impl Controller {
         } else {
             (Vec::new(), false, false)
         };
-        (records, Reply::Heartbeat { caught_up: knows_itself, fenced, should_shutdown })
+        (records, Reply::Heartbeat { caught_up: has_seen_registration, fenced, should_shutdown })
     }
 
     pub(super) fn decide_unregister(&mut self, id: NodeId) -> (Vec<Record>, Reply) {
@@ -310,11 +310,11 @@ impl Controller {
     fn remove_from_partitions(&mut self, id: NodeId, leave: RemovalReason<'_>) -> Vec<Record> {
         let mut records = self.update_single_replica_partitions(id, leave);
         let crashed = matches!(leave, RemovalReason::UncleanRestart(..));
-        let concerned = |p: &PartitionImage| {
+        let is_affected = |p: &PartitionImage| {
             let counted = p.leader == id || p.isr.contains(&id) || (crashed && p.elr.contains(&id));
             counted && (p.replicas != [id] || matches!(leave, RemovalReason::Fenced))
         };
-        let here: Vec<NodeId> =
+        let available: Vec<NodeId> =
             self.sessions.keys().copied().filter(|other| *other != id && self.has_recent_heartbeat(*other)).collect();
         let alter = |change: &mut PartitionChangeBuilder<'_>, rules: &ReplicationPolicy| {
             let lost = match leave {
@@ -326,12 +326,12 @@ impl Controller {
             change.lost = lost.then_some(id);
             // All replicas may have crashed together. The first to return with all its data stays in the ISR, in case
             // the others never return.
-            let stays = crashed && !lost && !change.isr.iter().any(|other| here.contains(other));
-            if lost || (change.isr != [id] && !stays) {
+            let keeps_isr_membership = crashed && !lost && !change.isr.iter().any(|other| available.contains(other));
+            if lost || (change.isr != [id] && !keeps_isr_membership) {
                 change.isr.retain(|member| *member != id);
             }
         };
-        records.extend(self.change_without(&|_, p| concerned(p), alter, None, Some(id)));
+        records.extend(self.change_without(&|_, p| is_affected(p), alter, None, Some(id)));
         records
     }
 
@@ -346,9 +346,9 @@ impl Controller {
         let mut records = Vec::new();
         for topic in self.state.topics() {
             for (index, p) in topic.partitions.iter().enumerate() {
-                let is_there = directory::is_online(p.directory(id), &registration.log_dirs);
-                if p.leader == id && p.replicas == [id] && (crashed || !is_there) {
-                    let leader = if is_there { id } else { NO_LEADER };
+                let is_online = directory::is_online(p.directory(id), &registration.log_dirs);
+                if p.leader == id && p.replicas == [id] && (crashed || !is_online) {
+                    let leader = if is_online { id } else { NO_LEADER };
                     records.push(Record::new_leader(topic.id, index as Partition, leader));
                 }
             }
@@ -366,10 +366,10 @@ fn has_acknowledged_records(
     dir: Uuid,
 ) -> bool {
     let Some(before) = before else { return false };
-    let is_there = |dir: &Uuid| registration.log_dirs.contains(dir);
+    let is_online = |dir: &Uuid| registration.log_dirs.contains(dir);
     let same = match directory::is_known(dir) {
-        true => is_there(&dir),
-        false => !before.log_dirs.is_empty() && before.log_dirs.iter().all(is_there),
+        true => is_online(&dir),
+        false => !before.log_dirs.is_empty() && before.log_dirs.iter().all(is_online),
     };
     same && (rules.flushed_before_ack(before) || Flaw::UncleanStopTrusted.is_planted())
 }

@@ -39,16 +39,16 @@ impl Controller {
     /// nothing if no directory is left, because such a broker shuts down.
     pub(super) fn directories_failed(&mut self, id: NodeId, offline: &[Uuid]) -> Vec<Record> {
         let Some(BrokerImage { epoch, log_dirs, .. }) = self.state.broker(id) else { return Vec::new() };
-        let (gone, left): (Vec<Uuid>, Vec<Uuid>) = log_dirs.iter().partition(|dir| offline.contains(dir));
-        if gone.is_empty() || left.is_empty() {
+        let (failed, left): (Vec<Uuid>, Vec<Uuid>) = log_dirs.iter().partition(|dir| offline.contains(dir));
+        if failed.is_empty() || left.is_empty() {
             return Vec::new();
         }
         let mut records = vec![Record::log_dirs(id, *epoch, left)];
-        let lies_there =
-            |p: &PartitionImage| (p.leader == id || p.isr.contains(&id)) && gone.contains(&p.directory(id));
+        let is_in_failed_dir =
+            |p: &PartitionImage| (p.leader == id || p.isr.contains(&id)) && failed.contains(&p.directory(id));
         let leave = |change: &mut PartitionChangeBuilder<'_>, _: &ReplicationPolicy| leave_isr(change, id);
-        records.extend(self.change_without(&|_, p| lies_there(p), leave, None, Some(id)));
-        let (count, moved) = (gone.len(), records.len() - 1);
+        records.extend(self.change_without(&|_, p| is_in_failed_dir(p), leave, None, Some(id)));
+        let (count, moved) = (failed.len(), records.len() - 1);
         self.log(
             Level::Warn,
             format!("broker {id} reported log directory failures (directories: {count}, offline replicas: {moved})"),
@@ -66,29 +66,30 @@ impl Controller {
             return (Vec::new(), Reply::Refused(refusal));
         }
         let mut records = Vec::new();
-        let results = replicas.into_iter().map(|placing| {
-            records.extend(self.assign_one(id, placing)?);
+        let results = replicas.into_iter().map(|assignment| {
+            records.extend(self.assign_one(id, assignment)?);
             Ok(())
         });
         let results = results.collect();
         (records, Reply::Assigned(results))
     }
 
-    fn assign_one(&mut self, id: NodeId, placing: DirectoryAssignment) -> Result<Option<Record>, ErrorCode> {
-        let topic = self.state.topic_by_id(placing.topic).ok_or(ErrorCode::UnknownTopicId)?;
-        let known = self.state.partition(placing.topic, placing.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    fn assign_one(&mut self, id: NodeId, assignment: DirectoryAssignment) -> Result<Option<Record>, ErrorCode> {
+        let topic = self.state.topic_by_id(assignment.topic).ok_or(ErrorCode::UnknownTopicId)?;
+        let known =
+            self.state.partition(assignment.topic, assignment.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if !known.replicas.contains(&id) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let (before, name) = (known.directory(id), topic.name.clone());
-        if before == placing.directory {
+        if before == assignment.directory {
             return Ok(None);
         }
-        let begins_anew = !self.is_directory_online(id, before) && self.is_directory_online(id, placing.directory);
+        let is_recreated = !self.is_directory_online(id, before) && self.is_directory_online(id, assignment.directory);
         let may_have_more = |other: NodeId| {
             self.state.broker(other).is_some() && self.is_directory_online(other, known.directory(other))
         };
-        if begins_anew
+        if is_recreated
             && known.leader == NO_LEADER
             && known.replicas.iter().any(|other| *other != id && may_have_more(*other))
         {
@@ -97,12 +98,12 @@ impl Controller {
             return Err(ErrorCode::LeaderNotAvailable);
         }
         let rules = self.replication_policy(&name);
-        let mut change = PartitionChangeBuilder::new(placing.topic, placing.partition, known, &rules);
+        let mut change = PartitionChangeBuilder::new(assignment.topic, assignment.partition, known, &rules);
         if rules.settings.unclean_leader_election_enable {
             change.mode = ElectionMode::Unclean;
         }
-        change.new_directories = vec![(id, placing.directory)];
-        match (self.is_directory_online(id, before), self.is_directory_online(id, placing.directory)) {
+        change.new_directories = vec![(id, assignment.directory)];
+        match (self.is_directory_online(id, before), self.is_directory_online(id, assignment.directory)) {
             // A damaged replica that an unclean election made the leader.
             (false, true) if known.leader == id => {}
             (false, true) => {

@@ -145,7 +145,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         }
         let was = self.current;
         let directories: Vec<Uuid> = self.replicas.iter().map(|id| self.directory(*id)).collect();
-        let same_place =
+        let same_directory =
             self.replicas == was.replicas && self.replicas.iter().all(|id| self.directory(*id) == was.directory(*id));
         let new = |now: Vec<NodeId>, before: &Vec<NodeId>| (now != *before).then_some(now);
         let record = PartitionChangeRecord {
@@ -153,7 +153,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             topic_id: self.topic,
             leader,
             isr: new(self.isr, &was.isr),
-            directories: (!same_place).then_some(directories),
+            directories: (!same_directory).then_some(directories),
             replicas: new(self.replicas, &was.replicas),
             removing_replicas: new(self.removing, &was.removing),
             adding_replicas: new(self.adding, &was.adding),
@@ -161,12 +161,12 @@ impl<'a> PartitionChangeBuilder<'a> {
             eligible_leader_replicas: new(self.elr, &was.elr),
             last_known_elr: new(self.last_known, &was.last_known_elr),
         };
-        let nothing = PartitionChangeRecord {
+        let unchanged = PartitionChangeRecord {
             partition_id: self.index,
             topic_id: self.topic,
             ..PartitionChangeRecord::default()
         };
-        (record != nothing).then_some((record, cleanness))
+        (record != unchanged).then_some((record, cleanness))
     }
 
     /// Completes a reassignment once all adding replicas are in sync and at least one ISR member remains (KIP-455),
@@ -175,9 +175,9 @@ impl<'a> PartitionChangeBuilder<'a> {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
         }
-        let stay =
+        let remaining =
             |ids: &[NodeId]| -> Vec<NodeId> { ids.iter().copied().filter(|id| !self.removing.contains(id)).collect() };
-        let (isr, replicas) = (stay(&self.isr), stay(&self.replicas));
+        let (isr, replicas) = (remaining(&self.isr), remaining(&self.replicas));
         if isr.is_empty() || replicas.is_empty() || !self.adding.iter().all(|id| isr.contains(id)) {
             return;
         }
@@ -192,22 +192,22 @@ impl<'a> PartitionChangeBuilder<'a> {
     /// Whether keeping only `replicas` would leave acknowledged records on fewer brokers than were guaranteed. ISR and
     /// ELR members have all acknowledged records, even while they are down.
     pub fn leaves_too_few(&self, replicas: &[NodeId]) -> bool {
-        let mut whole: Vec<NodeId> =
+        let mut complete: Vec<NodeId> =
             self.current.isr.iter().chain(&self.current.elr).chain(&self.isr).copied().collect();
-        whole.retain(|id| Some(*id) != self.lost);
-        whole.sort_unstable();
-        whole.dedup();
-        let stay = whole.iter().filter(|id| replicas.contains(id)).count();
-        stay < whole.len().min(self.policy.min_isr_for(self.current.leader)).min(replicas.len())
+        complete.retain(|id| Some(*id) != self.lost);
+        complete.sort_unstable();
+        complete.dedup();
+        let remaining = complete.iter().filter(|id| replicas.contains(id)).count();
+        remaining < complete.len().min(self.policy.min_isr_for(self.current.leader)).min(replicas.len())
     }
 
     /// Updates the ELR. A replica that leaves the ISR while the ISR is below the minimum has every acknowledged record,
     /// because nothing more is acknowledged until the ISR recovers (KIP-966).
     fn update_elr(&mut self) {
-        let gone = |id: &NodeId| self.isr.contains(id) || Some(*id) == self.lost || !self.replicas.contains(id);
+        let is_dropped = |id: &NodeId| self.isr.contains(id) || Some(*id) == self.lost || !self.replicas.contains(id);
         let mut elr: Vec<NodeId> = Vec::new();
         for id in self.elr.iter().chain(&self.current.isr) {
-            if !gone(id) && !elr.contains(id) {
+            if !is_dropped(id) && !elr.contains(id) {
                 elr.push(*id);
             }
         }
@@ -239,8 +239,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         let in_sync = |id: NodeId| self.isr.contains(&id) && self.replicas.contains(&id) && may_lead(id);
         // A replica that is being removed leads only if no other replica can.
         let first = |wanted: &dyn Fn(NodeId) -> bool| {
-            let stays = self.replicas.iter().copied().find(|id| !self.removing.contains(id) && wanted(*id));
-            stays.or_else(|| self.replicas.iter().copied().find(|id| wanted(*id)))
+            let remaining_replica = self.replicas.iter().copied().find(|id| !self.removing.contains(id) && wanted(*id));
+            remaining_replica.or_else(|| self.replicas.iter().copied().find(|id| wanted(*id)))
         };
         let preferred =
             self.replicas.first().copied().filter(|id| self.mode == ElectionMode::Preferred && in_sync(*id));
@@ -358,8 +358,8 @@ impl Controller {
             // A damaged replica counts as lost while another replica may have the missing records. An explicit unclean
             // election overrides this.
             let is_damaged = |id: NodeId| partition.directory(id) == directory::LOST && !partition.adding.contains(&id);
-            let is_there = |id: &NodeId| self.is_active_broker(*id) && is_damaged(*id);
-            let damaged: Vec<NodeId> = partition.replicas.iter().copied().filter(is_there).collect();
+            let is_candidate = |id: &NodeId| self.is_active_broker(*id) && is_damaged(*id);
+            let damaged: Vec<NodeId> = partition.replicas.iter().copied().filter(is_candidate).collect();
             // A damaged replica that is still in the ISR reports no log end.
             let most = rules.logs.most_complete((topic.id, index), &damaged, false).or(damaged.first().copied());
             built = most.and_then(|damaged| {
@@ -389,8 +389,9 @@ impl Controller {
 
     /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
     pub(super) fn elect_preferred_everywhere(&mut self) -> Vec<Record> {
-        let away = |_: &TopicImage, p: &PartitionImage| p.leader != NO_LEADER && p.replicas.first() != Some(&p.leader);
-        self.change_where(&away, |change, _| change.mode = ElectionMode::Preferred, None)
+        let is_not_preferred =
+            |_: &TopicImage, p: &PartitionImage| p.leader != NO_LEADER && p.replicas.first() != Some(&p.leader);
+        self.change_where(&is_not_preferred, |change, _| change.mode = ElectionMode::Preferred, None)
     }
 
     /// Elects leaders for leaderless partitions whose topics allow unclean election.

@@ -13,8 +13,8 @@ impl Controller {
             .into_iter()
             .map(|update| {
                 let result = self.check_feature(&update).map_err(|why| {
-                    let what = format!("Invalid update version {} for feature {}. {why}", update.level, update.name);
-                    Refusal::new(ErrorCode::InvalidUpdateVersion, what)
+                    let message = format!("Invalid update version {} for feature {}. {why}", update.level, update.name);
+                    Refusal::new(ErrorCode::InvalidUpdateVersion, message)
                 });
                 (update, result)
             })
@@ -55,19 +55,18 @@ impl Controller {
         if *level < 0 {
             return Err("A feature version cannot be less than 0.".to_owned());
         }
-        let here = Feature::find(name);
+        let supported = Feature::find(name);
         let controller = format!("Local controller {}", self.node);
         let brokers = self.state.brokers().map(|broker| {
             let known = broker.features.iter().find(|(feature, ..)| feature == name).map(|(_, min, max)| (*min, *max));
             (format!("Broker {}", broker.id), known)
         });
-        let everybody = std::iter::once((controller, here.map(|known| (known.min, known.max)))).chain(brokers);
-        if let Some(reason) =
-            everybody.into_iter().find_map(|(who, range)| unsupported_reason(&who, name, range, *level))
+        let nodes = std::iter::once((controller, supported.map(|known| (known.min, known.max)))).chain(brokers);
+        if let Some(reason) = nodes.into_iter().find_map(|(node, range)| unsupported_reason(&node, name, range, *level))
         {
             return Err(reason);
         }
-        let now = here.map_or(0, |known| known.level(&self.state));
+        let now = supported.map_or(0, |known| known.level(&self.state));
         match change {
             LevelChange::Up if *level < now => Err("Can't downgrade the version of this feature without setting the \
                                                     upgrade type to either safe or unsafe downgrade."

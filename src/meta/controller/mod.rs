@@ -295,8 +295,8 @@ impl Controller {
             Command::RegisterBroker(registration) => self.decide_register(now, registration),
             Command::Heartbeat(heartbeat) => self.decide_heartbeat(now, heartbeat),
             Command::UnregisterBroker(id) => self.decide_unregister(id),
-            Command::BrokerGone(id, loss) => {
-                self.broker_gone(now, id, loss);
+            Command::BrokerGone(id, reason) => {
+                self.broker_gone(now, id, reason);
                 (Vec::new(), Reply::Done)
             }
             Command::AlterPartition { broker, epoch, parts } => self.decide_alter(broker, epoch, parts),

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn every_broker_leads_and_follows_as_much_as_any_other() {
+    fn leaders_and_followers_are_spread_evenly() {
         for seed in 0..50 {
             let placed = place(brokers(&[None; 4], &[]), 400, 3, &mut { seed }).expect("enough brokers");
             for id in 0..4 {
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_differ_and_lie_in_different_racks() {
+    fn replicas_are_on_different_brokers_and_racks() {
         let racks = [Some("a"), Some("a"), Some("b"), Some("b"), Some("c"), Some("c")];
         for seed in 0..50 {
             for replicas in place(brokers(&racks, &[]), 60, 3, &mut { seed }).expect("enough brokers") {

@@ -22,11 +22,11 @@ impl Controller {
         let mut records = Vec::new();
         let mut results: Vec<PartitionResult> = Vec::new();
         let mut seen: BTreeSet<(String, Partition)> = BTreeSet::new();
-        let mut room = ReplicaBudget::default();
+        let mut budget = ReplicaBudget::default();
         for wanted in partitions {
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
             let result = if seen.insert((topic.clone(), partition)) {
-                self.reassign_one(wanted, factor_change, &mut room).map(|record| records.extend(record))
+                self.reassign_one(wanted, factor_change, &mut budget).map(|record| records.extend(record))
             } else {
                 let message = format!("Partition {topic}-{partition} appears more than once in this request.");
                 Err(Refusal::new(ErrorCode::InvalidRequest, message))
@@ -40,7 +40,7 @@ impl Controller {
         &mut self,
         wanted: Reassignment,
         factor_change: FactorChange,
-        room: &mut ReplicaBudget,
+        budget: &mut ReplicaBudget,
     ) -> Result<Option<Record>, Refusal> {
         let Reassignment { topic: name, partition: index, replicas } = wanted;
         let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
@@ -78,11 +78,12 @@ impl Controller {
         change.removing = original.iter().copied().filter(|id| !target.contains(id)).collect();
         change.replicas = target;
         change.replicas.extend(change.removing.iter().copied());
-        let come: Vec<NodeId> = change.replicas.iter().copied().filter(|id| !partition.replicas.contains(id)).collect();
-        change.new_directories = come.iter().map(|id| (*id, self.only_directory(*id))).collect();
-        room.reserve(self, &[(come, Vec::new())])?;
-        let stays = change.replicas.clone();
-        change.isr.retain(|id| stays.contains(id));
+        let added: Vec<NodeId> =
+            change.replicas.iter().copied().filter(|id| !partition.replicas.contains(id)).collect();
+        change.new_directories = added.iter().map(|id| (*id, self.only_directory(*id))).collect();
+        budget.reserve(self, &[(added, Vec::new())])?;
+        let target_replicas = change.replicas.clone();
+        change.isr.retain(|id| target_replicas.contains(id));
         if change.isr.is_empty() && !partition.isr.is_empty() {
             if !rules.settings.unclean_leader_election_enable {
                 let message = format!(
@@ -92,7 +93,7 @@ impl Controller {
                 return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
             }
             // An ELR member is elected, or else any live replica.
-        } else if !rules.settings.unclean_leader_election_enable && change.leaves_too_few(&stays) {
+        } else if !rules.settings.unclean_leader_election_enable && change.leaves_too_few(&target_replicas) {
             let message = format!(
                 "Unable to revert partition assignment for {name}:{index} because too few of the remaining replicas \
                  have every acknowledged record; min.insync.replicas requires {}. Bring the other replicas back in \

@@ -32,8 +32,8 @@ pub fn static_config_features(file: &BrokerSettings) -> [(String, i16, i16); 2] 
     [(MIN_ISR_FEATURE.to_owned(), min_isr, min_isr), (FLUSH_BEFORE_ACK_FEATURE.to_owned(), on_disk, on_disk)]
 }
 
-fn feature_level(features: &Features, what: &str) -> Option<usize> {
-    let (.., level) = features.iter().find(|(name, ..)| name == what)?;
+fn feature_level(features: &Features, feature: &str) -> Option<usize> {
+    let (.., level) = features.iter().find(|(name, ..)| name == feature)?;
     usize::try_from(*level).ok()
 }
 
@@ -96,11 +96,11 @@ impl Controller {
         };
         let mut down = BTreeSet::new();
         for change in changes.iter().filter(|change| change.values.iter().any(to_disk)) {
-            let concerns = |topic: &&TopicImage| match change.resource {
+            let is_affected = |topic: &&TopicImage| match change.resource {
                 ResourceType::Topic => topic.name == change.name,
                 _ => !self.state.overrides(ResourceType::Topic, &topic.name).contains_key(FLUSH[0]),
             };
-            for topic in self.state.topics().filter(concerns) {
+            for topic in self.state.topics().filter(is_affected) {
                 let rules = self.replication_policy(&topic.name);
                 let lost = |id: &NodeId| {
                     self.state

@@ -28,7 +28,7 @@ impl Controller {
         let mut records = Vec::new();
         let mut results = Vec::new();
         let mut names: BTreeSet<String> = BTreeSet::new();
-        let mut room = ReplicaBudget::default();
+        let mut budget = ReplicaBudget::default();
         for topic in topics {
             let name = topic.name.clone();
             let result = if !names.insert(name.clone()) {
@@ -40,7 +40,7 @@ impl Controller {
                 let message = "Excessively large number of topics per request.".to_owned();
                 Err(Refusal::new(ErrorCode::PolicyViolation, message))
             } else {
-                self.decide_one_topic(topic, &mut room, &mut records)
+                self.decide_one_topic(topic, &mut budget, &mut records)
             };
             results.push((name, result));
         }
@@ -53,7 +53,7 @@ impl Controller {
     fn decide_one_topic(
         &mut self,
         topic: NewTopic,
-        room: &mut ReplicaBudget,
+        budget: &mut ReplicaBudget,
         records: &mut Vec<Record>,
     ) -> Result<Created, Refusal> {
         if topic.name == crate::meta::METADATA_TOPIC {
@@ -84,7 +84,7 @@ impl Controller {
         }
         TopicSettings::resolve(&self.settings, &overrides)
             .map_err(|e| Refusal::new(ErrorCode::InvalidConfig, e.to_string()))?;
-        room.reserve(self, &partitions)?;
+        budget.reserve(self, &partitions)?;
 
         let id = self.new_id();
         records.push(Record::topic(&topic.name, id));
@@ -103,10 +103,10 @@ impl Controller {
 
     /// The first topic whose name differs from `name` only in `.` and `_`, which metric names do not distinguish.
     fn colliding_topic(&self, name: &str) -> Option<String> {
-        let mut pieces = name.split(['.', '_']);
-        let mut spellings = vec![pieces.next()?.to_owned()];
-        for piece in pieces {
-            let longer = spellings.iter().flat_map(|start| ['.', '_'].map(|mark| format!("{start}{mark}{piece}")));
+        let mut parts = name.split(['.', '_']);
+        let mut spellings = vec![parts.next()?.to_owned()];
+        for part in parts {
+            let longer = spellings.iter().flat_map(|start| ['.', '_'].map(|mark| format!("{start}{mark}{part}")));
             // Only prefixes of existing names are kept, so the list never outgrows the number of topics.
             spellings = longer.filter(|prefix| self.state.has_topic_with_prefix(prefix)).collect();
         }
@@ -276,11 +276,11 @@ impl Controller {
         let mut records = Vec::new();
         let mut results = Vec::new();
         let mut names: BTreeSet<String> = BTreeSet::new();
-        let mut room = ReplicaBudget::default();
+        let mut budget = ReplicaBudget::default();
         for more in topics {
             let name = more.topic.clone();
             let result = match names.insert(name.clone()) {
-                true => self.decide_more_partitions(more, &mut room, &mut records),
+                true => self.decide_more_partitions(more, &mut budget, &mut records),
                 false => {
                     let message = format!("Topic '{name}' appears more than once in this request.");
                     Err(Refusal::new(ErrorCode::InvalidRequest, message))
@@ -297,7 +297,7 @@ impl Controller {
     fn decide_more_partitions(
         &mut self,
         more: MorePartitions,
-        room: &mut ReplicaBudget,
+        budget: &mut ReplicaBudget,
         records: &mut Vec<Record>,
     ) -> Result<(), Refusal> {
         let MorePartitions { topic: name, total, assignments } = more;
@@ -319,8 +319,8 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::InvalidPartitions, message));
         }
         let id = topic.id;
-        let stay = |partition: &PartitionImage| partition.replicas.len() - partition.removing.len();
-        let factor = topic.partitions.first().map_or(1, stay);
+        let target_factor = |partition: &PartitionImage| partition.replicas.len() - partition.removing.len();
+        let factor = topic.partitions.first().map_or(1, target_factor);
         let new = match assignments {
             None => {
                 let why = |why: String| Refusal::new(ErrorCode::InvalidReplicationFactor, why);
@@ -345,7 +345,7 @@ impl Controller {
                 placed.collect::<Result<Vec<Placement>, Refusal>>()?
             }
         };
-        room.reserve(self, &new)?;
+        budget.reserve(self, &new)?;
         for (index, placed) in (have..).zip(new) {
             records.push(self.new_partition(id, index, placed));
         }
@@ -373,8 +373,9 @@ impl Controller {
 /// # Errors
 /// INVALID_TOPIC_EXCEPTION with Kafka's message.
 pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
-    let refuse =
-        |what: String| Err(Refusal::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {what}")));
+    let refuse = |reason: String| {
+        Err(Refusal::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {reason}")))
+    };
     if name.is_empty() {
         return refuse("the empty string is not allowed".to_owned());
     }

@@ -46,11 +46,11 @@ impl Quorum {
     pub(super) fn hello_deadline(&self) -> Option<Millis> {
         let alone = self.config.alone || (self.votes() && self.voters.len() == 1);
         // A node without a leader may have been removed as a voter, in which case no node contacts it unprompted.
-        let wants = match self.leader() {
+        let needs_hello = match self.leader() {
             Some(id) => id != self.config.node && self.votes() && !self.is_own_voter_current(),
             None => true,
         };
-        (wants && !alone).then_some(self.hello_at)
+        (needs_hello && !alone).then_some(self.hello_at)
     }
 
     pub(super) fn send_hello_if_due(&mut self, now: Millis) {
@@ -77,11 +77,11 @@ impl Quorum {
     }
 
     /// Records the loss of a connection on which this node sent a `Hello`.
-    pub fn on_request_connection_lost(&mut self, node: NodeId, loss: DisconnectReason) {
-        let Some(founding) = &mut self.bootstrap else { return };
-        match loss {
-            DisconnectReason::Broken => founding.closed.insert(node),
-            DisconnectReason::Refused | DisconnectReason::Unreached => founding.closed.remove(&node),
+    pub fn on_request_connection_lost(&mut self, node: NodeId, reason: DisconnectReason) {
+        let Some(bootstrap) = &mut self.bootstrap else { return };
+        match reason {
+            DisconnectReason::Broken => bootstrap.closed.insert(node),
+            DisconnectReason::Refused | DisconnectReason::Unreached => bootstrap.closed.remove(&node),
         };
     }
 
@@ -109,7 +109,7 @@ impl Quorum {
     pub(super) fn handle_hello_response(&mut self, known: HelloResponse) {
         let Some(node) = node_of(known.peer).filter(|_| known.to == self.peer) else { return };
         self.record_voter_address(&known);
-        let Some(founding) = &mut self.bootstrap else {
+        let Some(bootstrap) = &mut self.bootstrap else {
             if !self.votes() && self.node.raft.raft_log.last_index() == 0 && !known.voters.is_empty() {
                 self.voters = known.voters;
             } else if self.leader().is_none() {
@@ -123,9 +123,9 @@ impl Quorum {
             return;
         };
         let own = initial_peer_id(self.config.node);
-        let was_there = known.voters.iter().any(|voter| voter.peer == own && voter.was == self.peer);
-        if (known.empty || was_there) && self.config.founders.contains(&node) {
-            founding.others.insert(node, known);
+        let is_already_formed = known.voters.iter().any(|voter| voter.peer == own && voter.was == self.peer);
+        if (known.empty || is_already_formed) && self.config.founders.contains(&node) {
+            bootstrap.others.insert(node, known);
         } else if !known.empty {
             let message =
                 "joining an existing cluster: this node has no metadata and will fetch it from the other nodes";
@@ -134,7 +134,7 @@ impl Quorum {
             self.voters = known.voters;
             return;
         }
-        match was_there {
+        match is_already_formed {
             true => self.form_cluster(),
             false => self.form_cluster_if_ready(self.clock),
         }
@@ -159,21 +159,21 @@ impl Quorum {
     }
 
     fn form_cluster_if_ready(&mut self, now: Millis) {
-        let Some(founding) = &mut self.bootstrap else { return };
-        let (there, all) = (founding.others.len() + 1, self.config.founders.len());
-        if there == all {
+        let Some(bootstrap) = &mut self.bootstrap else { return };
+        let (present, all) = (bootstrap.others.len() + 1, self.config.founders.len());
+        if present == all {
             return self.form_cluster();
         }
         let timeout_ms = self.config.election_ms.saturating_mul(BOOTSTRAP_ELECTION_TIMEOUTS);
-        if there > all / 2 && now.saturating_sub(founding.since) >= timeout_ms {
-            let is_absent = |id: &&NodeId| **id != self.config.node && !founding.others.contains_key(id);
-            if let Some(id) = self.config.founders.iter().filter(is_absent).find(|id| founding.closed.contains(id)) {
+        if present > all / 2 && now.saturating_sub(bootstrap.since) >= timeout_ms {
+            let is_absent = |id: &&NodeId| **id != self.config.node && !bootstrap.others.contains_key(id);
+            if let Some(id) = self.config.founders.iter().filter(is_absent).find(|id| bootstrap.closed.contains(id)) {
                 let message = format!(
                     "cannot form a cluster: node {id} is running but closes the connection, so it may belong to \
                      another cluster (hint: to join that cluster, stop this node, empty its log directories and \
                      start it again)"
                 );
-                if !std::mem::replace(&mut founding.error_logged, true) {
+                if !std::mem::replace(&mut bootstrap.error_logged, true) {
                     self.log_messages.push((Level::Error, message));
                 }
                 return;
@@ -192,9 +192,9 @@ impl Quorum {
     /// Forms a new cluster with this node as one of the initial voters.
     fn form_cluster(&mut self) {
         let Some(Bootstrap { others, .. }) = self.bootstrap.take() else { return };
-        let me = self.hello_response(0);
+        let own_response = self.hello_response(0);
         let voter = |id: &NodeId| {
-            let Some(known) = (if *id == self.config.node { Some(&me) } else { others.get(id) }) else {
+            let Some(known) = (if *id == self.config.node { Some(&own_response) } else { others.get(id) }) else {
                 // Another node may have been in contact with it.
                 let mut reported = others.values().flat_map(|known| &known.voters);
                 let reported = reported.find(|voter| voter.peer == initial_peer_id(*id)).cloned();
@@ -229,12 +229,5 @@ impl Quorum {
     pub(super) fn is_own_voter_current(&self) -> bool {
         let own = self.voters.iter().find(|voter| voter.peer == self.peer);
         own.is_none_or(|own| own.directory == self.config.directory && own.address == self.config.address)
-    }
-}
-
-impl Quorum {
-    #[deprecated(note = "renamed to `on_request_connection_lost`")]
-    pub fn turned_away(&mut self, node: NodeId, loss: DisconnectReason) {
-        self.on_request_connection_lost(node, loss)
     }
 }

@@ -278,8 +278,8 @@ impl Content {
     /// Adds an entry, replacing the entry at its index and all later ones.
     fn put(&mut self, index: Index, term: Term, data: &[u8], entry_type: EntryType) -> Result<(), BadRecord> {
         let have = self.entries.len() as u64;
-        let place = index.checked_sub(self.base.index + 1).filter(|place| *place <= have);
-        let Some(place) = place else {
+        let position = index.checked_sub(self.base.index + 1).filter(|position| *position <= have);
+        let Some(position) = position else {
             if self.base.index == 0 && self.entries.is_empty() {
                 // If the log start offset was lost, the log may begin with entries that a later snapshot covers.
                 self.orphan_index = Some(index);
@@ -288,7 +288,7 @@ impl Content {
             let last = self.base.index + have;
             return Err(BadRecord::new(format!("entries are missing: entry {index} follows entry {last}")));
         };
-        self.entries.truncate(place as usize);
+        self.entries.truncate(position as usize);
         self.entries.push(Entry { index, term, entry_type, data: data.to_vec().into(), ..Entry::default() });
         Ok(())
     }

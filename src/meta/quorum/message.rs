@@ -30,8 +30,8 @@ const HELLO_RESPONSE: i8 = 5;
 pub struct BadMessage(String);
 
 impl BadMessage {
-    pub(super) fn new(what: impl Into<String>) -> Self {
-        BadMessage(what.into())
+    pub(super) fn new(reason: impl Into<String>) -> Self {
+        BadMessage(reason.into())
     }
 }
 
@@ -137,15 +137,15 @@ impl Codec {
         Codec::with_message(w, message)
     }
 
-    pub fn fetch_chunk(self, place: ChunkPosition) -> Vec<u8> {
+    pub fn fetch_chunk(self, position: ChunkPosition) -> Vec<u8> {
         let mut w = self.begin(FETCH_CHUNK);
-        put_position(&mut w, place);
+        put_position(&mut w, position);
         w.into_bytes()
     }
 
-    pub fn chunk(self, place: ChunkPosition, data: &[u8]) -> Vec<u8> {
+    pub fn chunk(self, position: ChunkPosition, data: &[u8]) -> Vec<u8> {
         let mut w = self.begin(CHUNK);
-        put_position(&mut w, place);
+        put_position(&mut w, position);
         w.put(data);
         w.into_bytes()
     }
@@ -204,10 +204,10 @@ impl Codec {
     }
 }
 
-fn put_position(w: &mut Writer, place: ChunkPosition) {
-    w.i64(place.from as i64);
-    w.i64(place.index as i64);
-    w.i64(place.position as i64);
+fn put_position(w: &mut Writer, position: ChunkPosition) {
+    w.i64(position.from as i64);
+    w.i64(position.index as i64);
+    w.i64(position.position as i64);
 }
 
 fn take_position(r: &mut Reader<'_>) -> Result<ChunkPosition, WireError> {
@@ -230,15 +230,15 @@ fn take_hello_response(r: &mut Reader<'_>) -> Result<HelloResponse, WireError> {
     Ok(HelloResponse { to, peer, directory, address, empty, voters })
 }
 
-/// Validates a message for peer `me`, whose log ends at `last` and which has sent entries up to `sent`.
-pub(super) fn check(message: &Message, me: Peer, last: Index, sent: Index) -> Result<(), BadMessage> {
+/// Validates a message for peer `own_peer`, whose log ends at `last` and which has sent entries up to `sent`.
+pub(super) fn check(message: &Message, own_peer: Peer, last: Index, sent: Index) -> Result<(), BadMessage> {
     use MessageType::{
         MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse, MsgRequestPreVote, MsgRequestPreVoteResponse,
         MsgRequestVote, MsgRequestVoteResponse, MsgSnapshot, MsgTimeoutNow,
     };
     let from = node_of(message.from);
-    let refuse = |what: &str| Err(BadMessage::new(format!("{:?} from {from:?}: {what}", message.msg_type)));
-    if from.is_none() || message.from == me {
+    let refuse = |reason: &str| Err(BadMessage::new(format!("{:?} from {from:?}: {reason}", message.msg_type)));
+    if from.is_none() || message.from == own_peer {
         return refuse("invalid sender id");
     }
     // Terms increase by one, and raft-rs panics if a term wraps to 0.
@@ -282,12 +282,12 @@ pub(super) fn check(message: &Message, me: Peer, last: Index, sent: Index) -> Re
             named.sort_unstable();
             named.dedup();
             let simple = state.voters_outgoing.is_empty() && state.learners_next.is_empty() && !state.auto_leave;
-            let sound =
+            let is_valid =
                 count == named.len() && count <= VOTERS_MAX + 1 && named.iter().all(|id| node_of(*id).is_some());
             if metadata.index == 0 || metadata.term == 0 || metadata.term > message.term {
                 return refuse("invalid snapshot index or term");
             }
-            if !simple || !sound || state.voters.is_empty() || !named.contains(&me) {
+            if !simple || !is_valid || state.voters.is_empty() || !named.contains(&own_peer) {
                 return refuse("the snapshot has an invalid quorum configuration");
             }
         }

@@ -29,6 +29,7 @@ mod snapshot_chunks;
 mod store;
 mod voters;
 
+pub use super::deprecated::quorum_items::*;
 pub use journal::{JournalRecord, has_zookeeper_marker, zookeeper_marker};
 pub use message::BadMessage;
 pub use ready::{Entry, NodeProgress, NotLeader, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Write};
@@ -186,8 +187,8 @@ impl Quorum {
             return None;
         }
         let raft = self.ticked.saturating_add(self.ticks_to_event().saturating_mul(self.tick_ms));
-        let piece = self.incoming.as_ref().map(|incoming| incoming.retry_at);
-        [self.hello_deadline(), piece].into_iter().flatten().chain([raft]).min()
+        let chunk_retry = self.incoming.as_ref().map(|incoming| incoming.retry_at);
+        [self.hello_deadline(), chunk_retry].into_iter().flatten().chain([raft]).min()
     }
 
     /// Fires the timers that are due.
@@ -257,8 +258,11 @@ impl Quorum {
             QuorumMessage::Raft(message) | QuorumMessage::Offer { message, .. }
                 if node_of(message.to) != Some(self.config.node) =>
             {
-                let whose = node_of(message.to).unwrap_or(-1);
-                Err(BadMessage::new(format!("a message for node {whose} was delivered to node {}", self.config.node)))
+                let recipient = node_of(message.to).unwrap_or(-1);
+                Err(BadMessage::new(format!(
+                    "a message for node {recipient} was delivered to node {}",
+                    self.config.node
+                )))
             }
             // The message is for another journal of this node, or this node is still bootstrapping.
             QuorumMessage::Raft(message) | QuorumMessage::Offer { message, .. }
@@ -268,8 +272,8 @@ impl Quorum {
             }
             QuorumMessage::Raft(message) => self.handle_raft_message(*message),
             QuorumMessage::Offer { size, message } => self.handle_offer(size, *message),
-            QuorumMessage::FetchChunk(place) => {
-                self.handle_fetch_chunk(place);
+            QuorumMessage::FetchChunk(position) => {
+                self.handle_fetch_chunk(position);
                 Ok(())
             }
             QuorumMessage::Chunk { at, data } => self.handle_chunk(at, &data),
@@ -352,10 +356,10 @@ impl Quorum {
         Ok((self.node.raft.raft_log.last_index(), self.node.raft.term))
     }
 
-    /// Starts a leadership check (read index). [`Ready::confirmed`] reports `question` once a majority has acknowledged
+    /// Starts a leadership check (read index). [`Ready::confirmed`] reports `check_id` once a majority has acknowledged
     /// this leader after this call and all entries committed by then are delivered. Check ids must increase.
-    pub fn confirm(&mut self, question: u64) {
-        self.node.read_index(question.to_be_bytes().to_vec());
+    pub fn confirm(&mut self, check_id: u64) {
+        self.node.read_index(check_id.to_be_bytes().to_vec());
     }
 
     /// Replaces all entries up to `index`, the last one delivered, with a snapshot. Returns `None` if there are no such
@@ -399,8 +403,8 @@ impl Quorum {
             self.take_ready(now, &mut ready, &mut messages);
         }
         let applied = self.applied();
-        while let Some((_, question)) = self.confirmed_checks.pop_front_if(|(index, _)| *index <= applied) {
-            ready.confirmed = question;
+        while let Some((_, check_id)) = self.confirmed_checks.pop_front_if(|(index, _)| *index <= applied) {
+            ready.confirmed = check_id;
         }
         for message in messages {
             let kind = message.get_msg_type();
@@ -426,13 +430,13 @@ impl Quorum {
             .then(|| Base::from_snapshot(raft.snapshot()).expect("the snapshot was validated on receipt"));
         let entries = raft.take_entries();
         messages.append(&mut raft.take_messages());
-        let question = |state: &ReadState| Some((state.index, u64::from_be_bytes(*state.request_ctx.first_chunk()?)));
-        self.confirmed_checks.extend(raft.take_read_states().iter().filter_map(question));
-        let mut promises = raft.take_persisted_messages();
+        let to_check = |state: &ReadState| Some((state.index, u64::from_be_bytes(*state.request_ctx.first_chunk()?)));
+        self.confirmed_checks.extend(raft.take_read_states().iter().filter_map(to_check));
+        let mut after_sync = raft.take_persisted_messages();
         // raft-rs holds back every message of a follower, but a heartbeat response promises nothing about the log.
         let term = self.persisted_term;
         let is_heartbeat = |m: &mut Message| m.get_msg_type() == MessageType::MsgHeartbeatResponse && m.term <= term;
-        messages.extend(promises.extract_if(.., is_heartbeat));
+        messages.extend(after_sync.extract_if(.., is_heartbeat));
         let committed = raft.take_committed_entries();
         ready.committed = committed.iter().map(entry).collect();
         // A commit index change alone can wait for the next write. A committed voter change must survive a restart,
@@ -460,13 +464,14 @@ impl Quorum {
             self.node.advance_apply_to(last.index);
         }
         if must_write {
-            let wrote = if installs.is_some() { WriteContents::Everything } else { WriteContents::Entries(&entries) };
-            ready.journal = Some(self.write(now, number, promises, installs, wrote));
+            let contents =
+                if installs.is_some() { WriteContents::Everything } else { WriteContents::Entries(&entries) };
+            ready.journal = Some(self.write(now, number, after_sync, installs, contents));
         } else if let Some(last) = self.pending_writes.back_mut() {
             last.number = number;
-            last.messages.extend(promises);
+            last.messages.extend(after_sync);
         } else {
-            messages.extend(promises);
+            messages.extend(after_sync);
             self.node.on_persist_ready(number);
         }
     }
@@ -477,13 +482,13 @@ impl Quorum {
         number: u64,
         messages: Vec<Message>,
         snapshot: Option<SnapshotData>,
-        wrote: WriteContents<'_>,
+        contents: WriteContents<'_>,
     ) -> Write {
         self.marks += 1;
         let hard = self.node.raft.hard_state();
         let store = self.node.store();
-        let replaces_all = std::mem::take(&mut self.base_unwritten) || matches!(wrote, WriteContents::Everything);
-        let batch = match wrote {
+        let replaces_all = std::mem::take(&mut self.base_unwritten) || matches!(contents, WriteContents::Everything);
+        let batch = match contents {
             WriteContents::Entries(entries) if !replaces_all => journal::encode(now, None, entries, &hard),
             _ => journal::encode(now, Some((self.peer, store.base())), store.entries(), &hard),
         };
@@ -585,12 +590,3 @@ fn entry(e: &raft::eraftpb::Entry) -> Entry {
 
 #[cfg(test)]
 mod tests;
-
-#[deprecated(note = "renamed to `VoterChangeError`")]
-pub use self::VoterChangeError as NotChanged;
-#[deprecated(note = "renamed to `has_zookeeper_marker`")]
-pub use self::has_zookeeper_marker as is_elsewhere;
-#[deprecated(note = "renamed to `zookeeper_marker`")]
-pub use self::zookeeper_marker as elsewhere;
-#[deprecated(note = "renamed to `NodeProgress`")]
-pub type Standing = NodeProgress;

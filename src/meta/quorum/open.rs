@@ -34,22 +34,22 @@ impl Quorum {
         }
         let own = initial_peer_id(config.node);
         let is_new = content.base.voters.is_empty() && !content.keyless;
-        let begins_alone = config.founders == [config.node];
-        if content.keyless || (is_new && begins_alone) {
+        let is_sole_initial_voter = config.founders == [config.node];
+        if content.keyless || (is_new && is_sole_initial_voter) {
             content.base.voters = vec![Voter { peer: own, ..Voter::default() }];
         }
         let mut state = config.seed;
-        if is_new && begins_alone && !config.alone {
+        if is_new && is_sole_initial_voter && !config.alone {
             content.hard.term = initial_term(config.seed);
         }
         let peer = match content.peer {
-            0 if is_new && !begins_alone => new_peer_id(config.node, splitmix(&mut state)),
+            0 if is_new && !is_sole_initial_voter => new_peer_id(config.node, splitmix(&mut state)),
             0 => own,
             known => known,
         };
         if node_of(peer) != Some(config.node) {
-            let whose = node_of(peer).unwrap_or(-1);
-            return Err(BadRecord::new(format!("it was written by node {whose}, but node.id is {}", config.node)));
+            let owner = node_of(peer).unwrap_or(-1);
+            return Err(BadRecord::new(format!("it was written by node {owner}, but node.id is {}", config.node)));
         }
         let (mut peer, (mut commit, mut voters)) = (peer, committed_state(&content, peer));
         if config.accepted {
@@ -79,7 +79,7 @@ impl Quorum {
             snapshot: (base_index > 0).then(|| SnapshotData { index: base_index, data: content.base.data.clone() }),
             entries: content.entries.iter().take((commit - base_index) as usize).map(entry).collect(),
         };
-        let founds = is_new && !begins_alone && config.founders.contains(&config.node);
+        let must_bootstrap = is_new && !is_sole_initial_voter && config.founders.contains(&config.node);
         let state = match voters.is_empty() {
             true => conf(&[Voter { peer: PLACEHOLDER_VOTER, ..Voter::default() }], Some(peer)),
             false => conf(&voters, Some(peer)),
@@ -117,7 +117,7 @@ impl Quorum {
             installing: BTreeMap::new(),
             outgoing_snapshot: None,
             incoming: None,
-            bootstrap: founds.then(|| Bootstrap::new(now)),
+            bootstrap: must_bootstrap.then(|| Bootstrap::new(now)),
             hello_at: now,
             contacts: BTreeMap::new(),
             led: None,
@@ -125,7 +125,7 @@ impl Quorum {
             log_messages: Vec::new(),
             config,
         };
-        if begins_alone && !quorum.config.alone && quorum.voters.len() > 1 {
+        if is_sole_initial_voter && !quorum.config.alone && quorum.voters.len() > 1 {
             let message = "no other controller is configured, so this node would form a separate cluster if its \
                  disk were replaced (hint: list the other controllers in controller.quorum.bootstrap.servers)";
             quorum.log_messages.push((Level::Warn, message.to_owned()));
@@ -144,20 +144,20 @@ impl Quorum {
 }
 
 /// The last committed index and the voters at that index. Everything on a sole voter's disk is committed.
-fn committed_state(content: &journal::Content, me: Peer) -> (Index, Vec<Voter>) {
+fn committed_state(content: &journal::Content, own_peer: Peer) -> (Index, Vec<Voter>) {
     let (base, entries) = (&content.base, &content.entries);
     let mut known = (content.hard.commit - base.index) as usize;
     let mut voters = base.voters.clone();
     voters::apply_all(&mut voters, &entries[..known]);
-    while known < entries.len() && is_sole(&voters, me) {
+    while known < entries.len() && is_sole(&voters, own_peer) {
         voters::apply_all(&mut voters, &entries[known..=known]);
         known += 1;
     }
     (base.index + known as u64, voters)
 }
 
-fn is_sole(voters: &[Voter], me: Peer) -> bool {
-    voters.len() == 1 && voters[0].peer == me
+fn is_sole(voters: &[Voter], own_peer: Peer) -> bool {
+    voters.len() == 1 && voters[0].peer == own_peer
 }
 
 /// The number of ticks per election timeout, and the tick length in milliseconds.

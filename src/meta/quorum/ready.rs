@@ -119,7 +119,7 @@ pub struct NodeProgress {
     pub address: Option<(String, u16)>,
     /// Its last entry. `None` for other nodes unless this node is the leader.
     pub end: Option<Index>,
-    /// When the leader last heard from it, by the leader's clock.
+    /// The time of the last contact with the leader (`LastFetchTimestamp`), by the leader's clock.
     pub heard: Option<Millis>,
     /// When it was last fully caught up, by the leader's clock.
     pub caught_up: Option<Millis>,

@@ -130,9 +130,9 @@ impl Quorum {
             return Err(VoterChangeError::Impossible);
         }
         let rest: Vec<Peer> = self.voters.iter().map(|voter| voter.peer).filter(|other| *other != peer).collect();
-        let there = rest.iter().filter(|other| self.is_responsive(**other)).count();
+        let responsive = rest.iter().filter(|other| self.is_responsive(**other)).count();
         // A majority of the remaining voters must be reachable, so that the quorum can still commit and add voters.
-        if there <= rest.len() / 2 {
+        if responsive <= rest.len() / 2 {
             return Err(VoterChangeError::NotYet);
         }
         self.change_voters(&remove_voter_change(peer))
@@ -191,8 +191,8 @@ impl Quorum {
         for peer in self.contacts.keys().copied().collect::<Vec<_>>() {
             let is_followed = self.node.raft.prs().get(peer).is_some();
             let votes = self.voters.iter().any(|voter| voter.peer == peer);
-            let has_asked = self.contacts.get(&peer).is_some_and(|contact| contact.hello.is_some());
-            if !votes && (!has_asked || self.silent_ms(peer) >= expiry_ms) {
+            let has_sent_hello = self.contacts.get(&peer).is_some_and(|contact| contact.hello.is_some());
+            if !votes && (!has_sent_hello || self.ms_since_contact(peer) >= expiry_ms) {
                 self.contacts.remove(&peer);
                 changes.extend(is_followed.then_some((ConfChangeType::RemoveNode, peer)));
             } else if !is_followed && self.node.store().base().index > 0 {
@@ -208,8 +208,8 @@ impl Quorum {
     fn wanted_change(&self) -> Option<ConfChange> {
         let replaced = |voter: &Voter| self.voters.iter().any(|other| other.node() == voter.node() && other != voter);
         // A leader of an earlier release adds the new journal first. If a node has two voters, remove the one whose journal no longer responds.
-        if let Some(gone) = self.voters.iter().find(|voter| replaced(voter) && self.is_unresponsive(voter.peer)) {
-            return Some(remove_voter_change(gone.peer));
+        if let Some(old_voter) = self.voters.iter().find(|voter| replaced(voter) && self.is_unresponsive(voter.peer)) {
+            return Some(remove_voter_change(old_voter.peer));
         }
         if let Some(own) = self.voters.iter().find(|voter| voter.peer == self.peer)
             && !self.is_own_voter_current()
@@ -231,8 +231,8 @@ impl Quorum {
                 return is_new.then(|| add_voter_change(&Voter { was: known.was, ..reported }));
             }
             let is_wanted = hello.auto_join || (address.is_some() && self.vacancies.contains(reported.node()));
-            let has_room = voters_of(hello).next().is_none() && self.voters.len() < VOTERS_MAX;
-            (is_wanted && has_room && is_ready(hello)).then(|| add_voter_change(&reported))
+            let can_add_voter = voters_of(hello).next().is_none() && self.voters.len() < VOTERS_MAX;
+            (is_wanted && can_add_voter && is_ready(hello)).then(|| add_voter_change(&reported))
         });
         addition.or_else(|| {
             let mut new_journals = hellos().filter(|hello| hello.address.is_some() && is_ready(hello));
@@ -269,7 +269,7 @@ impl Quorum {
 
     /// Whether the peer has been silent for an election timeout.
     fn is_unresponsive(&self, peer: Peer) -> bool {
-        peer != self.peer && self.silent_ms(peer) >= self.config.election_ms
+        peer != self.peer && self.ms_since_contact(peer) >= self.config.election_ms
     }
 
     /// Whether this leader heard from the peer recently, and not more recently from another journal of the same node.
@@ -277,11 +277,12 @@ impl Quorum {
         let last_contact = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
         let mut others = self.contacts.iter().filter(|(other, _)| **other != peer && node_of(**other) == node_of(peer));
         let is_replaced = others.any(|(_, contact)| contact.last_contact > last_contact);
-        let is_near = last_contact.is_some() && self.silent_ms(peer) <= self.config.heartbeat_ms.saturating_mul(2);
+        let is_near =
+            last_contact.is_some() && self.ms_since_contact(peer) <= self.config.heartbeat_ms.saturating_mul(2);
         peer == self.peer || (is_near && !is_replaced)
     }
 
-    fn silent_ms(&self, peer: Peer) -> Millis {
+    fn ms_since_contact(&self, peer: Peer) -> Millis {
         let last_contact = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
         self.clock.saturating_sub(last_contact.unwrap_or(self.led_since).max(self.led_since))
     }

@@ -36,9 +36,9 @@ impl Quorum {
         if size <= CHUNK_BYTES {
             return self.codec.raft(message);
         }
-        let whole = message.get_snapshot().clone();
-        let first = whole.data[..CHUNK_BYTES].to_vec();
-        self.outgoing_snapshot = Some(whole);
+        let full_snapshot = message.get_snapshot().clone();
+        let first = full_snapshot.data[..CHUNK_BYTES].to_vec();
+        self.outgoing_snapshot = Some(full_snapshot);
         let mut offer = message.clone();
         offer.mut_snapshot().data = first.into();
         self.codec.offer(size, &offer)
@@ -104,22 +104,22 @@ impl Quorum {
     fn request_next_chunk(&mut self) {
         let Some(incoming) = &mut self.incoming else { return };
         incoming.retry_at = self.clock.saturating_add(self.config.election_ms.max(1));
-        let (to, place) = (incoming.message.from, incoming.next_position(self.peer));
-        self.send(to, self.codec.fetch_chunk(place));
+        let (to, position) = (incoming.message.from, incoming.next_position(self.peer));
+        self.send(to, self.codec.fetch_chunk(position));
     }
 
     /// Handles a request for the next chunk of an offered snapshot.
     pub(super) fn handle_fetch_chunk(&mut self, want: ChunkPosition) {
-        let is_lent = |lent: &&Snapshot| lent.get_metadata().index == want.index;
-        let Some(lent) = self.outgoing_snapshot.as_ref().filter(is_lent) else {
+        let is_requested = |outgoing: &&Snapshot| outgoing.get_metadata().index == want.index;
+        let Some(outgoing) = self.outgoing_snapshot.as_ref().filter(is_requested) else {
             // A newer snapshot has replaced it and is offered next.
             return self.snapshot_lost(want.from);
         };
-        let end = want.position.saturating_add(CHUNK_BYTES).min(lent.data.len());
+        let end = want.position.saturating_add(CHUNK_BYTES).min(outgoing.data.len());
         if want.position < end {
-            let piece = self.codec.chunk(ChunkPosition { from: self.peer, ..want }, &lent.data[want.position..end]);
+            let chunk = self.codec.chunk(ChunkPosition { from: self.peer, ..want }, &outgoing.data[want.position..end]);
             self.installing.insert(want.from, self.clock);
-            self.send(want.from, piece);
+            self.send(want.from, chunk);
         }
     }
 

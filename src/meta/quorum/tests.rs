@@ -47,7 +47,7 @@ fn settle(quorum: &mut Quorum, journal: &mut Vec<u8>) -> Vec<Entry> {
 }
 
 #[test]
-fn a_quorum_of_one_leads_at_once_and_waits_for_nothing() {
+fn a_single_voter_leads_immediately_without_timers() {
     let mut journal = Vec::new();
     let (mut q, restored) = open(3, &[3], &journal);
     assert_eq!((restored, q.deadline(), q.active(), q.ready(0)), (Restored::default(), None, None, None));
@@ -79,7 +79,7 @@ fn a_quorum_of_one_leads_at_once_and_waits_for_nothing() {
 }
 
 #[test]
-fn a_snapshot_takes_the_place_of_its_entries() {
+fn a_snapshot_replaces_its_entries() {
     let mut journal = Vec::new();
     let (mut q, _) = open(1, &[1], &journal);
     q.campaign();
@@ -122,7 +122,7 @@ fn a_log_of_an_older_version_is_committed() {
 }
 
 #[test]
-fn a_journal_cut_anywhere_between_batches_reads() {
+fn a_journal_truncated_at_any_batch_boundary_is_readable() {
     let mut journal = Vec::new();
     let (mut q, _) = open(1, &[1], &journal);
     q.campaign();
@@ -200,20 +200,20 @@ impl Group {
         let until = self.now + ms;
         while self.now < until {
             self.now += 1;
-            let mut mail = Vec::new();
+            let mut in_flight = Vec::new();
             for id in self.nodes.keys().copied().collect::<Vec<_>>() {
                 if self.quorum(id).deadline().is_some_and(|at| at <= self.now) {
                     let now = self.now;
                     self.quorum(id).tick(now);
                 }
-                self.drive(id, &mut mail);
+                self.drive(id, &mut in_flight);
             }
-            while let Some((to, bytes)) = mail.pop() {
+            while let Some((to, bytes)) = in_flight.pop() {
                 if let Some((quorum, _)) = self.nodes.get_mut(&to).filter(|_| !self.disconnected.contains(&to)) {
                     if let Err(why) = quorum.receive(self.now, &bytes) {
                         self.rejections.as_mut().unwrap_or_else(|| panic!("{why}")).push(why.to_string());
                     }
-                    self.drive(to, &mut mail);
+                    self.drive(to, &mut in_flight);
                 }
             }
             if done(self) {
@@ -223,7 +223,7 @@ impl Group {
         false
     }
 
-    fn drive(&mut self, id: NodeId, mail: &mut Vec<(NodeId, Vec<u8>)>) {
+    fn drive(&mut self, id: NodeId, in_flight: &mut Vec<(NodeId, Vec<u8>)>) {
         let now = self.now;
         let Some((quorum, journal)) = self.nodes.get_mut(&id) else { return };
         loop {
@@ -255,7 +255,7 @@ impl Group {
             self.largest = sent.iter().map(|(_, bytes)| bytes.len()).max().unwrap_or(0).max(self.largest);
             if !self.disconnected.contains(&id) {
                 // Messages are popped from the end.
-                mail.splice(0..0, sent.into_iter().rev());
+                in_flight.splice(0..0, sent.into_iter().rev());
             }
         }
         self.notes.extend(quorum.take_notes().into_iter().map(|(_, note)| note));
@@ -309,7 +309,7 @@ fn a_vote_waits_for_the_disk() {
 }
 
 #[test]
-fn new_nodes_found_a_cluster_without_waiting_for_an_election() {
+fn new_nodes_form_a_cluster_without_waiting_for_an_election() {
     let mut group = three();
     let directories: Vec<Uuid> = group.quorum(1).status().voters.iter().map(|voter| voter.directory).collect();
     assert_eq!(directories, [1, 2, 3].map(|id| Uuid([id; 16])));
@@ -322,7 +322,7 @@ fn new_nodes_found_a_cluster_without_waiting_for_an_election() {
 }
 
 #[test]
-fn a_majority_founds_a_cluster_after_a_while_and_the_third_comes_later() {
+fn a_majority_forms_a_cluster_after_a_timeout_and_the_third_voter_joins_later() {
     let mut group = Group::new();
     [2, 3].iter().for_each(|id| group.start(*id, &THREE));
     assert!(!group.run(350, |group| group.leader().is_some()), "node 1 may still start");
@@ -381,7 +381,7 @@ fn a_damaged_journal_gets_a_new_peer_id_if_other_voters_exist() {
 }
 
 #[test]
-fn a_leader_is_certain_of_it_only_while_a_majority_hears_it() {
+fn leadership_is_confirmed_only_while_a_majority_is_reachable() {
     let mut group = three();
     group.quorum(1).confirm(7);
     assert!(group.run(1, |group| group.confirmed == [(1, 7)]), "one round trip is enough: {:?}", group.confirmed);
@@ -396,7 +396,7 @@ fn a_leader_is_certain_of_it_only_while_a_majority_hears_it() {
 }
 
 #[test]
-fn voters_come_and_go() {
+fn voters_are_added_and_removed() {
     let mut group = three();
     group.start(4, &[]);
     let observer = |group: &mut Group| group.quorum(1).status().observers.first().cloned();
@@ -446,9 +446,9 @@ fn voter_removal_requires_a_responsive_majority() {
 #[test]
 fn voter_removal_survives_a_restart() {
     let mut group = three();
-    for gone in [3, 2] {
-        assert_eq!(group.quorum(1).remove_voter(gone, Uuid::ZERO), Ok(()));
-        assert!(group.run(100, |group| !group.voters(1).contains(&gone)));
+    for removed in [3, 2] {
+        assert_eq!(group.quorum(1).remove_voter(removed, Uuid::ZERO), Ok(()));
+        assert!(group.run(100, |group| !group.voters(1).contains(&removed)));
     }
     group.disconnected = vec![2, 3];
     group.start(1, &THREE);
@@ -476,17 +476,17 @@ fn a_lagging_observer_finds_a_newly_added_leader() {
 }
 
 #[test]
-fn a_vote_leaves_only_when_it_is_on_disk() {
+fn a_vote_is_sent_only_after_it_is_synced() {
     let group = three();
     let journals: Vec<Vec<u8>> = THREE.iter().map(|id| group.nodes[id].1.clone()).collect();
     let (mut candidate, _) = open(1, &THREE, &journals[0]);
     let (mut voter, _) = open(2, &THREE, &journals[1]);
     let at = 250;
     candidate.tick(at);
-    let asked = candidate.ready(at).expect("a pre-vote request");
-    assert!(asked.journal.is_none() && asked.messages.len() == 2, "a pre-vote needs no write");
+    let request = candidate.ready(at).expect("a pre-vote request");
+    assert!(request.journal.is_none() && request.messages.len() == 2, "a pre-vote needs no write");
     let to_voter = |ready: &Ready| ready.messages.iter().find(|(to, _)| *to == 2).expect("for the voter").1.clone();
-    voter.receive(at, &to_voter(&asked)).expect("a message");
+    voter.receive(at, &to_voter(&request)).expect("a message");
     let answer = voter.ready(at).expect("a response");
     assert!(answer.journal.is_none());
     candidate.receive(at, &answer.messages[0].1).expect("a message");
@@ -494,8 +494,8 @@ fn a_vote_leaves_only_when_it_is_on_disk() {
     let write = ready.journal.expect("its own vote is written");
     assert!(ready.messages.is_empty(), "no message is sent before the vote is on disk");
     candidate.persisted(write.mark);
-    let asked = candidate.ready(at).expect("a vote request");
-    voter.receive(at, &to_voter(&asked)).expect("a message");
+    let request = candidate.ready(at).expect("a vote request");
+    voter.receive(at, &to_voter(&request)).expect("a message");
     let ready = voter.ready(at).expect("its vote");
     let write = ready.journal.expect("its vote is written");
     assert!(ready.messages.is_empty(), "no message is sent before the vote is on disk");
@@ -507,7 +507,7 @@ fn a_vote_leaves_only_when_it_is_on_disk() {
 }
 
 #[test]
-fn nonsense_is_refused_and_changes_nothing() {
+fn invalid_messages_are_rejected_and_change_nothing() {
     let group = three();
     let (mut q, mut other) = (open(1, &THREE, &group.nodes[&1].1).0, open(2, &THREE, &group.nodes[&2].1).0);
     let codec = Codec::new(Uuid::ZERO);

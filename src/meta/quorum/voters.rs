@@ -154,7 +154,7 @@ impl Vacancies {
 /// # Errors
 /// The change is malformed or unsupported.
 pub(super) fn change_in(entry: &Entry) -> Result<Option<ConfChange>, BadMessage> {
-    let bad = |what: String| BadMessage::new(format!("entry {}: {what}", entry.index));
+    let bad = |reason: String| BadMessage::new(format!("entry {}: {reason}", entry.index));
     match entry.entry_type {
         EntryType::EntryNormal => return Ok(None),
         EntryType::EntryConfChange => {}
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_has_another_number_with_each_journal() {
+    fn a_node_has_a_new_peer_id_with_each_journal() {
         let numbers = [
             initial_peer_id(0),
             initial_peer_id(7),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_survives_its_entry() {
+    fn a_voter_change_round_trips_through_its_entry() {
         let voter = Voter { peer: 9, directory: Uuid([4; 16]), address: Some(("h".into(), 9093)), was: 3 };
         let entry = |change: &ConfChange| Entry {
             entry_type: EntryType::EntryConfChange,

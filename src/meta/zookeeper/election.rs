@@ -38,8 +38,8 @@ impl ZkMetadataLog {
         if let Some(claim) = self.claim.filter(|claim| claim.verified) {
             self.stop_writing();
             let check = ZkOp::Check { path: znodes::EPOCH.to_owned(), version: claim.version };
-            let gone = ZkOp::Remove { path: znodes::CONTROLLER.to_owned() };
-            self.write(Purpose::Resign, vec![check, gone]);
+            let delete = ZkOp::Remove { path: znodes::CONTROLLER.to_owned() };
+            self.write(Purpose::Resign, vec![check, delete]);
         }
     }
 
@@ -95,13 +95,13 @@ impl ZkMetadataLog {
                 return;
             }
         };
-        let holder = znodes::number(&data, "brokerid").and_then(|id| NodeId::try_from(id).ok());
+        let controller_id = znodes::number(&data, "brokerid").and_then(|id| NodeId::try_from(id).ok());
         match self.claim {
             _ if Some(owner) != self.session => {
                 if self.claim.is_some() {
                     self.step_down();
                 }
-                self.controller = holder;
+                self.controller = controller_id;
             }
             Some(claim) if claim.verified => {}
             Some(_) => self.read(Purpose::EpochOfClaim, znodes::EPOCH.to_owned()),
@@ -155,12 +155,5 @@ impl ZkMetadataLog {
         if self.candidacy == Candidacy::Leaving {
             self.hand_over();
         }
-    }
-}
-
-impl ZkMetadataLog {
-    #[deprecated(note = "renamed to `become_candidate`")]
-    pub fn stand(&mut self) {
-        self.become_candidate()
     }
 }

@@ -41,8 +41,8 @@ impl ZkMetadataLog {
     /// Requests the next chunks unless a read is already pending.
     pub(super) fn read_next(&mut self) {
         let appends = self.claim.is_some_and(|claim| claim.caught_up.is_some());
-        let asked = self.pending.values().any(|purpose| matches!(purpose, Purpose::Entry(_) | Purpose::Pointer));
-        if appends || asked || self.reading.snapshot_chunks.is_some() || self.broken.is_some() {
+        let is_reading = self.pending.values().any(|purpose| matches!(purpose, Purpose::Entry(_) | Purpose::Pointer));
+        if appends || is_reading || self.reading.snapshot_chunks.is_some() || self.broken.is_some() {
             return;
         }
         if self.reading.batch_size == 1 {
@@ -89,7 +89,7 @@ impl ZkMetadataLog {
     /// Adds the chunk that follows the last known one.
     fn add_chunk(&mut self, bytes: &[u8]) {
         let index = self.known + 1;
-        let Some(piece) = LogChunk::decode(bytes) else {
+        let Some(chunk) = LogChunk::decode(bytes) else {
             return self.fail(&format!(
                 "{} cannot be read (it may have been written by a newer kqd)",
                 znodes::log_path(index)
@@ -97,22 +97,22 @@ impl ZkMetadataLog {
         };
         let before = self.partial_entry.take();
         let mut data = match before {
-            Some((term, data)) if piece.is_continuation && term == piece.term => data,
-            _ if piece.is_continuation => {
+            Some((term, data)) if chunk.is_continuation && term == chunk.term => data,
+            _ if chunk.is_continuation => {
                 return self
                     .fail(&format!("{} continues an entry whose first chunk is missing", znodes::log_path(index)));
             }
             // Any partial entry is dropped: the controller that started it is gone.
             _ => Vec::new(),
         };
-        data.extend_from_slice(piece.data);
+        data.extend_from_slice(chunk.data);
         self.known = index;
         self.bytes_since += bytes.len() as i64;
         self.chunks_since += 1;
-        if piece.continues {
-            self.partial_entry = Some((piece.term, std::mem::take(&mut data)));
+        if chunk.continues {
+            self.partial_entry = Some((chunk.term, std::mem::take(&mut data)));
         }
-        self.committed.push(Entry { index, term: term_of(piece.term), data });
+        self.committed.push(Entry { index, term: term_of(chunk.term), data });
     }
 
     pub(super) fn fail(&mut self, why: &str) {
@@ -132,8 +132,8 @@ impl ZkMetadataLog {
         let Some(claim) = self.claim else { return Err(NotLeader) };
         let count = data.len().div_ceil(CHUNK_BYTES_MAX);
         for (at, data) in data.chunks(CHUNK_BYTES_MAX).enumerate() {
-            let piece = LogChunk { continues: at + 1 < count, is_continuation: at > 0, term: claim.term, data };
-            self.append_queue.push_back(piece.encode());
+            let chunk = LogChunk { continues: at + 1 < count, is_continuation: at > 0, term: claim.term, data };
+            self.append_queue.push_back(chunk.encode());
         }
         self.append();
         Ok((self.known + count as Index, term_of(claim.term)))
@@ -150,8 +150,8 @@ impl ZkMetadataLog {
     }
 
     pub(super) fn appended(&mut self) {
-        if let Some(piece) = self.append_queue.pop_front() {
-            self.add_chunk(&piece);
+        if let Some(chunk) = self.append_queue.pop_front() {
+            self.add_chunk(&chunk);
             self.append();
         }
     }

@@ -22,6 +22,7 @@ mod znodes;
 #[cfg(test)]
 mod tests;
 
+pub use super::deprecated::zookeeper_items::*;
 pub use znodes::{CLUSTER_ID, Endpoint, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 
 use super::quorum::{self, Entry, Index, NotLeader, QuorumStatus, Ready, SnapshotData, Term};
@@ -189,8 +190,8 @@ impl ZkMetadataLog {
     pub fn status(&self) -> QuorumStatus {
         let leader = self.leader();
         let own = leader.filter(|leader| *leader == self.config.node);
-        let standing = |node| quorum::NodeProgress { node, end: own.map(|_| self.known), ..Default::default() };
-        let voters = leader.map(standing).into_iter().collect();
+        let progress = |node| quorum::NodeProgress { node, end: own.map(|_| self.known), ..Default::default() };
+        let voters = leader.map(progress).into_iter().collect();
         let term = self.claim.map_or(0, |claim| term_of(claim.term));
         QuorumStatus { leader, term, committed: self.known, voters, observers: Vec::new() }
     }
@@ -263,12 +264,12 @@ impl ZkMetadataLog {
         Some(Ready { snapshot, committed, confirmed, ..Ready::default() })
     }
 
-    /// Starts a leadership check. [`Ready::confirmed`] reports `question` if no other node has taken `/controller`.
+    /// Starts a leadership check. [`Ready::confirmed`] reports `check_id` if no other node has taken `/controller`.
     /// Check ids must increase.
-    pub fn confirm(&mut self, question: u64) {
+    pub fn confirm(&mut self, check_id: u64) {
         if let Some(claim) = self.claim {
             let check = ZkOp::Check { path: znodes::EPOCH.to_owned(), version: claim.version };
-            self.write(Purpose::Confirm(question), vec![check]);
+            self.write(Purpose::Confirm(check_id), vec![check]);
         }
     }
 
@@ -371,7 +372,7 @@ impl ZkMetadataLog {
             (Purpose::Entry(index), Ok(found)) => self.on_entry_read(index, found),
             (Purpose::SnapshotChunk(number), Ok(found)) => self.on_snapshot_chunk_read(number, found),
             (Purpose::Append, Ok(_)) => self.appended(),
-            (Purpose::Confirm(question), Ok(_)) => self.confirmed = self.confirmed.max(question),
+            (Purpose::Confirm(check_id), Ok(_)) => self.confirmed = self.confirmed.max(check_id),
             (Purpose::PutChunk | Purpose::PutPointer | Purpose::ListOld, Ok(found)) => self.advance_snapshot_job(found),
             (Purpose::Trim, Ok(_) | Err(Missing)) => self.trimmed(),
             (
@@ -390,8 +391,8 @@ impl ZkMetadataLog {
                 self.on_unknown_outcome();
             }
             (_, Err(ZkError::Lost)) => self.on_unknown_outcome(),
-            (purpose, Err(fault)) => {
-                self.log(Level::Error, &format!("ZooKeeper request {purpose:?} failed: {fault:?}"));
+            (purpose, Err(error)) => {
+                self.log(Level::Error, &format!("ZooKeeper request {purpose:?} failed: {error:?}"));
                 self.on_unknown_outcome();
             }
             (purpose, Ok(found)) => {
@@ -447,10 +448,10 @@ impl ZkMetadataLog {
         self.pending.values().any(|purpose| purposes.contains(purpose))
     }
 
-    fn send(&mut self, purpose: Purpose, ask: impl FnOnce(u64) -> ZkRequest) {
+    fn send(&mut self, purpose: Purpose, request: impl FnOnce(u64) -> ZkRequest) {
         self.last_request_id += 1;
         self.pending.insert(self.last_request_id, purpose);
-        self.requests.push(ask(self.last_request_id));
+        self.requests.push(request(self.last_request_id));
     }
 
     fn read(&mut self, purpose: Purpose, path: String) {
@@ -484,24 +485,10 @@ fn term_of(epoch: i32) -> Term {
 
 impl std::fmt::Debug for ZkMetadataLog {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let ZkMetadataLog { session, controller, claim, known, delivered: handed, .. } = self;
-        write!(f, "ZkMetadataLog({session:?}, controller {controller:?}, {claim:?}, known {known}, delivered {handed})")
-    }
-}
-
-#[deprecated(note = "renamed to `ZkMetadataLogConfig`")]
-pub type EnsembleConfig = ZkMetadataLogConfig;
-#[deprecated(note = "renamed to `ZkMetadataLog`")]
-pub type Ensemble = ZkMetadataLog;
-
-impl ZkMetadataLog {
-    #[deprecated(note = "renamed to `handle_event`")]
-    pub fn hear(&mut self, now: Millis, event: ZkEvent) {
-        self.handle_event(now, event)
-    }
-
-    #[deprecated(note = "renamed to `take_requests`")]
-    pub fn take_asks(&mut self) -> Vec<ZkRequest> {
-        self.take_requests()
+        let ZkMetadataLog { session, controller, claim, known, delivered, .. } = self;
+        write!(
+            f,
+            "ZkMetadataLog({session:?}, controller {controller:?}, {claim:?}, known {known}, delivered {delivered})"
+        )
     }
 }

@@ -49,16 +49,16 @@ impl ZkMetadataLog {
         }
         let data = data();
         let chunks = data.chunks(CHUNK_BYTES_MAX);
-        let (pieces, first) = (chunks.len() as u32, self.pointer.first.max(1));
-        let pointer = SnapshotPointer { index, term: claim.term, pieces, bytes: data.len() as u64, first };
+        let (chunk_count, first) = (chunks.len() as u32, self.pointer.first.max(1));
+        let pointer = SnapshotPointer { index, term: claim.term, chunk_count, bytes: data.len() as u64, first };
         (self.bytes_since, self.chunks_since) = (0, 0);
         for (number, chunk) in (0..).zip(chunks) {
             let make =
                 ZkOp::Make { path: pointer.chunk_path(number), data: chunk.to_vec(), life: ZkCreateMode::Lasting };
             self.write_fenced(Purpose::PutChunk, vec![make]);
         }
-        self.snapshot_job = SnapshotJob::WritingChunks(pointer, pieces);
-        if pieces == 0 {
+        self.snapshot_job = SnapshotJob::WritingChunks(pointer, chunk_count);
+        if chunk_count == 0 {
             self.put_pointer();
         }
     }
@@ -101,12 +101,12 @@ impl ZkMetadataLog {
 
     fn trim(&mut self) {
         loop {
-            let SnapshotJob::Trimming(paths, under_way) = &mut self.snapshot_job else { return };
-            if *under_way >= DELETES_IN_FLIGHT_MAX {
+            let SnapshotJob::Trimming(paths, in_flight) = &mut self.snapshot_job else { return };
+            if *in_flight >= DELETES_IN_FLIGHT_MAX {
                 return;
             }
             let Some(path) = paths.pop_front() else { break };
-            *under_way += 1;
+            *in_flight += 1;
             self.write_fenced(Purpose::Trim, vec![ZkOp::Remove { path }]);
         }
         if let SnapshotJob::Trimming(_, 0) = self.snapshot_job {
@@ -117,8 +117,8 @@ impl ZkMetadataLog {
     }
 
     pub(super) fn trimmed(&mut self) {
-        if let SnapshotJob::Trimming(_, under_way) = &mut self.snapshot_job {
-            *under_way -= 1;
+        if let SnapshotJob::Trimming(_, in_flight) = &mut self.snapshot_job {
+            *in_flight -= 1;
             self.trim();
         }
     }
@@ -134,7 +134,7 @@ impl ZkMetadataLog {
 
     pub(super) fn on_pointer_read(&mut self, found: ZkResponse) {
         let ZkResponse::Node { data, .. } = found else { return self.schedule_resync() };
-        match SnapshotPointer::decode(&data).filter(|pointer| pointer.pieces <= CHUNKS_MAX) {
+        match SnapshotPointer::decode(&data).filter(|pointer| pointer.chunk_count <= CHUNKS_MAX) {
             Some(pointer) => self.pointer = pointer,
             None => {
                 return self
@@ -150,7 +150,7 @@ impl ZkMetadataLog {
     pub(super) fn read_snapshot(&mut self) {
         self.stop_reading();
         self.reading.snapshot_chunks = Some(BTreeMap::new());
-        for number in 0..self.pointer.pieces {
+        for number in 0..self.pointer.chunk_count {
             self.read(Purpose::SnapshotChunk(number), self.pointer.chunk_path(number));
         }
         self.install_snapshot_if_complete();
@@ -162,16 +162,16 @@ impl ZkMetadataLog {
             self.stop_reading();
             return self.schedule_resync();
         };
-        if let Some(pieces) = &mut self.reading.snapshot_chunks {
-            pieces.insert(number, data);
+        if let Some(chunks) = &mut self.reading.snapshot_chunks {
+            chunks.insert(number, data);
             self.install_snapshot_if_complete();
         }
     }
 
     fn install_snapshot_if_complete(&mut self) {
-        let whole = self.reading.snapshot_chunks.take_if(|pieces| pieces.len() == self.pointer.pieces as usize);
-        let Some(pieces) = whole else { return };
-        let data: Vec<u8> = pieces.into_values().collect::<Vec<_>>().concat();
+        let complete = self.reading.snapshot_chunks.take_if(|chunks| chunks.len() == self.pointer.chunk_count as usize);
+        let Some(chunks) = complete else { return };
+        let data: Vec<u8> = chunks.into_values().collect::<Vec<_>>().concat();
         if data.len() as u64 != self.pointer.bytes {
             return self.fail(&format!("snapshot {} is incomplete", self.pointer.prefix()));
         }

@@ -24,7 +24,7 @@ struct TestNode {
     confirmed: u64,
 }
 
-struct World {
+struct Cluster {
     tree: Tree,
     nodes: Vec<TestNode>,
     now: i64,
@@ -34,9 +34,9 @@ struct World {
     states: BTreeMap<u64, Vec<u8>>,
 }
 
-impl World {
-    fn new(nodes: NodeId) -> World {
-        let seat = |node| TestNode {
+impl Cluster {
+    fn new(nodes: NodeId) -> Cluster {
+        let new_node = |node| TestNode {
             ensemble: ZkMetadataLog::new(ZkMetadataLogConfig { node, endpoints: Vec::new(), rack: None }, 0),
             session: None,
             disconnected: false,
@@ -46,9 +46,9 @@ impl World {
             applied: 0,
             confirmed: 0,
         };
-        World {
+        Cluster {
             tree: Tree::default(),
-            nodes: (1..=nodes).map(seat).collect(),
+            nodes: (1..=nodes).map(new_node).collect(),
             now: 0,
             decided: BTreeMap::new(),
             states: BTreeMap::from([(0, Vec::new())]),
@@ -57,55 +57,55 @@ impl World {
 
     /// Processes a node's pending work.
     fn drive(&mut self, at: usize) {
-        let seat = &mut self.nodes[at];
-        while let Some(ready) = seat.ensemble.ready() {
-            seat.confirmed = seat.confirmed.max(ready.confirmed);
+        let node = &mut self.nodes[at];
+        while let Some(ready) = node.ensemble.ready() {
+            node.confirmed = node.confirmed.max(ready.confirmed);
             if let Some(snapshot) = ready.snapshot {
-                assert!(snapshot.index > seat.applied);
+                assert!(snapshot.index > node.applied);
                 assert_eq!(
                     self.states.get(&snapshot.index),
                     Some(&snapshot.data),
                     "snapshot at index {}",
                     snapshot.index
                 );
-                (seat.applied, seat.state) = (snapshot.index, snapshot.data);
+                (node.applied, node.state) = (snapshot.index, snapshot.data);
             }
             for entry in ready.committed {
-                assert_eq!(entry.index, seat.applied + 1, "an entry was skipped");
-                seat.applied = entry.index;
-                seat.state.extend(&entry.data);
+                assert_eq!(entry.index, node.applied + 1, "an entry was skipped");
+                node.applied = entry.index;
+                node.state.extend(&entry.data);
                 let decided = self.decided.entry(entry.index).or_insert((entry.term, entry.data.clone()));
                 assert_eq!(*decided, (entry.term, entry.data), "conflicting entries at index {}", entry.index);
-                let state = self.states.entry(entry.index).or_insert_with(|| seat.state.clone());
-                assert_eq!(*state, seat.state);
+                let state = self.states.entry(entry.index).or_insert_with(|| node.state.clone());
+                assert_eq!(*state, node.state);
             }
         }
-        if seat.ensemble.is_loaded() {
-            seat.ensemble.become_candidate();
+        if node.ensemble.is_loaded() {
+            node.ensemble.become_candidate();
         }
-        if seat.ensemble.wants_snapshot(600) {
-            let (applied, state) = (seat.applied, seat.state.clone());
-            seat.ensemble.compact(applied, || state);
+        if node.ensemble.wants_snapshot(600) {
+            let (applied, state) = (node.applied, node.state.clone());
+            node.ensemble.compact(applied, || state);
         }
-        assert_eq!(seat.ensemble.broken(), None);
-        let asks = seat.ensemble.take_requests();
-        if seat.session.is_some() && !seat.disconnected {
-            seat.requests.extend(asks);
+        assert_eq!(node.ensemble.broken(), None);
+        let asks = node.ensemble.take_requests();
+        if node.session.is_some() && !node.disconnected {
+            node.requests.extend(asks);
         }
     }
 
     /// Delivers one of the node's requests to ZooKeeper.
     fn deliver_request(&mut self, at: usize) -> bool {
-        let seat = &mut self.nodes[at];
-        let (Some(session), Some(ask)) = (seat.session, seat.requests.pop_front()) else { return false };
+        let node = &mut self.nodes[at];
+        let (Some(session), Some(request)) = (node.session, node.requests.pop_front()) else { return false };
         if !self.tree.lives(session) {
             return true;
         }
-        let event = self.tree.ask(session, &ask);
+        let event = self.tree.ask(session, &request);
         // Watch events are delivered before any later response.
         for (session, path) in self.tree.take_fired() {
-            if let Some(seat) = self.nodes.iter_mut().find(|seat| seat.session == Some(session)) {
-                seat.events.push_back(ZkEvent::Changed { path });
+            if let Some(node) = self.nodes.iter_mut().find(|node| node.session == Some(session)) {
+                node.events.push_back(ZkEvent::Changed { path });
             }
         }
         self.nodes[at].events.extend(event);
@@ -131,11 +131,11 @@ impl World {
                 self.tree.open()
             }
         };
-        let seat = &mut self.nodes[at];
-        (seat.session, seat.disconnected) = (Some(session), false);
-        seat.ensemble.take_requests();
+        let node = &mut self.nodes[at];
+        (node.session, node.disconnected) = (Some(session), false);
+        node.ensemble.take_requests();
         let now = self.now;
-        seat.ensemble.handle_event(now, ZkEvent::Session { id: session });
+        node.ensemble.handle_event(now, ZkEvent::Session { id: session });
         self.drive(at);
     }
 
@@ -144,12 +144,12 @@ impl World {
         for _ in 0..done {
             self.deliver_request(at);
         }
-        let seat = &mut self.nodes[at];
-        seat.requests.clear();
-        seat.events.clear();
-        seat.disconnected = true;
+        let node = &mut self.nodes[at];
+        node.requests.clear();
+        node.events.clear();
+        node.disconnected = true;
         let now = self.now;
-        seat.ensemble.handle_event(now, ZkEvent::Silence);
+        node.ensemble.handle_event(now, ZkEvent::Silence);
         self.drive(at);
     }
 
@@ -158,8 +158,8 @@ impl World {
         if let Some(session) = self.nodes[at].session {
             self.tree.expire(session);
             for (session, path) in self.tree.take_fired() {
-                if let Some(seat) = self.nodes.iter_mut().find(|seat| seat.session == Some(session)) {
-                    seat.events.push_back(ZkEvent::Changed { path });
+                if let Some(node) = self.nodes.iter_mut().find(|node| node.session == Some(session)) {
+                    node.events.push_back(ZkEvent::Changed { path });
                 }
             }
         }
@@ -168,7 +168,7 @@ impl World {
     fn settle(&mut self) {
         for _ in 0..200 {
             self.now += 1_000;
-            let mut went = false;
+            let mut progressed = false;
             for at in 0..self.nodes.len() {
                 let now = self.now;
                 if self.nodes[at].ensemble.deadline().is_some_and(|due| due <= now) {
@@ -176,14 +176,14 @@ impl World {
                 }
                 self.drive(at);
                 while !self.nodes[at].disconnected && (self.deliver_request(at) || self.deliver_event(at)) {
-                    went = true;
+                    progressed = true;
                 }
             }
-            if !went && self.nodes.iter().all(|seat| seat.ensemble.deadline().is_none()) {
+            if !progressed && self.nodes.iter().all(|node| node.ensemble.deadline().is_none()) {
                 return;
             }
         }
-        panic!("the nodes did not settle: {:?}", self.nodes.iter().map(|seat| &seat.ensemble).collect::<Vec<_>>());
+        panic!("the nodes did not settle: {:?}", self.nodes.iter().map(|node| &node.ensemble).collect::<Vec<_>>());
     }
 
     fn data(&self, path: &str) -> Option<&[u8]> {
@@ -208,178 +208,178 @@ impl World {
     }
 }
 
-fn started(nodes: NodeId) -> World {
-    let mut world = World::new(nodes);
-    (0..nodes as usize).for_each(|at| world.connect(at));
-    world.settle();
-    world
+fn started(nodes: NodeId) -> Cluster {
+    let mut cluster = Cluster::new(nodes);
+    (0..nodes as usize).for_each(|at| cluster.connect(at));
+    cluster.settle();
+    cluster
 }
 
 #[test]
-fn the_first_one_is_the_controller_and_the_others_follow() {
-    let mut world = started(3);
-    assert_eq!(world.controller(), Some(0));
-    assert_eq!(world.data("/controller_epoch"), Some(&b"1"[..]));
-    assert!(world.nodes.iter().all(|seat| seat.ensemble.leader() == Some(1)));
+fn the_first_node_becomes_the_controller_and_the_others_follow() {
+    let mut cluster = started(3);
+    assert_eq!(cluster.controller(), Some(0));
+    assert_eq!(cluster.data("/controller_epoch"), Some(&b"1"[..]));
+    assert!(cluster.nodes.iter().all(|node| node.ensemble.leader() == Some(1)));
     for word in ["a", "b", "c"] {
-        assert!(world.propose(0, word.as_bytes()));
-        world.settle();
+        assert!(cluster.propose(0, word.as_bytes()));
+        cluster.settle();
     }
-    assert!(world.nodes.iter().all(|seat| seat.state == b"abc"));
-    assert!(world.nodes[1].ensemble.propose(b"x").is_err());
-    let ids: Vec<&str> = world.paths().filter(|path| path.starts_with("/brokers/ids/")).collect();
+    assert!(cluster.nodes.iter().all(|node| node.state == b"abc"));
+    assert!(cluster.nodes[1].ensemble.propose(b"x").is_err());
+    let ids: Vec<&str> = cluster.paths().filter(|path| path.starts_with("/brokers/ids/")).collect();
     assert_eq!(ids, ["/brokers/ids/1", "/brokers/ids/2", "/brokers/ids/3"]);
 }
 
 #[test]
-fn a_controller_of_the_past_changes_nothing() {
-    let mut world = started(3);
-    world.propose(0, b"a");
-    world.nodes[0].ensemble.confirm(4);
-    world.settle();
-    assert_eq!(world.nodes[0].confirmed, 4);
+fn a_deposed_controller_cannot_write() {
+    let mut cluster = started(3);
+    cluster.propose(0, b"a");
+    cluster.nodes[0].ensemble.confirm(4);
+    cluster.settle();
+    assert_eq!(cluster.nodes[0].confirmed, 4);
     // The controller is paused and its session expires.
-    world.nodes[0].disconnected = true;
-    world.expire(0);
-    world.settle();
-    assert_eq!(world.nodes[1].ensemble.leader(), Some(2));
-    world.propose(1, b"b");
-    world.settle();
+    cluster.nodes[0].disconnected = true;
+    cluster.expire(0);
+    cluster.settle();
+    assert_eq!(cluster.nodes[1].ensemble.leader(), Some(2));
+    cluster.propose(1, b"b");
+    cluster.settle();
     // It resumes and acts as the controller until it learns otherwise.
-    world.nodes[0].disconnected = false;
-    assert!(world.propose(0, b"x"));
-    world.nodes[0].ensemble.confirm(5);
-    world.settle();
-    world.connect(0);
-    world.settle();
-    assert!(world.nodes.iter().all(|seat| seat.state == b"ab"), "{:?}", world.nodes[0].state);
-    assert_eq!(world.nodes[0].confirmed, 4, "a former controller's leadership check must not be confirmed");
-    assert_eq!((world.controller(), world.data("/controller_epoch")), (Some(1), Some(&b"2"[..])));
+    cluster.nodes[0].disconnected = false;
+    assert!(cluster.propose(0, b"x"));
+    cluster.nodes[0].ensemble.confirm(5);
+    cluster.settle();
+    cluster.connect(0);
+    cluster.settle();
+    assert!(cluster.nodes.iter().all(|node| node.state == b"ab"), "{:?}", cluster.nodes[0].state);
+    assert_eq!(cluster.nodes[0].confirmed, 4, "a former controller's leadership check must not be confirmed");
+    assert_eq!((cluster.controller(), cluster.data("/controller_epoch")), (Some(1), Some(&b"2"[..])));
 }
 
 #[test]
-fn a_change_checks_the_epoch_even_in_a_session_that_lives() {
-    let mut world = started(2);
-    let session = world.tree.open();
-    let gone = ZkOp::Remove { path: "/controller".into() };
+fn a_write_checks_the_controller_epoch_even_in_a_live_session() {
+    let mut cluster = started(2);
+    let session = cluster.tree.open();
+    let delete = ZkOp::Remove { path: "/controller".into() };
     let raise = ZkOp::Set { path: "/controller_epoch".into(), data: b"9".to_vec(), version: -1 };
-    world.propose(0, b"x");
-    world.tree.ask(session, &ZkRequest::Write { id: 1, changes: vec![gone, raise] });
-    world.settle();
-    assert_eq!(world.decided.len(), 0, "the proposal from epoch 1 must be rejected");
-    assert!(world.controller().is_some());
-    assert_eq!(world.data("/controller_epoch"), Some(&b"10"[..]));
+    cluster.propose(0, b"x");
+    cluster.tree.ask(session, &ZkRequest::Write { id: 1, changes: vec![delete, raise] });
+    cluster.settle();
+    assert_eq!(cluster.decided.len(), 0, "the proposal from epoch 1 must be rejected");
+    assert!(cluster.controller().is_some());
+    assert_eq!(cluster.data("/controller_epoch"), Some(&b"10"[..]));
 }
 
 #[test]
-fn an_answer_that_is_lost_is_found_in_the_log() {
-    let mut world = started(2);
+fn a_write_with_a_lost_response_is_found_in_the_log() {
+    let mut cluster = started(2);
     for done in [0, 1] {
-        assert!(world.propose(0, b"a"));
-        world.disconnect(0, done);
-        assert_eq!((world.nodes[0].ensemble.active(), world.nodes[0].ensemble.leader()), (None, None));
-        world.connect(0);
-        world.settle();
-        assert_eq!(world.controller(), Some(0));
-        assert_eq!(world.nodes[0].state.len(), done);
+        assert!(cluster.propose(0, b"a"));
+        cluster.disconnect(0, done);
+        assert_eq!((cluster.nodes[0].ensemble.active(), cluster.nodes[0].ensemble.leader()), (None, None));
+        cluster.connect(0);
+        cluster.settle();
+        assert_eq!(cluster.controller(), Some(0));
+        assert_eq!(cluster.nodes[0].state.len(), done);
     }
     // The same applies to a lost election response.
-    let mut world = World::new(1);
-    world.connect(0);
-    while !world.nodes[0]
+    let mut cluster = Cluster::new(1);
+    cluster.connect(0);
+    while !cluster.nodes[0]
         .requests
         .iter()
-        .any(|ask| matches!(ask, ZkRequest::Write { changes, .. } if changes.len() == 2))
+        .any(|request| matches!(request, ZkRequest::Write { changes, .. } if changes.len() == 2))
     {
-        assert!(world.deliver_request(0) || world.deliver_event(0));
+        assert!(cluster.deliver_request(0) || cluster.deliver_event(0));
     }
-    world.disconnect(0, 100);
-    world.connect(0);
-    world.settle();
-    assert_eq!((world.controller(), world.data("/controller_epoch")), (Some(0), Some(&b"1"[..])));
+    cluster.disconnect(0, 100);
+    cluster.connect(0);
+    cluster.settle();
+    assert_eq!((cluster.controller(), cluster.data("/controller_epoch")), (Some(0), Some(&b"1"[..])));
 }
 
 #[test]
-fn the_controller_hears_of_brokers_that_go() {
-    let mut world = started(3);
-    world.nodes[0].ensemble.watch_brokers([1, 2, 3].into_iter());
-    world.settle();
-    assert_eq!(world.nodes[0].ensemble.take_gone(), [0; 0]);
+fn the_controller_detects_expired_broker_sessions() {
+    let mut cluster = started(3);
+    cluster.nodes[0].ensemble.watch_brokers([1, 2, 3].into_iter());
+    cluster.settle();
+    assert_eq!(cluster.nodes[0].ensemble.take_gone(), [0; 0]);
     for _ in 0..2 {
-        world.expire(1);
-        world.settle();
-        assert_eq!(world.nodes[0].ensemble.take_gone(), [2]);
-        world.connect(1);
-        world.settle();
-        assert_eq!(world.nodes[0].ensemble.take_gone(), [0; 0]);
+        cluster.expire(1);
+        cluster.settle();
+        assert_eq!(cluster.nodes[0].ensemble.take_gone(), [2]);
+        cluster.connect(1);
+        cluster.settle();
+        assert_eq!(cluster.nodes[0].ensemble.take_gone(), [0; 0]);
     }
-    world.nodes[1].ensemble.watch_brokers([1, 3].into_iter());
-    world.expire(2);
-    world.settle();
-    assert_eq!(world.nodes[1].ensemble.take_gone(), [0; 0], "only the controller watches brokers");
+    cluster.nodes[1].ensemble.watch_brokers([1, 3].into_iter());
+    cluster.expire(2);
+    cluster.settle();
+    assert_eq!(cluster.nodes[1].ensemble.take_gone(), [0; 0], "only the controller watches brokers");
 }
 
 #[test]
-fn a_stopping_controller_hands_over() {
-    let mut world = started(2);
-    world.nodes[0].ensemble.hand_over();
-    world.settle();
-    assert_eq!((world.controller(), world.nodes[0].ensemble.leader()), (Some(1), Some(2)));
+fn a_stopping_controller_resigns() {
+    let mut cluster = started(2);
+    cluster.nodes[0].ensemble.hand_over();
+    cluster.settle();
+    assert_eq!((cluster.controller(), cluster.nodes[0].ensemble.leader()), (Some(1), Some(2)));
 }
 
 #[test]
-fn a_snapshot_takes_the_place_of_the_log() {
-    let mut world = started(2);
+fn a_snapshot_replaces_the_log() {
+    let mut cluster = started(2);
     for _ in 0..200 {
-        world.propose(0, &[b'x'; 20]);
-        world.settle();
+        cluster.propose(0, &[b'x'; 20]);
+        cluster.settle();
     }
-    let left = world.paths().filter(|path| path.starts_with("/kq/log/")).count();
+    let left = cluster.paths().filter(|path| path.starts_with("/kq/log/")).count();
     assert!(left < 50, "{left} chunks remain");
-    let snapshots = world.paths().filter(|path| path.starts_with("/kq/snapshot/")).count();
+    let snapshots = cluster.paths().filter(|path| path.starts_with("/kq/snapshot/")).count();
     assert_eq!(snapshots, 1);
-    let mut late = World::new(3).nodes.pop().unwrap();
+    let mut late = Cluster::new(3).nodes.pop().unwrap();
     late.ensemble.take_requests();
-    world.nodes.push(late);
-    world.connect(2);
-    world.settle();
-    assert_eq!(world.nodes[2].state, world.nodes[0].state);
-    assert_eq!(world.nodes[2].state.len(), 4_000);
+    cluster.nodes.push(late);
+    cluster.connect(2);
+    cluster.settle();
+    assert_eq!(cluster.nodes[2].state, cluster.nodes[0].state);
+    assert_eq!(cluster.nodes[2].state.len(), 4_000);
 }
 
 #[test]
-fn a_large_entry_goes_in_pieces() {
-    let mut world = started(2);
+fn a_large_entry_is_written_in_chunks() {
+    let mut cluster = started(2);
     let large: Vec<u8> = (0..1_500_000u32).map(|at| at as u8).collect();
-    world.propose(0, &large);
-    world.settle();
-    assert!(world.nodes.iter().all(|seat| seat.applied == 3 && seat.state == large));
+    cluster.propose(0, &large);
+    cluster.settle();
+    assert!(cluster.nodes.iter().all(|node| node.applied == 3 && node.state == large));
     // The controller dies between two chunks, so the entry is discarded.
-    world.propose(0, &large);
-    world.disconnect(0, 1);
-    world.expire(0);
-    world.settle();
-    assert_eq!((world.controller(), world.nodes[1].applied), (Some(1), 4));
-    world.propose(1, b"b");
-    world.connect(0);
-    world.settle();
-    let whole = [&large[..], b"b"].concat();
-    assert!(world.nodes.iter().all(|seat| seat.applied == 5 && seat.state == whole));
+    cluster.propose(0, &large);
+    cluster.disconnect(0, 1);
+    cluster.expire(0);
+    cluster.settle();
+    assert_eq!((cluster.controller(), cluster.nodes[1].applied), (Some(1), 4));
+    cluster.propose(1, b"b");
+    cluster.connect(0);
+    cluster.settle();
+    let expected = [&large[..], b"b"].concat();
+    assert!(cluster.nodes.iter().all(|node| node.applied == 5 && node.state == expected));
 }
 
 #[test]
-fn what_cannot_be_read_stops_the_node() {
-    let mut world = started(1);
-    let session = world.tree.open();
+fn an_unreadable_entry_stops_the_node() {
+    let mut cluster = started(1);
+    let session = cluster.tree.open();
     let bad = ZkOp::Make { path: znodes::log_path(1), data: b"?".to_vec(), life: ZkCreateMode::Lasting };
-    world.tree.ask(session, &ZkRequest::Write { id: 1, changes: vec![bad] });
-    let mut late = World::new(2).nodes.pop().unwrap();
+    cluster.tree.ask(session, &ZkRequest::Write { id: 1, changes: vec![bad] });
+    let mut late = Cluster::new(2).nodes.pop().unwrap();
     late.ensemble.take_requests();
     late.ensemble.handle_event(0, ZkEvent::Session { id: session });
     let mut broken = None;
     for _ in 0..50 {
-        for ask in late.ensemble.take_requests() {
-            if let Some(event) = world.tree.ask(session, &ask) {
+        for request in late.ensemble.take_requests() {
+            if let Some(event) = cluster.tree.ask(session, &request) {
                 late.ensemble.handle_event(0, event);
             }
         }
@@ -395,40 +395,42 @@ fn randomized_faults() {
     for seed in 0..3_000u64 {
         let mut rng = Rng(seed);
         let mut below = |n: u64| rng.below(n);
-        let mut world = World::new(3);
+        let mut cluster = Cluster::new(3);
         let mut number = 0u32;
         for _ in 0..400 {
             let at = below(3) as usize;
             match below(40) {
-                0 => world.disconnect(at, below(4) as usize),
-                1 => world.expire(at),
-                2 => world.nodes[at].ensemble.tick(world.now),
-                3..8 if world.nodes[at].disconnected || world.nodes[at].session.is_none() => world.connect(at),
+                0 => cluster.disconnect(at, below(4) as usize),
+                1 => cluster.expire(at),
+                2 => cluster.nodes[at].ensemble.tick(cluster.now),
+                3..8 if cluster.nodes[at].disconnected || cluster.nodes[at].session.is_none() => cluster.connect(at),
                 8..12 => {
-                    if world.nodes[at].ensemble.active().is_some() && world.nodes[at].ensemble.append_queue.is_empty() {
+                    if cluster.nodes[at].ensemble.active().is_some()
+                        && cluster.nodes[at].ensemble.append_queue.is_empty()
+                    {
                         number += 1;
-                        world.propose(at, &[&number.to_be_bytes()[..], &[b'.'; 60]].concat());
+                        cluster.propose(at, &[&number.to_be_bytes()[..], &[b'.'; 60]].concat());
                     }
                 }
                 12..26 => {
-                    world.deliver_request(at);
+                    cluster.deliver_request(at);
                 }
                 _ => {
-                    world.deliver_event(at);
+                    cluster.deliver_event(at);
                 }
             }
-            world.now += 30;
+            cluster.now += 30;
         }
         for at in 0..3 {
-            world.disconnect(at, 0);
-            world.connect(at);
+            cluster.disconnect(at, 0);
+            cluster.connect(at);
         }
-        world.settle();
-        let controller = world.controller().unwrap_or_else(|| panic!("seed {seed}: no controller"));
-        assert!(world.propose(controller, b"the end"), "seed {seed}");
-        world.settle();
-        let first = world.nodes[0].state.clone();
+        cluster.settle();
+        let controller = cluster.controller().unwrap_or_else(|| panic!("seed {seed}: no controller"));
+        assert!(cluster.propose(controller, b"the end"), "seed {seed}");
+        cluster.settle();
+        let first = cluster.nodes[0].state.clone();
         assert!(first.ends_with(b"the end"), "seed {seed}");
-        assert!(world.nodes.iter().all(|seat| seat.state == first), "seed {seed}");
+        assert!(cluster.nodes.iter().all(|node| node.state == first), "seed {seed}");
     }
 }

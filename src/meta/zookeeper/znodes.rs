@@ -81,7 +81,7 @@ pub(super) struct SnapshotPointer {
     /// The epoch of the controller that wrote it.
     pub term: i32,
     /// Number of chunks.
-    pub pieces: u32,
+    pub chunk_count: u32,
     /// Total size of the chunks.
     pub bytes: u64,
     /// The first log chunk covered by the snapshot that may not have been deleted yet.
@@ -90,9 +90,9 @@ pub(super) struct SnapshotPointer {
 
 impl SnapshotPointer {
     pub fn encode(&self) -> Vec<u8> {
-        let SnapshotPointer { index, term, pieces, bytes, first } = self;
+        let SnapshotPointer { index, term, chunk_count, bytes, first } = self;
         format!(
-            "{{\"version\":1,\"index\":{index},\"epoch\":{term},\"pieces\":{pieces},\"bytes\":{bytes},\"first\":{first}}}"
+            "{{\"version\":1,\"index\":{index},\"epoch\":{term},\"pieces\":{chunk_count},\"bytes\":{bytes},\"first\":{first}}}"
         )
         .into_bytes()
     }
@@ -105,7 +105,7 @@ impl SnapshotPointer {
         Some(SnapshotPointer {
             index: number(json, "index")?.try_into().ok()?,
             term: number(json, "epoch")?.try_into().ok()?,
-            pieces: number(json, "pieces")?.try_into().ok()?,
+            chunk_count: number(json, "pieces")?.try_into().ok()?,
             bytes: number(json, "bytes")?.try_into().ok()?,
             first: number(json, "first")?.try_into().ok()?,
         })
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafkas_nodes() {
+    fn znodes_have_kafkas_format() {
         let at = |name: &str, host: &str| Endpoint {
             name: name.into(),
             protocol: "PLAINTEXT".into(),
@@ -228,15 +228,15 @@ mod tests {
     }
 
     #[test]
-    fn pieces_and_pointers_survive() {
-        for (goes_on, began_before) in [(false, false), (true, false), (true, true), (false, true)] {
-            let piece = LogChunk { continues: goes_on, is_continuation: began_before, term: 77, data: b"abc" };
-            assert_eq!(LogChunk::decode(&piece.encode()), Some(piece));
+    fn chunks_and_snapshot_pointers_round_trip() {
+        for (continues, is_continuation) in [(false, false), (true, false), (true, true), (false, true)] {
+            let chunk = LogChunk { continues, is_continuation, term: 77, data: b"abc" };
+            assert_eq!(LogChunk::decode(&chunk.encode()), Some(chunk));
         }
         for bad in [&b"\x01\x00\x00\x00\x00"[..], b"\x02\x00\x00\x00\x00\x00", b"\x01\x04\x00\x00\x00\x00"] {
             assert_eq!(LogChunk::decode(bad), None, "{bad:?}");
         }
-        let pointer = SnapshotPointer { index: 12, term: 3, pieces: 2, bytes: 9, first: 4 };
+        let pointer = SnapshotPointer { index: 12, term: 3, chunk_count: 2, bytes: 9, first: 4 };
         assert_eq!(SnapshotPointer::decode(&pointer.encode()), Some(pointer.clone()));
         assert_eq!(pointer.chunk_path(1), "/kq/snapshot/00000000000000000012-3-00001");
         assert_eq!(SnapshotPointer::decode(b""), Some(SnapshotPointer::default()));

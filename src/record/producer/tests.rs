@@ -65,7 +65,7 @@ fn five_batches_are_remembered_and_the_sixth_is_not() {
 }
 
 #[test]
-fn a_number_that_begins_again_is_not_an_old_one() {
+fn a_restarted_sequence_is_not_a_duplicate() {
     let mut producers = Producers::new();
     // Simulate a producer that has written from sequence 0 almost up to the maximum.
     producers.apply(&header(9, 0, 0, 1), 0, 0);
@@ -101,7 +101,7 @@ fn lost_state_accepts_any_sequence_and_sequences_wrap() {
 }
 
 #[test]
-fn silent_producers_expire() {
+fn inactive_producers_expire() {
     let mut producers = Producers::new();
     producers.apply(&header(1, 0, 0, 1), 0, 1000);
     producers.apply(&header(2, 0, 0, 1), 1, 1500);

@@ -31,7 +31,7 @@ fn appended(step: &Step<'_>) -> Vec<(Offset, Offset, Epoch)> {
 }
 
 #[test]
-fn rule_1_the_high_watermark_is_learned_with_the_next_answer_and_no_higher_than_what_is_safe() {
+fn rule_1_the_high_watermark_follows_the_next_response_up_to_the_durable_offset() {
     let mut follower = follower(0, &[]);
     let batches = [batch_at(0, 3, 4), batch_at(4, 7, 2)].concat();
     let response = FetchPartitionResponse { high_watermark: 6, batches: &batches, ..empty_response() };
@@ -49,7 +49,7 @@ fn rule_1_the_high_watermark_is_learned_with_the_next_answer_and_no_higher_than_
 }
 
 #[test]
-fn with_page_cache_durability_it_fetches_again_immediately() {
+fn a_follower_in_page_cache_mode_fetches_again_immediately() {
     let durability = Durability::PageCache { flush_messages: i64::MAX, flush_ms: i64::MAX };
     let mut follower = Follower::new(LogId(1), 1, 7, 2, opened(0, &[]), 0, durability);
     follower.handle_response(
@@ -62,7 +62,7 @@ fn with_page_cache_durability_it_fetches_again_immediately() {
 }
 
 #[test]
-fn rule_3_it_cuts_by_epoch_and_not_to_its_high_watermark() {
+fn rule_3_a_follower_truncates_by_epoch_and_not_to_its_high_watermark() {
     let mut follower = Follower::new(LogId(1), 1, 7, 2, opened(20, &[(1, 0), (5, 10)]), 4, Durability::Disk);
     // Local records after epoch 1 were never committed. Records below 10 may have been, despite the high watermark.
     assert_eq!(follower.handle_response(0, &position(20, 5), &diverging_response(1, 15)), Step::Truncate(10));
@@ -70,7 +70,7 @@ fn rule_3_it_cuts_by_epoch_and_not_to_its_high_watermark() {
 }
 
 #[test]
-fn rule_4_it_cuts_again_until_the_epochs_agree() {
+fn rule_4_a_follower_truncates_again_until_the_epochs_agree() {
     let mut first = follower(30, &[(1, 0), (2, 10), (4, 20)]);
     // The leader's largest epoch below 4 is 3, which the follower lacks. It truncates all of epoch 4 and fetches again.
     assert_eq!(first.handle_response(0, &position(30, 4), &diverging_response(3, 25)), Step::Truncate(20));
@@ -144,7 +144,7 @@ fn rule_6_no_data_is_appended_when_logs_diverge() {
 
 /// The follower led an epoch in which nothing was committed. The leader has more records, from an earlier epoch.
 #[test]
-fn a_log_of_epochs_that_the_leader_does_not_know_begins_again() {
+fn a_log_with_epochs_unknown_to_the_leader_is_truncated_fully() {
     let mut short = follower(4, &[(2, 0)]);
     assert_eq!(short.handle_response(0, &position(4, 2), &diverging_response(0, 9)), Step::Restart(0, &[]));
     let mut long = follower(20, &[(2, 0)]);
@@ -159,8 +159,8 @@ fn a_response_for_an_outdated_position_is_ignored() {
         Position { offset: 15, ..position(20, 5) },
         Position { last_epoch: 4, ..position(20, 5) },
     ];
-    for asked in late {
-        assert_eq!(follower.handle_response(0, &asked, &diverging_response(1, 5)), Step::Nothing);
+    for requested in late {
+        assert_eq!(follower.handle_response(0, &requested, &diverging_response(1, 5)), Step::Nothing);
     }
     // While a write is in progress there is no fetch position, so every response is stale.
     follower.handle_response(
@@ -180,7 +180,7 @@ fn a_response_for_an_outdated_position_is_ignored() {
 }
 
 #[test]
-fn a_gap_of_compaction_is_filled_with_an_empty_batch() {
+fn a_compaction_gap_is_filled_with_an_empty_batch() {
     let mut follower = follower(5, &[(1, 0)]);
     let batches = [batch_at(8, 1, 2), batch_at(10, 2, 1), batch_at(40, 3, 2)].concat();
     let step =
@@ -192,7 +192,7 @@ fn a_gap_of_compaction_is_filled_with_an_empty_batch() {
 /// The leader filled a longer gap as a follower. Its single empty batch also covers records that this follower still
 /// has.
 #[test]
-fn a_gap_that_began_earlier_is_filled_from_here_on() {
+fn a_gap_that_starts_below_the_log_end_is_filled_from_the_log_end() {
     let mut follower = follower(4, &[(1, 0)]);
     let batches = [crate::record::compact::filler(0, 7, 1), batch_at(8, 1, 2)].concat();
     let step =
@@ -201,7 +201,7 @@ fn a_gap_that_began_earlier_is_filled_from_here_on() {
 }
 
 #[test]
-fn a_log_that_begins_within_a_batch_is_begun_where_the_batch_does() {
+fn a_log_that_starts_inside_a_batch_restarts_at_its_base_offset() {
     let mut empty = Follower::new(
         LogId(1),
         1,
@@ -213,8 +213,8 @@ fn a_log_that_begins_within_a_batch_is_begun_where_the_batch_does() {
     );
     let batches = batch_at(50, 6, 10);
     let response = FetchPartitionResponse { start: 55, high_watermark: 60, batches: &batches, ..empty_response() };
-    let asked = Position { offset: 55, last_epoch: -1, epoch: 7, start: 55, high_watermark: 0 };
-    let Step::Restart(50, kept) = empty.handle_response(0, &asked, &response) else { panic!("expected a restart") };
+    let requested = Position { offset: 55, last_epoch: -1, epoch: 7, start: 55, high_watermark: 0 };
+    let Step::Restart(50, kept) = empty.handle_response(0, &requested, &response) else { panic!("expected a restart") };
     let mut again = Follower::new(
         LogId(1),
         2,
@@ -228,9 +228,9 @@ fn a_log_that_begins_within_a_batch_is_begun_where_the_batch_does() {
     again.appended_to(0, 60);
     again.synced_to(0, 60);
     // The follower also deletes the records, once it knows that they are committed.
-    let asked = Position { offset: 60, last_epoch: 6, epoch: 7, start: 50, high_watermark: 0 };
+    let requested = Position { offset: 60, last_epoch: 6, epoch: 7, start: 50, high_watermark: 0 };
     assert_eq!(again.trim_due(), None);
-    again.handle_response(0, &asked, &FetchPartitionResponse { start: 55, high_watermark: 60, ..empty_response() });
+    again.handle_response(0, &requested, &FetchPartitionResponse { start: 55, high_watermark: 60, ..empty_response() });
     assert_eq!((again.trim_due(), again.trim_due()), (Some(55), None));
     again.trimmed_to(55);
     assert_eq!((again.start(), again.high_watermark()), (55, 60));
@@ -264,7 +264,7 @@ fn invalid_batches_are_not_appended() {
 }
 
 #[test]
-fn rule_24_a_follower_knows_producers_and_leads_on_with_them() {
+fn rule_24_a_follower_tracks_producer_state_and_keeps_it_as_leader() {
     let mut builder = Builder::new(Codec::None, None);
     builder.push(0, None, Some(b"v"), &[]);
     builder.set_producer(9, 0, 0);

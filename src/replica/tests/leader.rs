@@ -3,13 +3,13 @@
 use super::*;
 use crate::error::ErrorCode;
 
-fn alone(durability: Durability) -> Leader {
+fn without_followers(durability: Durability) -> Leader {
     Leader::new(0, LogId(1), 1, &assignment(0, 0, &[1], &[1]), Opened::default(), 0, durability)
 }
 
 #[test]
-fn the_high_watermark_follows_the_disk() {
-    let mut leader = alone(Durability::Disk);
+fn the_high_watermark_follows_syncs_in_disk_mode() {
+    let mut leader = without_followers(Durability::Disk);
     leader.accept(0, &header(3)).expect("accepted");
     assert_eq!(leader.appended_to(0, 3), Moved { high_watermark: false, sync: true });
     leader.accept(0, &header(2)).expect("accepted");
@@ -20,8 +20,8 @@ fn the_high_watermark_follows_the_disk() {
 }
 
 #[test]
-fn the_page_cache_promise_syncs_by_count_and_by_time() {
-    let mut leader = alone(Durability::PageCache { flush_messages: 4, flush_ms: 100 });
+fn page_cache_mode_syncs_by_count_and_by_time() {
+    let mut leader = without_followers(Durability::PageCache { flush_messages: 4, flush_ms: 100 });
     leader.accept(0, &header(3)).expect("accepted");
     assert_eq!(leader.appended_to(7, 3), Moved { high_watermark: true, sync: false });
     assert_eq!(leader.flush_deadline(), Some(107));
@@ -32,8 +32,8 @@ fn the_page_cache_promise_syncs_by_count_and_by_time() {
 }
 
 #[test]
-fn a_closed_segment_is_synced_whatever_the_promise() {
-    let mut leader = alone(Durability::PageCache { flush_messages: i64::MAX, flush_ms: i64::MAX });
+fn a_closed_segment_is_synced_in_any_durability_mode() {
+    let mut leader = without_followers(Durability::PageCache { flush_messages: i64::MAX, flush_ms: i64::MAX });
     leader.accept(0, &header(3)).expect("accepted");
     assert!(!leader.appended_to(0, 3).sync);
     leader.accept(0, &header(3)).expect("accepted");
@@ -47,7 +47,7 @@ fn a_closed_segment_is_synced_whatever_the_promise() {
 
 #[test]
 fn stricter_durability_does_not_lower_the_high_watermark() {
-    let mut leader = alone(Durability::PageCache { flush_messages: i64::MAX, flush_ms: i64::MAX });
+    let mut leader = without_followers(Durability::PageCache { flush_messages: i64::MAX, flush_ms: i64::MAX });
     leader.accept(0, &header(3)).expect("accepted");
     leader.appended_to(0, 3);
     let moved = leader.set_durability(Durability::Disk);
@@ -59,7 +59,7 @@ fn stricter_durability_does_not_lower_the_high_watermark() {
 
 #[test]
 fn deleted_records_move_the_start_only_forward() {
-    let mut leader = alone(Durability::Disk);
+    let mut leader = without_followers(Durability::Disk);
     leader.accept(0, &header(9)).expect("accepted");
     leader.appended_to(0, 9);
     leader.synced_to(0, 9);
@@ -69,7 +69,7 @@ fn deleted_records_move_the_start_only_forward() {
 }
 
 #[test]
-fn rule_1_the_high_watermark_is_what_all_of_the_maximal_set_have() {
+fn rule_1_the_high_watermark_is_the_lowest_end_offset_in_the_maximal_isr() {
     let mut leader = leader_of_three(0);
     write(&mut leader, 10);
     assert_eq!(leader.high_watermark(), 0);
@@ -95,7 +95,7 @@ fn rule_2_nothing_is_committed_while_too_few_are_in_sync() {
     assert_eq!(leader.high_watermark(), 0);
     leader.fetched_by(1, 2, 7, 3).expect("a replica");
     assert_eq!(leader.high_watermark(), 0, "the proposal alone is not enough");
-    let change = leader.isr_change(1, LAG_MS, &everybody).expect("it has caught up");
+    let change = leader.isr_change(1, LAG_MS, &all_eligible).expect("it has caught up");
     assert_eq!(members(&change), [1, 2]);
     assert_eq!(leader.high_watermark(), 0);
     assert!(leader.isr_accepted(3, 6, vec![1, 2]).high_watermark);
@@ -108,7 +108,7 @@ fn rule_2_nothing_is_committed_while_too_few_are_in_sync() {
 }
 
 #[test]
-fn rule_4_the_largest_epoch_not_above_and_where_it_ends() {
+fn rule_4_the_leader_returns_the_largest_epoch_not_above_and_its_end_offset() {
     let log = opened(30, &[(1, 0), (3, 10), (6, 20)]);
     let leader = Leader::new(0, LogId(1), 1, &assignment(7, 9, &[1, 2], &[1]), log, 0, Durability::Disk);
     assert_eq!(leader.diverging(6, 30), None);
@@ -128,15 +128,15 @@ fn rule_7_a_leaving_replica_counts_until_the_controller_accepts() {
     write(&mut leader, 10);
     leader.fetched_by(500, 2, 7, 10).expect("a replica");
     leader.fetched_by(500, 3, 7, 5).expect("a replica");
-    assert_eq!(leader.isr_change(1_000, LAG_MS, &everybody), None);
+    assert_eq!(leader.isr_change(1_000, LAG_MS, &all_eligible), None);
     assert!(leader.wants_isr_change(1_001, LAG_MS));
-    let change = leader.isr_change(1_001, LAG_MS, &everybody).expect("3 is behind");
+    let change = leader.isr_change(1_001, LAG_MS, &all_eligible).expect("3 is behind");
     assert_eq!((members(&change), change.leader_epoch, change.partition_epoch), (vec![1, 2], 3, 5));
     assert_eq!(leader.high_watermark(), 5);
-    assert_eq!(leader.isr_change(1_002, LAG_MS, &everybody), None, "one at a time");
+    assert_eq!(leader.isr_change(1_002, LAG_MS, &all_eligible), None, "one at a time");
     // The response is lost, so the same proposal is sent again.
     assert_eq!(leader.isr_rejected(&change, ErrorCode::RequestTimedOut).0, Refused::Again);
-    assert_eq!(leader.isr_change(1_100, LAG_MS, &everybody), Some(change.clone()));
+    assert_eq!(leader.isr_change(1_100, LAG_MS, &all_eligible), Some(change.clone()));
     assert!(leader.isr_accepted(3, 6, vec![1, 2]).high_watermark);
     assert_eq!(leader.high_watermark(), 10);
     // A late response to the same proposal is ignored.
@@ -152,10 +152,10 @@ fn rule_8_joining_requires_the_high_watermark_and_the_epoch_start() {
     // The high watermark is stale: 6 is above it, and yet records below 10 may be committed.
     leader.fetched_by(1, 3, 7, 6).expect("a replica");
     assert!(!leader.may_grow_by(3));
-    assert_eq!(leader.isr_change(1, LAG_MS, &everybody), None);
+    assert_eq!(leader.isr_change(1, LAG_MS, &all_eligible), None);
     leader.fetched_by(2, 3, 7, 10).expect("a replica");
     assert!(leader.may_grow_by(3));
-    let change = leader.isr_change(2, LAG_MS, &everybody).expect("it has reached the epoch start offset");
+    let change = leader.isr_change(2, LAG_MS, &all_eligible).expect("it has reached the epoch start offset");
     assert_eq!(change.isr, [(1, -1), (2, -1), (3, 7)]);
 }
 
@@ -181,14 +181,14 @@ fn rule_11_proposals_carry_the_broker_epochs_of_the_fetches() {
     assert_eq!(change.isr, [(1, -1), (2, 9)]);
     // After a definite rejection, the follower must fetch again before it is proposed again.
     assert_eq!(leader.isr_rejected(&change, ErrorCode::IneligibleReplica).0, Refused::Dropped);
-    assert_eq!(leader.isr_change(3, LAG_MS, &everybody), None);
+    assert_eq!(leader.isr_change(3, LAG_MS, &all_eligible), None);
     leader.fetched_by(3, 2, 9, 0).expect("a replica");
-    assert!(leader.isr_change(3, LAG_MS, &everybody).is_some());
+    assert!(leader.isr_change(3, LAG_MS, &all_eligible).is_some());
     assert_eq!(leader.fetched_by(3, 5, 9, 0), Err(ErrorCode::NotLeaderOrFollower), "not a replica");
 }
 
 #[test]
-fn measured_only_what_is_fetched_in_this_epoch_counts() {
+fn measured_only_fetches_in_the_current_epoch_count() {
     let mut leader = leader_of_three(0);
     write(&mut leader, 10);
     leader.fetched_by(1, 2, 7, 10).expect("a replica");
@@ -196,7 +196,7 @@ fn measured_only_what_is_fetched_in_this_epoch_counts() {
     leader.assigned(2, &assignment(4, 6, &[1, 2, 3], &[1, 2]));
     write(&mut leader, 5);
     assert_eq!(leader.high_watermark(), 10);
-    assert_eq!(leader.isr_change(2, LAG_MS, &everybody), None, "3 caught up only in an earlier epoch");
+    assert_eq!(leader.isr_change(2, LAG_MS, &all_eligible), None, "3 caught up only in an earlier epoch");
     assert!(!leader.may_grow_by(3));
 }
 
@@ -205,15 +205,15 @@ fn measured_a_new_member_counts_before_the_controller_publishes_it() {
     let mut leader =
         Leader::new(0, LogId(1), 1, &assignment(3, 5, &[1, 2, 3], &[1, 2]), opened(0, &[]), 0, Durability::Disk);
     leader.fetched_by(1, 3, 7, 0).expect("a replica");
-    assert!(leader.isr_change(1, LAG_MS, &everybody).is_some());
+    assert!(leader.isr_change(1, LAG_MS, &all_eligible).is_some());
     write(&mut leader, 10);
     leader.fetched_by(2, 2, 7, 10).expect("a replica");
     assert_eq!(leader.high_watermark(), 0, "3 may be a member by now");
     // The outcome is unknown, so the proposal still counts.
-    let asked = IsrChange { leader_epoch: 3, partition_epoch: 5, isr: vec![(1, -1), (2, -1), (3, 7)] };
-    assert_eq!(leader.isr_rejected(&asked, ErrorCode::NotController).0, Refused::Again);
+    let proposal = IsrChange { leader_epoch: 3, partition_epoch: 5, isr: vec![(1, -1), (2, -1), (3, 7)] };
+    assert_eq!(leader.isr_rejected(&proposal, ErrorCode::NotController).0, Refused::Again);
     assert_eq!(leader.high_watermark(), 0);
-    assert_eq!(leader.isr_rejected(&asked, ErrorCode::InvalidUpdateVersion).0, Refused::Waits);
+    assert_eq!(leader.isr_rejected(&proposal, ErrorCode::InvalidUpdateVersion).0, Refused::Waits);
     assert_eq!(leader.high_watermark(), 0);
     // New metadata shows that the proposal was not applied.
     assert!(leader.assigned(3, &assignment(3, 6, &[1, 2, 3], &[1, 2])).high_watermark);
@@ -225,21 +225,21 @@ fn a_caught_up_follower_counts_while_another_change_is_pending() {
     let mut leader =
         Leader::new(0, LogId(1), 1, &assignment(3, 5, &[1, 2, 3], &[1]), opened(0, &[]), 0, Durability::Disk);
     leader.fetched_by(1, 2, 7, 0).expect("a replica");
-    assert!(leader.isr_change(1, LAG_MS, &everybody).is_some());
+    assert!(leader.isr_change(1, LAG_MS, &all_eligible).is_some());
     leader.fetched_by(1, 3, 7, 0).expect("a replica");
-    assert_eq!(leader.isr_change(1, LAG_MS, &everybody), None);
+    assert_eq!(leader.isr_change(1, LAG_MS, &all_eligible), None);
     write(&mut leader, 10);
     leader.fetched_by(2, 2, 7, 10).expect("a replica");
     assert_eq!(leader.high_watermark(), 0);
     leader.isr_accepted(3, 6, vec![1, 2]);
-    let change = leader.isr_change(2, LAG_MS, &everybody);
+    let change = leader.isr_change(2, LAG_MS, &all_eligible);
     assert_eq!(change, None, "3 is below the high watermark");
     leader.fetched_by(3, 3, 7, 10).expect("a replica");
-    assert_eq!(leader.isr_change(3, LAG_MS, &everybody).map(|c| members(&c)), Some(vec![1, 2, 3]));
+    assert_eq!(leader.isr_change(3, LAG_MS, &all_eligible).map(|c| members(&c)), Some(vec![1, 2, 3]));
 }
 
 #[test]
-fn a_follower_under_load_has_caught_up_when_it_has_what_there_was_when_it_last_asked() {
+fn a_follower_is_caught_up_when_it_reaches_the_log_end_of_its_previous_fetch() {
     let mut leader = leader_of_three(0);
     leader.fetched_by(0, 3, 7, 0).expect("a replica");
     for now in (100..5_000).step_by(100) {
@@ -247,23 +247,23 @@ fn a_follower_under_load_has_caught_up_when_it_has_what_there_was_when_it_last_a
         write(&mut leader, 1);
         leader.fetched_by(now, 2, 7, before).expect("a replica");
     }
-    let change = leader.isr_change(5_000, LAG_MS, &everybody).expect("3 has stopped");
+    let change = leader.isr_change(5_000, LAG_MS, &all_eligible).expect("3 has stopped");
     assert_eq!(members(&change), [1, 2]);
 }
 
 #[test]
-fn a_follower_cannot_have_what_is_still_on_its_way_into_the_leaders_log() {
+fn appends_in_flight_do_not_count_as_follower_lag() {
     // There is always one batch that has offsets but is not appended yet.
     let mut leader = leader_of_three(0);
-    let mut had = 0;
+    let mut previous_end = 0;
     for now in (100..5_000).step_by(100) {
         leader.accept(now, &header(1)).expect("accepted");
-        leader.fetched_by(now, 2, 7, had).expect("a replica");
-        leader.fetched_by(now, 3, 7, had).expect("a replica");
-        had = leader.end() - 1;
-        leader.appended_to(now, had);
+        leader.fetched_by(now, 2, 7, previous_end).expect("a replica");
+        leader.fetched_by(now, 3, 7, previous_end).expect("a replica");
+        previous_end = leader.end() - 1;
+        leader.appended_to(now, previous_end);
     }
-    assert_eq!(leader.isr_change(5_000, LAG_MS, &everybody), None, "both are in sync");
+    assert_eq!(leader.isr_change(5_000, LAG_MS, &all_eligible), None, "both are in sync");
 }
 
 #[test]
@@ -288,18 +288,18 @@ fn a_follower_joins_under_continuous_load() {
         leader.fetched_by(3, 2, 7, 3).expect("a replica");
         leader.set_follower_start(2, 0);
         assert!(leader.may_grow_by(2));
-        assert_eq!(leader.isr_change(3, LAG_MS, &everybody), None);
+        assert_eq!(leader.isr_change(3, LAG_MS, &all_eligible), None);
         write(&mut leader, 3);
         assert_eq!(leader.high_watermark(), 6, "it waits for the follower");
         leader
     };
     let mut leader = near();
     leader.fetched_by(6, 2, 7, 6).expect("a replica");
-    assert_eq!(leader.isr_change(6, LAG_MS, &everybody).map(|change| members(&change)), Some(vec![1, 2]));
+    assert_eq!(leader.isr_change(6, LAG_MS, &all_eligible).map(|change| members(&change)), Some(vec![1, 2]));
     // The follower stops fetching.
     let mut leader = near();
     assert!(leader.wants_isr_change(1_001, LAG_MS));
-    assert_eq!(leader.isr_change(1_001, LAG_MS, &everybody), None);
+    assert_eq!(leader.isr_change(1_001, LAG_MS, &all_eligible), None);
     assert!(leader.recount().high_watermark);
     assert_eq!(leader.high_watermark(), 9);
 }

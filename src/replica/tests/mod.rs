@@ -50,7 +50,7 @@ fn leader_of_three(end: Offset) -> Leader {
     Leader::new(0, LogId(1), 1, &assignment(3, 5, &[1, 2, 3], &[1, 2, 3]), log, 0, Durability::Disk)
 }
 
-fn everybody(_: NodeId, _: i64) -> bool {
+fn all_eligible(_: NodeId, _: i64) -> bool {
     true
 }
 

@@ -180,13 +180,13 @@ fn the_thread_setting_limits_concurrent_rounds() {
 #[test]
 fn the_throttle_counts_reads_and_writes() {
     let mut harness = Harness::new(THROTTLED);
-    let (began, bytes) = (harness.now, harness.manager.log_mut(A).unwrap().size_bytes() as Millis - 1000);
+    let (started, bytes) = (harness.now, harness.manager.log_mut(A).unwrap().size_bytes() as Millis - 1000);
     harness.retain(A);
     harness.run_jobs();
     while harness.wait_for_throttle() {}
     assert!(harness.is_compacted(A));
     // At one byte per millisecond, the closed segments are read twice, and parts of them are written.
-    let elapsed_ms = harness.now - began;
+    let elapsed_ms = harness.now - started;
     assert!((2 * bytes - 500..3 * bytes).contains(&elapsed_ms), "{elapsed_ms} ms for {bytes} bytes");
 }
 

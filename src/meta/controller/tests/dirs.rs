@@ -45,7 +45,7 @@ fn a_failed_directory_loses_its_partitions_and_no_others() {
 }
 
 #[test]
-fn the_last_in_sync_waits_for_its_directory() {
+fn the_last_isr_member_waits_for_its_directory() {
     check(
         "register 1 dir=11,12; beat 1; create t 1; place t-0 on=1 dir=12; beat 1 failed=12; show t-0; \
          wait 9000; register 1 dir=11; beat 1; show t-0; wait 9000; register 1 dir=11,12; beat 1; show t-0",
@@ -166,7 +166,7 @@ fn a_replica_assigned_to_an_offline_directory_leaves_the_isr() {
 }
 
 #[test]
-fn an_empty_replica_does_not_lead_before_one_that_has_something() {
+fn an_empty_replica_is_not_elected_before_one_with_data() {
     check(
         "register 1 dir=11; beat 1; register 2 dir=21; beat 2; create t 1,2; wait 5000; beat 1; wait 5000; beat 1; show t-0; \
          wait 9000; register 1 dir=13; beat 1; place t-0 on=1 dir=13; register 2 dir=21; beat 2; place t-0 on=1 dir=13; \

@@ -4,7 +4,7 @@ use super::check;
 use expect_test::expect;
 
 #[test]
-fn a_broker_is_fenced_until_it_knows_of_its_registration() {
+fn a_broker_is_fenced_until_it_has_replayed_its_registration() {
     check(
         "register 1; beat 1 behind; beat 1 fence; beat 1; beat 1 epoch=7; beat 2; \
          register 1; wait 9000; register 1; beat 1",
@@ -35,7 +35,7 @@ fn a_broker_is_fenced_until_it_knows_of_its_registration() {
 }
 
 #[test]
-fn a_silent_broker_is_fenced_and_its_leaderships_move_to_the_isr() {
+fn a_broker_without_heartbeats_is_fenced_and_its_leaderships_move_to_the_isr() {
     check(
         "brokers 1 2 3; create t 1,2,3 2,3,1 3,1,2; wait 8000; beat 2; beat 3; wait 1000; \
          show t-0; beat 1; show t-0; elect preferred t-0; propose t-0 2,3,1; elect preferred t-0; show t-0",
@@ -75,7 +75,7 @@ fn a_silent_broker_is_fenced_and_its_leaderships_move_to_the_isr() {
 }
 
 #[test]
-fn a_broken_connection_counts_after_half_a_second_unless_there_is_another() {
+fn a_disconnected_broker_is_fenced_after_half_a_second_unless_it_reconnects() {
     check(
         "brokers 1 2; create t 1,2; gone 1; wait 499; beat 1; wait 500; gone 1; wait 500; show t-0",
         expect![[r#"
@@ -98,7 +98,7 @@ fn a_broken_connection_counts_after_half_a_second_unless_there_is_another() {
 }
 
 #[test]
-fn a_broker_whose_process_is_gone_is_fenced_at_once() {
+fn a_broker_that_refuses_connections_is_fenced_immediately() {
     check(
         "brokers 1 2; create t 1,2; refuses 1; wait 0; show t-0",
         expect![[r#"
@@ -117,7 +117,7 @@ fn a_broker_whose_process_is_gone_is_fenced_at_once() {
 }
 
 #[test]
-fn a_new_controller_gives_everybody_a_whole_session() {
+fn a_new_controller_gives_every_broker_a_full_session_timeout() {
     check(
         "brokers 1 2; create t 1,2; wait 8999; new-controller; wait 8999; beat 2; wait 1",
         expect![[r#"
@@ -168,7 +168,7 @@ fn the_last_in_sync_replica_stays_and_leads_again() {
 }
 
 #[test]
-fn rule_10_nobody_leads_or_joins_while_fenced_or_stopping() {
+fn rule_10_a_fenced_or_stopping_broker_neither_leads_nor_joins_the_isr() {
     check(
         "brokers 1 2 3; create t 1,2,3; propose t-0 1,3; beat 2 fence; propose t-0 1,2,3; gone 1; wait 500; \
          beat 2; beat 3 stop; propose t-0 3,2 by=3; show t-0",
@@ -204,7 +204,7 @@ fn rule_10_nobody_leads_or_joins_while_fenced_or_stopping() {
 }
 
 #[test]
-fn rule_12_a_crash_takes_a_broker_out_of_in_sync_and_eligible_where_the_page_cache_counts() {
+fn rule_12_a_crash_removes_a_broker_from_the_isr_and_elr_in_page_cache_mode() {
     check(
         "brokers 1 2 3; create t 1,2,3 min.insync.replicas=2 flush.messages=10; gone 3; wait 500; gone 2; wait 500; \
          show t-0; register 2; beat 2; show t-0; gone 1; wait 500; register 3 clean; beat 3; show t-0; \
@@ -261,7 +261,7 @@ fn rule_12_a_crash_takes_a_broker_out_of_in_sync_and_eligible_where_the_page_cac
 }
 
 #[test]
-fn rule_12_what_is_on_disk_survives_a_crash_unless_the_disk_is_another() {
+fn rule_12_a_disk_mode_replica_survives_a_crash_unless_the_disk_was_replaced() {
     check(
         "register 1 dir=1; beat 1; register 2 dir=2; beat 2; create t 1,2 min.insync.replicas=2 flush.messages=1; \
          gone 2; wait 500; register 2 dir=2; beat 2; gone 1; wait 500; show t-0; gone 2; register 2 dir=9; beat 2; show t-0; \
@@ -316,7 +316,7 @@ fn rule_12_what_is_on_disk_survives_a_crash_unless_the_disk_is_another() {
 }
 
 #[test]
-fn rule_13_an_eligible_replica_leads_before_the_last_in_sync_one_is_back() {
+fn rule_13_an_elr_member_leads_before_the_last_isr_member_returns() {
     check(
         "brokers 1 2 3; create t 1,2,3 min.insync.replicas=2; gone 3; wait 500; gone 2; wait 500; gone 1; wait 500; \
          show t-0; register 2 clean; beat 2; show t-0; register 3 clean; beat 3; propose t-0 2,3; show t-0",
@@ -363,7 +363,7 @@ fn rule_13_an_eligible_replica_leads_before_the_last_in_sync_one_is_back() {
 }
 
 #[test]
-fn rule_13_another_min_insync_replicas_forgets_who_was_eligible() {
+fn rule_13_changing_min_insync_replicas_clears_the_elr() {
     check(
         "brokers 1 2; create t 1,2 min.insync.replicas=2; gone 2; wait 500; show t-0; \
          config t min.insync.replicas=1; show t-0; gone 1; wait 500; register 2 clean; beat 2; show t-0",
@@ -435,7 +435,7 @@ fn rule_14_a_broker_that_lost_unflushed_records_leads_only_as_a_last_resort() {
 }
 
 #[test]
-fn rule_15_an_unclean_leader_is_only_taken_where_it_is_allowed_and_is_loud() {
+fn rule_15_an_unclean_election_must_be_enabled_and_is_logged() {
     check(
         "brokers 1 2; create t 1,2 min.insync.replicas=1; propose t-0 1; gone 1; wait 500; elect preferred t-0; \
          show t-0; config t unclean.leader.election.enable=true; show t-0; propose t-0 2; show t-0",

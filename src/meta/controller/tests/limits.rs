@@ -9,7 +9,7 @@ use expect_test::expect;
 use std::sync::Arc;
 
 #[test]
-fn a_feature_is_raised_when_every_broker_knows_its_level() {
+fn a_feature_is_raised_when_every_broker_supports_its_level() {
     check(
         "register 1 knows=1; feature group.version=0; feature group.version=0 down dry; feature group.version=0 down; \
          feature group.version=1 down; register 2 knows=0; feature group.version=1; unregister 2; register 3; \

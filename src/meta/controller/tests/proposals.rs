@@ -45,7 +45,7 @@ fn rule_7_a_proposal_must_match_the_current_partition_state() {
 }
 
 #[test]
-fn rule_11_a_member_that_was_started_again_is_not_the_one_that_the_leader_knows() {
+fn rule_11_an_isr_member_with_a_stale_broker_epoch_is_rejected() {
     check(
         "brokers 1 2; create t 1,2; gone 2; wait 500; register 2; beat 2; propose t-0 1,2 epoch=2; propose t-0 1,2; show t-0",
         expect![[r#"
@@ -74,7 +74,7 @@ fn rule_11_a_member_that_was_started_again_is_not_the_one_that_the_leader_knows(
 }
 
 #[test]
-fn nothing_is_recorded_where_nothing_changes() {
+fn an_unchanged_isr_writes_no_record() {
     check(
         "brokers 1 2; create t 1,2; propose t-0 1,2; show t-0",
         expect![[r#"
@@ -166,7 +166,7 @@ fn a_dedicated_controllers_static_min_isr_is_ignored() {
 }
 
 #[test]
-fn a_member_may_resign_but_not_for_another() {
+fn an_isr_member_may_remove_only_itself() {
     check(
         "brokers 1 2 3; create t 1,2,3; propose t-0 1 by=3; propose t-0 1,3 by=3; propose t-0 1,2 by=3; \
          propose t-0 1,2 by=3; propose t-0 2 stale; propose t-0 2; propose t-0 1 by=2",

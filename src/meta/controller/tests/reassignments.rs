@@ -4,7 +4,7 @@ use super::check;
 use expect_test::expect;
 
 #[test]
-fn rule_18_replicas_are_added_wait_and_take_over_at_once() {
+fn rule_18_a_reassignment_adds_replicas_and_completes_when_they_are_in_sync() {
     check(
         "brokers 1 2 3 4; create t 1,2; move t-0 3,4; moving; propose t-0 1,2,3; propose t-0 1,2,3,4; show t-0; moving",
         expect![[r#"
@@ -31,7 +31,7 @@ fn rule_18_replicas_are_added_wait_and_take_over_at_once() {
 }
 
 #[test]
-fn rule_18_a_move_can_be_called_off() {
+fn rule_18_a_reassignment_can_be_cancelled() {
     check(
         "brokers 1 2 3; create t 1,2; move t-0 2,3; propose t-0 1,2,3; show t-0; \
          brokers 1 2 3 4; create u 1,2; move u-0 3,4; propose u-0 1,2,3; move u-0 back; show u-0; move u-0 back",
@@ -68,7 +68,7 @@ fn rule_18_a_move_can_be_called_off() {
 }
 
 #[test]
-fn a_move_leaves_enough_in_sync() {
+fn a_reassignment_keeps_enough_replicas_in_sync() {
     check(
         "brokers 1 2 3 4 5; create t 1,2,3 min.insync.replicas=2; move t-0 1,2,4; propose t-0 1,3; propose t-0 1,3,4; \
          create u 1,2,3 min.insync.replicas=2; propose u-0 1,3; move u-0 1,2; show u-0; propose u-0 1,2,3; \
@@ -131,7 +131,7 @@ fn a_move_leaves_enough_in_sync() {
 }
 
 #[test]
-fn a_move_waits_for_another_whole_copy_when_the_one_that_leaves_is_down() {
+fn a_reassignment_waits_for_another_complete_replica_if_the_removed_one_is_down() {
     check(
         "brokers 1 2 3; create t 1,2,3 min.insync.replicas=2; propose t-0 1,3; move t-0 1,2; gone 3; wait 500; show t-0; \
          propose t-0 1,2; show t-0",
@@ -163,7 +163,7 @@ fn a_move_waits_for_another_whole_copy_when_the_one_that_leaves_is_down() {
 }
 
 #[test]
-fn a_move_is_not_called_off_where_only_a_newcomer_has_everything() {
+fn a_reassignment_is_not_cancelled_if_only_an_added_replica_is_complete() {
     check(
         "brokers 1 2 3 4; create t 1,2 min.insync.replicas=2 flush.messages=10; move t-0 3,4; propose t-0 1,2,4; \
          gone 2; wait 500; gone 4; wait 500; gone 1; wait 500; register 2; register 1; show t-0; move t-0 back; beat 1; \
@@ -218,7 +218,7 @@ fn a_move_is_not_called_off_where_only_a_newcomer_has_everything() {
 }
 
 #[test]
-fn another_target_drops_at_once_what_only_the_first_one_wanted() {
+fn a_new_target_immediately_drops_replicas_that_only_the_old_target_added() {
     check(
         "brokers 1 2 3 4; create t 1,2; move t-0 3,2; propose t-0 1,2; move t-0 4,2; show t-0; moving; \
          propose t-0 1,2,4; show t-0",
@@ -248,7 +248,7 @@ fn another_target_drops_at_once_what_only_the_first_one_wanted() {
 }
 
 #[test]
-fn a_move_is_checked() {
+fn a_reassignment_is_validated() {
     check(
         "brokers 1 2; create t 1; move t-0 1,2 same-factor; move t-0 3; move t-0 1,1; move t-0 ,; move u-0 1; \
          move t-1 1; move t-0 1,2; propose t-0 1,2; show t-0",
@@ -281,7 +281,7 @@ fn a_move_is_checked() {
 }
 
 #[test]
-fn a_topic_by_hand_needs_brokers_that_live() {
+fn a_manual_assignment_needs_live_brokers() {
     check(
         "brokers 1 2; register 3; create t 3; create t 3,1 1,3; show t-0; create u 1,2 1; create v 1,4; create w 1,2,1",
         expect![[r#"

@@ -4,7 +4,7 @@ use super::check;
 use expect_test::expect;
 
 #[test]
-fn rule_16_leaderships_move_before_a_stop_and_everybody_knows() {
+fn rule_16_controlled_shutdown_waits_until_all_brokers_know_the_new_leaders() {
     check(
         "brokers 1 2 3; create t 1,2,3; create u 1; beat 1 stop; beat 1 stop; beat 2; beat 1 stop; beat 3; \
          beat 1 stop; show t-0; show u-0; register 1 clean; beat 1; show u-0",

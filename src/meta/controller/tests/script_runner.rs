@@ -280,7 +280,7 @@ impl ScriptRunner {
             Reply::Heartbeat { fenced: false, should_shutdown: false, .. } => return,
             Reply::Heartbeat { caught_up, fenced, should_shutdown } => {
                 let yes = [(caught_up, "caught up"), (fenced, "fenced"), (should_shutdown, "may stop")];
-                yes.iter().filter(|(so, _)| *so).map(|(_, what)| *what).collect::<Vec<_>>().join(", ")
+                yes.iter().filter(|(so, _)| *so).map(|(_, label)| *label).collect::<Vec<_>>().join(", ")
             }
             Reply::Altered(results) => match &results[0] {
                 Ok(state) => format!("isr {:?} in {}/{}", state.isr, state.leader_epoch, state.partition_epoch),
