@@ -13,7 +13,7 @@ fn run(address: &str, line: &str) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn what_is_produced_is_consumed() {
+fn produced_records_are_consumed() {
     for broker in brokers() {
         let run = |line: &str| run(&broker.address, line);
         let (code, out, err) = run(
@@ -59,7 +59,7 @@ fn a_rate_is_kept() {
 
 /// Every record reported as sent is stored, for each combination of acks, idempotence and connections.
 #[test]
-fn every_way_to_write_writes() {
+fn every_producer_mode_stores_its_records() {
     for broker in brokers() {
         let run = |line: &str| run(&broker.address, line);
         for (index, flags) in
@@ -176,7 +176,7 @@ fn a_row_of_three_brokers_runs() {
 }
 
 #[test]
-fn a_comparison_says_what_it_lacks() {
+fn a_comparison_reports_missing_prerequisites() {
     check_without_broker(
         "compare-usage",
         "bench compare --row nonsense

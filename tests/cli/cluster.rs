@@ -5,7 +5,7 @@ use crate::transcript::{check, kq};
 use expect_test::expect;
 
 #[test]
-fn a_broker_that_has_everything_is_healthy() {
+fn a_fully_replicated_cluster_is_healthy() {
     for broker in brokers() {
         let output = kq("none").args(["cluster", "health", "-o", "json", "-b", &broker.address]).output().unwrap();
         let health: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -17,7 +17,7 @@ fn a_broker_that_has_everything_is_healthy() {
 }
 
 #[test]
-fn moves_and_elections_say_what_they_would_do() {
+fn moves_and_elections_show_their_plan() {
     check(
         "~ topic create stays -p 2 --wait
          topic move stays --brokers 1
@@ -107,7 +107,7 @@ fn moves_and_elections_say_what_they_would_do() {
 }
 
 #[test]
-fn a_decommission_that_nobody_began_has_nothing_to_show() {
+fn decommission_status_is_empty_without_a_decommission() {
     check(
         "~ topic create only --wait
          broker decommission 1 --status
@@ -121,7 +121,7 @@ fn a_decommission_that_nobody_began_has_nothing_to_show() {
 }
 
 #[test]
-fn what_the_lines_consist_of() {
+fn move_election_and_health_output_has_a_schema() {
     check(
         "topic move -o schema --status
          topic elect-leaders -o schema

@@ -121,7 +121,7 @@ fn json_goes_out_and_in_without_loss() {
 }
 
 #[test]
-fn what_cannot_be_sent_or_read_is_told() {
+fn produce_and_consume_errors_are_reported() {
     check(
         r"~ topic create console-small -p 1 -c max.message.bytes=300 --wait
           '1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n11\n12\n13\n14\n15\n16\n17\n18\n19\n20\n21\n22\n23\n24\n25\n26\n27\n28\n29\n30\n' | console-producer -t console-small

@@ -245,7 +245,7 @@ fn seek_describe_lag_copy_delete() {
 }
 
 #[test]
-fn wrong_words() {
+fn invalid_group_arguments_are_usage_errors() {
     check(
         "group list --state tired
          group seek
@@ -377,7 +377,7 @@ fn settings_of_a_group() {
 
 /// Offsets are exported and imported in Kafka's CSV format.
 #[test]
-fn a_file_remembers_where_a_group_stood() {
+fn group_offsets_are_saved_to_a_file_and_restored() {
     let file = scratch("group-csv").with_extension("csv");
     std::fs::create_dir_all(file.parent().expect("parent directory")).expect("create the directory");
     let name = file.display().to_string();
@@ -404,7 +404,7 @@ fn a_file_remembers_where_a_group_stood() {
 
 /// A consumer resumes from the committed offset, and only commits records that it has printed.
 #[test]
-fn a_consumer_goes_on_where_its_group_stands() {
+fn a_consumer_resumes_from_the_committed_offsets() {
     for broker in brokers() {
         run(broker, "topic create steps --wait -q");
         run_with_stdin(broker, "console-producer -t steps -q", "1\n2\n3\n4\n5\n6\n7\n");
@@ -538,7 +538,7 @@ impl Drop for Consumer {
 }
 
 #[test]
-fn who_reads_alone_reads_partitions_that_come_later() {
+fn a_standalone_consumer_reads_added_partitions() {
     for broker in brokers() {
         run(broker, "topic create growing -p 1 --wait -q");
         let mut reader = Consumer::run(broker, "console-consumer -t growing -q -X metadata.max.age.ms=1000");

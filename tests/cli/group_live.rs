@@ -131,7 +131,7 @@ fn wait_for_assignment(members: &mut [&mut Member], share: usize) {
 }
 
 #[test]
-fn a_living_group_of_the_new_protocol() {
+fn an_active_group_of_the_consumer_protocol_is_shown() {
     for broker in brokers() {
         run(broker, "topic create lively -p 2 --wait -q");
         run_with_stdin(broker, "console-producer -t lively -p 0 -q", "1\n2\n3\n");

@@ -51,7 +51,7 @@ fn is_empty(dir: &Path) -> bool {
 }
 
 #[test]
-fn the_lines_it_prints_work_and_nothing_is_left() {
+fn the_printed_commands_work_and_exit_removes_the_data() {
     let home = "playground";
     let _ = std::fs::remove_dir_all(scratch(home));
     let (child, lines) = start(home, &[]);
@@ -99,7 +99,7 @@ fn a_broker_that_cannot_start_says_why() {
 }
 
 #[test]
-fn a_broker_that_dies_is_told() {
+fn a_broker_crash_is_reported() {
     let home = "playground-killed";
     let _ = std::fs::remove_dir_all(scratch(home));
     let (mut child, lines) = start(home, &[]);
@@ -169,7 +169,7 @@ fn wait_for_brokers(home: &str, wanted: &[(&str, &str, &str)]) {
 }
 
 #[test]
-fn three_brokers_of_which_one_goes_and_comes_back() {
+fn one_of_three_brokers_is_killed_and_restarted() {
     let home = "playground-three";
     let child = start_several(home, "3");
     assert!(run(home, "topic create orders -p 6 --wait").contains("orders  6           3                   created\n"));
@@ -285,7 +285,7 @@ fn partitions_move_and_a_broker_leaves() {
 }
 
 #[test]
-fn brokers_that_were_all_killed_come_back() {
+fn the_cluster_recovers_after_all_brokers_are_killed() {
     let home = "playground-all-killed";
     let child = start_several(home, "3");
     run(home, "topic create orders -p 3 --wait");
@@ -312,7 +312,7 @@ fn brokers_that_were_all_killed_come_back() {
 }
 
 #[test]
-fn voters_come_and_go_and_moves_are_called_off() {
+fn voters_are_added_and_removed_and_reassignments_are_cancelled() {
     let home = "playground-voters";
     let child = start_several(home, "3");
     let role = |id: &str| {

@@ -120,7 +120,7 @@ fn create_describe_delete() {
 }
 
 #[test]
-fn what_a_broker_refuses_is_told_in_its_words() {
+fn a_refusal_shows_the_error_message_of_the_broker() {
     check(
         "topic create a/b
          topic create refused -c no.such=1
@@ -390,7 +390,7 @@ fn offsets_by_time() {
 }
 
 #[test]
-fn every_form_has_a_schema() {
+fn every_output_has_a_schema() {
     check_kqd(
         "topic list -o schema
          topic describe -o schema --section summary,size
@@ -436,7 +436,7 @@ fn every_form_has_a_schema() {
 }
 
 #[test]
-fn describe_says_what_an_acknowledgement_promises() {
+fn describe_shows_the_durability() {
     check_kqd(
         "topic create promise -q
          topic create careless -c flush.messages=9223372036854775807 -q
@@ -500,7 +500,7 @@ fn describe_as_tsv_is_what_kafkas_tool_prints() {
 }
 
 #[test]
-fn a_topic_that_goes_while_it_is_being_deleted_is_deleted() {
+fn a_concurrently_deleted_topic_counts_as_deleted() {
     // kq sees this when a controller deletes the topic and fails over before responding. Here a second kq deletes the
     // topic while the first waits for confirmation on a terminal.
     let address = &kqd().address;

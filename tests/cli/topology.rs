@@ -78,7 +78,7 @@ fn a_topology_is_shown() {
 }
 
 #[test]
-fn what_is_wrong_is_told() {
+fn validation_errors_are_reported() {
     let wrong = |from: &str, to: &str, expected: Expect| {
         assert!(THREE.contains(from), "{from}");
         check(&THREE.replacen(from, to, 1), "cluster validate", expected);

@@ -8,7 +8,7 @@ use std::net::TcpListener;
 use std::process::Stdio;
 
 #[test]
-fn wrong_words_are_usage_errors() {
+fn invalid_arguments_are_usage_errors() {
     check_without_broker(
         "wrong-words",
         "topic frobnicate
@@ -158,7 +158,7 @@ fn a_silent_port_times_out() {
 }
 
 #[test]
-fn a_port_that_speaks_something_else_is_named() {
+fn a_port_with_another_protocol_is_reported() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
@@ -183,7 +183,7 @@ fn a_port_that_speaks_something_else_is_named() {
 }
 
 #[test]
-fn a_reader_that_goes_away_ends_the_command_quietly() {
+fn a_closed_stdout_ends_the_command_quietly() {
     let mut command = kq("none");
     command.args(["config", "get", "broker", "1", "--all", "-o", "wide", "-b", &kqd().address]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -193,7 +193,7 @@ fn a_reader_that_goes_away_ends_the_command_quietly() {
 }
 
 #[test]
-fn a_failure_stays_one_when_nobody_reads() {
+fn a_failure_keeps_its_exit_code_when_stdout_is_closed() {
     let mut command = kq("none");
     command.args(["topic", "list", "-o", "json", "-b", "127.0.0.1:1"]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();

@@ -31,7 +31,7 @@ fn wait_for_full_isr(brokers: &[Broker; 3]) -> &Broker {
 }
 
 #[test]
-fn a_node_alone_does_not_forget_topics_for_damaged_metadata() {
+fn a_single_node_does_not_drop_topics_because_of_corrupt_metadata() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -103,7 +103,7 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
 }
 
 #[test]
-fn a_replica_whose_folder_is_gone_does_not_lead_the_others_to_nothing() {
+fn a_replica_that_lost_its_directory_does_not_truncate_the_others() {
     let dir = scratch("gone");
     let at = ports();
     let mut brokers = start_all(&dir, at);
@@ -130,7 +130,7 @@ fn a_replica_whose_folder_is_gone_does_not_lead_the_others_to_nothing() {
 }
 
 #[test]
-fn a_topic_that_took_anothers_place_outlives_a_crash_of_all() {
+fn a_recreated_topic_survives_a_crash_of_all_nodes() {
     // A node only records a metadata change as committed with the next change, so at startup the nodes still see the
     // earlier topic.
     let dir = scratch("anew");
@@ -166,7 +166,7 @@ fn a_topic_that_took_anothers_place_outlives_a_crash_of_all() {
 }
 
 #[test]
-fn a_damaged_topic_id_takes_no_records_along() {
+fn a_corrupt_topic_id_loses_no_records() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     assert_eq!(broker.client().create(TOPIC, 1, &[]), 0);

@@ -103,7 +103,7 @@ fn a_move_refuses_no_write_and_no_fetch() {
 }
 
 #[test]
-fn a_move_that_finds_no_room_takes_none() {
+fn a_move_to_a_full_directory_releases_its_space() {
     let dirs = Dirs::new();
     let broker = dirs.start();
     let mut client = broker.client();
@@ -131,7 +131,7 @@ fn a_move_that_finds_no_room_takes_none() {
 }
 
 #[test]
-fn a_start_goes_on_without_a_directory_that_cannot_be_used() {
+fn startup_continues_without_an_unusable_directory() {
     let dirs = Dirs::new();
     let broker = dirs.start();
     let mut client = broker.client();
@@ -164,7 +164,7 @@ fn a_start_goes_on_without_a_directory_that_cannot_be_used() {
 }
 
 #[test]
-fn nothing_is_begun_beside_logs_whose_metadata_are_missing_or_not_ours() {
+fn startup_is_refused_if_the_metadata_of_existing_logs_is_missing_or_foreign() {
     let dirs = Dirs::new();
     let broker = dirs.start();
     let mut client = broker.client();
@@ -196,7 +196,7 @@ fn nothing_is_begun_beside_logs_whose_metadata_are_missing_or_not_ours() {
 }
 
 #[test]
-fn what_was_on_a_disk_that_is_not_mounted_is_not_begun_anew() {
+fn partitions_of_an_unmounted_disk_are_not_recreated() {
     let dirs = Dirs::new();
     let broker = dirs.start();
     let mut client = broker.client();

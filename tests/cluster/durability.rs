@@ -83,7 +83,7 @@ fn every_acknowledged_record_survives_kill_9() {
 }
 
 #[test]
-fn a_full_disk_refuses_appends_and_passes() {
+fn a_full_disk_refuses_appends_until_space_is_available() {
     let dir = tempfile::tempdir().unwrap();
     // Limit files to 1 MiB (ulimit counts 512-byte blocks), so that further writes fail as on a full disk.
     let mut broker = Broker::start_limited(dir.path(), &[], "-S -f 2048");
@@ -124,7 +124,7 @@ fn a_full_disk_refuses_appends_and_passes() {
 }
 
 #[test]
-fn a_broker_without_descriptors_left_goes_on() {
+fn a_broker_survives_file_descriptor_exhaustion() {
     let dir = tempfile::tempdir().unwrap();
     let mut broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -149,7 +149,7 @@ fn a_broker_without_descriptors_left_goes_on() {
 
 /// Some clients do not set a batch's max timestamp, but retention and lookups by time depend on it.
 #[test]
-fn a_largest_timestamp_that_is_left_out_is_found() {
+fn a_missing_max_timestamp_is_computed() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -166,7 +166,7 @@ fn a_largest_timestamp_that_is_left_out_is_found() {
 /// A lagging consumer with a large `min_bytes` gets an immediate response if `max_bytes` is already filled, because new
 /// records could not make the response larger.
 #[test]
-fn who_is_behind_does_not_wait_for_more() {
+fn a_lagging_consumer_does_not_wait_for_min_bytes() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -210,7 +210,7 @@ fn large_batches_come_back_whole() {
 }
 
 #[test]
-fn a_topic_made_again_inherits_nothing() {
+fn a_recreated_topic_inherits_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -238,7 +238,7 @@ fn a_topic_made_again_inherits_nothing() {
 }
 
 #[test]
-fn a_start_that_a_client_moved_survives_kill_9() {
+fn the_log_start_offset_of_delete_records_survives_kill_9() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -256,7 +256,7 @@ fn a_start_that_a_client_moved_survives_kill_9() {
 /// A consumer that has read everything looks up the end offset of its last record's epoch. It would reset its position
 /// if the broker did not know that epoch.
 #[test]
-fn where_an_epoch_ended_is_told_after_its_records_are_gone() {
+fn the_end_offset_of_an_epoch_is_known_after_its_records_are_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -283,7 +283,7 @@ fn where_an_epoch_ended_is_told_after_its_records_are_gone() {
 
 /// A crash between renaming a deleted log's directory and updating the checkpoint leaves a stale entry.
 #[test]
-fn a_start_of_an_earlier_topic_of_the_name_is_forgotten() {
+fn the_log_start_offset_of_a_deleted_topic_is_not_reused() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(Broker::start(dir.path(), &[]).stop(), Some(0));
     let checkpoint = dir.path().join("data/log-start-offset-checkpoint");

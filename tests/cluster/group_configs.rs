@@ -44,7 +44,7 @@ fn listed(client: &mut Client) -> Vec<String> {
 }
 
 #[test]
-fn are_told_changed_and_kept() {
+fn group_configs_are_described_altered_and_persisted() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = coordinator(&broker);
@@ -111,7 +111,7 @@ fn are_told_changed_and_kept() {
 }
 
 #[test]
-fn a_group_is_as_patient_as_it_says() {
+fn a_group_uses_its_own_session_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let bounds = ["group.consumer.min.session.timeout.ms=500", "group.consumer.min.heartbeat.interval.ms=100"];
     let broker = Broker::start(dir.path(), &bounds);

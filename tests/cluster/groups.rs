@@ -19,7 +19,7 @@ fn subscription() -> Vec<u8> {
 }
 
 #[test]
-fn a_classic_member_is_told_what_is_wrong() {
+fn invalid_classic_group_requests_get_their_error_codes() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[NO_REBALANCE_DELAY]);
     let mut client = coordinator(&broker);
@@ -62,7 +62,7 @@ fn a_classic_member_is_told_what_is_wrong() {
 }
 
 #[test]
-fn subscriptions_that_nobody_can_read() {
+fn unparsable_and_oversized_subscriptions_are_handled() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[NO_REBALANCE_DELAY]);
     let mut client = coordinator(&broker);
@@ -108,7 +108,7 @@ fn subscriptions_that_nobody_can_read() {
 }
 
 #[test]
-fn a_member_of_the_new_protocol_is_told_what_is_wrong() {
+fn invalid_consumer_group_heartbeats_get_their_error_codes() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[NO_REBALANCE_DELAY]);
     let mut client = coordinator(&broker);

@@ -124,7 +124,7 @@ fn random_bytes_end_only_their_connection() {
 
 /// The checksum does not cover a batch's base offset, which the broker assigns.
 #[test]
-fn whatever_offset_a_batch_claims_it_gets_the_next_one() {
+fn the_base_offset_of_a_produced_batch_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -138,7 +138,7 @@ fn whatever_offset_a_batch_claims_it_gets_the_next_one() {
 }
 
 #[test]
-fn a_trickle_of_bytes_is_no_sign_of_life() {
+fn a_partial_request_does_not_reset_the_idle_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &["connections.max.idle.ms=1500"]);
     let mut stream = broker.connect();
@@ -155,7 +155,7 @@ fn a_trickle_of_bytes_is_no_sign_of_life() {
 }
 
 #[test]
-fn replies_keep_their_order_whatever_is_asked() {
+fn responses_keep_the_order_of_mixed_requests() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -183,7 +183,7 @@ fn replies_keep_their_order_whatever_is_asked() {
 }
 
 #[test]
-fn a_client_that_never_reads_is_not_served_on_end() {
+fn a_client_that_never_reads_uses_bounded_memory() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -213,7 +213,7 @@ fn compressed_batch(value: &[u8]) -> Vec<u8> {
 
 /// A request of a few kilobytes that decompresses to a gigabyte must not block the event loop.
 #[test]
-fn others_are_served_while_batches_are_unpacked() {
+fn other_clients_are_served_during_decompression() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let (mut hostile, mut other) = (broker.client(), broker.client());
@@ -231,7 +231,7 @@ fn others_are_served_while_batches_are_unpacked() {
 }
 
 #[test]
-fn batches_that_are_unpacked_are_not_overtaken_nor_dropped_when_their_client_leaves() {
+fn batches_in_decompression_keep_their_order_and_survive_a_disconnect() {
     let dir = tempfile::tempdir().unwrap();
     // Large frames are only read as fast as the core releases the memory of earlier ones.
     let broker = Broker::start(dir.path(), &["queued.max.request.bytes=200000"]);
@@ -248,7 +248,7 @@ fn batches_that_are_unpacked_are_not_overtaken_nor_dropped_when_their_client_lea
 }
 
 #[test]
-fn what_nodes_ask_of_each_other_is_not_served_to_clients() {
+fn internal_apis_are_not_served_to_clients() {
     let dir = scratch("hostile-nodes");
     for broker in start_all(&dir, ports()) {
         for (name, request) in [

@@ -8,7 +8,7 @@ use std::io::Write;
 use std::time::Duration;
 
 #[test]
-fn pages_tell_health_and_figures() {
+fn the_http_port_serves_health_and_metrics() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();

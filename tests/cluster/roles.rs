@@ -115,7 +115,7 @@ pub fn topics(client: &mut Client) -> Vec<String> {
 }
 
 #[test]
-fn brokers_beside_controllers() {
+fn brokers_work_with_dedicated_controllers() {
     let dir = scratch("roles-apart");
     let at: [u16; 3] = ports();
     let voters = voters_at(at);
@@ -156,7 +156,7 @@ fn brokers_beside_controllers() {
 }
 
 #[test]
-fn a_cluster_that_one_node_began_is_found_by_others() {
+fn nodes_join_a_cluster_that_one_node_bootstrapped() {
     let dir = scratch("roles-found");
     let at: [u16; 3] = ports();
     let servers = format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", at[0]);
@@ -205,7 +205,7 @@ fn a_cluster_that_one_node_began_is_found_by_others() {
 
 /// Every node has a new address in its configuration. The old addresses in the metadata must not keep the nodes apart.
 #[test]
-fn a_cluster_that_moved_as_a_whole_comes_back() {
+fn a_cluster_restarts_after_all_addresses_change() {
     let dir = scratch("moved");
     let nodes = start_all(&dir, ports());
     assert_eq!(nodes[0].client().create("before", 1, &[]), 0);
@@ -224,7 +224,7 @@ fn a_cluster_that_moved_as_a_whole_comes_back() {
 /// A client may retry on another broker. The abandoned request must not run later and delete a new topic of the same
 /// name.
 #[test]
-fn what_a_client_gave_up_is_not_passed_on_later() {
+fn an_abandoned_request_is_not_forwarded_later() {
     let dir = scratch("gave-up");
     let at: [u16; 3] = ports();
     let nodes = start_all(&dir, at);
@@ -264,7 +264,7 @@ impl Drop for StartingNode {
 /// With a clean shutdown marker, the controller would not learn of the crash, and could elect the broker as leader
 /// although it lost its unflushed data.
 #[test]
-fn rule_12_a_broker_that_crashed_and_is_stopped_before_it_is_let_in_leaves_no_mark_of_a_clean_stop() {
+fn rule_12_a_crashed_broker_that_stops_before_it_registers_writes_no_clean_shutdown_marker() {
     let dir = scratch("roles-unmarked");
     let at: [u16; 3] = ports();
     start_all(&dir, at).into_iter().for_each(Broker::kill);
@@ -282,7 +282,7 @@ fn rule_12_a_broker_that_crashed_and_is_stopped_before_it_is_let_in_leaves_no_ma
 }
 
 #[test]
-fn a_cluster_that_grows_while_it_is_down_is_not_founded_twice() {
+fn voters_added_while_a_cluster_is_down_do_not_form_a_second_cluster() {
     let dir = scratch("roles-twice");
     let at: [u16; 3] = ports();
     let listeners = |id: usize| format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[id - 1]);

@@ -38,7 +38,7 @@ fn segments(dir: &Path, log: &str) -> usize {
 }
 
 #[test]
-fn topics_that_make_themselves() {
+fn auto_creation_follows_its_settings() {
     with(&["num.partitions=5"], |_, client, _| {
         eventually("the topic is created", || metadata(client, "made") == (0, 5));
     });
@@ -60,7 +60,7 @@ fn disabled_deletion_is_refused_with_a_code_that_the_version_knows() {
 }
 
 #[test]
-fn who_and_where_the_broker_is() {
+fn metadata_has_the_configured_id_and_advertised_address() {
     let settings = ["broker.id=42", "advertised.listeners=PLAINTEXT://broker.example:1234"];
     let dir = tempfile::tempdir().unwrap();
     let mut command = crate::broker::command(dir.path(), &settings);
@@ -84,7 +84,7 @@ fn who_and_where_the_broker_is() {
 }
 
 #[test]
-fn sizes_and_times_of_segments() {
+fn segments_roll_by_size_and_by_time() {
     with(&["log.segment.bytes=1048576", "log.index.interval.bytes=100"], |_, client, dir| {
         assert_eq!(client.create("t", 1, &[]), 0);
         for _ in 0..10 {
@@ -105,7 +105,7 @@ fn sizes_and_times_of_segments() {
 }
 
 #[test]
-fn what_retention_takes_away() {
+fn retention_deletes_by_time_and_by_size() {
     let old = 1_600_000_000_000;
     let settings = ["log.retention.hours=1", "log.retention.check.interval.ms=300", "log.segment.delete.delay.ms=0"];
     with(&settings, |_, client, dir| {
@@ -171,7 +171,7 @@ fn a_dynamic_change_must_leave_each_cleaner_thread_more_than_a_megabyte() {
 }
 
 #[test]
-fn what_producers_may_do() {
+fn produced_batches_follow_the_broker_settings() {
     with(&["message.max.bytes=1000"], |_, client, _| {
         assert_eq!(client.create("t", 1, &[]), 0);
         assert_eq!(client.produce_values("t", &[&"x".repeat(1000)]).0, 10, "MESSAGE_TOO_LARGE");
@@ -210,7 +210,7 @@ fn what_producers_may_do() {
 }
 
 #[test]
-fn when_acknowledged_means_on_disk() {
+fn flush_settings_decide_when_appends_are_synced() {
     let syncs = |broker: &Broker, dir: &Path| {
         broker.metric(&format!("kqd_fsync_seconds_count{{dir=\"{}\"}}", dir.join("data").display())).unwrap_or(0.0)
     };
@@ -241,7 +241,7 @@ fn when_acknowledged_means_on_disk() {
 }
 
 #[test]
-fn what_retention_removes_gives_its_room_back_whatever_the_promise() {
+fn retention_frees_disk_space_in_page_cache_mode() {
     let settings = [
         "log.flush.interval.messages=9223372036854775807",
         "log.segment.bytes=1048576",
@@ -267,7 +267,7 @@ fn what_retention_removes_gives_its_room_back_whatever_the_promise() {
 }
 
 #[test]
-fn socket_buffers_are_the_users_when_given() {
+fn configured_socket_buffer_sizes_are_applied() {
     // The send buffer size shows in how many bytes the broker can write to a client that does not read.
     let accepted = |settings: &[&str]| {
         let mut bytes = 0;
@@ -298,7 +298,7 @@ fn threads(broker: &Broker, name: &str) -> usize {
 }
 
 #[test]
-fn threads_that_open_logs() {
+fn num_recovery_threads_limits_the_threads_that_open_logs() {
     for wanted in [1, 3] {
         with(&[&format!("num.recovery.threads.per.data.dir={wanted}")], |broker, client, _| {
             // A thread is only started while the others are busy, and stays alive for a while after its work is done.
@@ -313,7 +313,7 @@ fn threads_that_open_logs() {
 }
 
 #[test]
-fn threads_that_wait_for_the_disk() {
+fn num_io_threads_limits_the_threads_for_cold_reads() {
     with(&["num.io.threads=1", "message.max.bytes=2000000"], |broker, client, dir| {
         assert_eq!(client.create("t", 6, &[]), 0);
         let batch = batch(&[&"x".repeat(1_500_000)]);
@@ -337,7 +337,7 @@ fn threads_that_wait_for_the_disk() {
 }
 
 #[test]
-fn requests_that_are_taken_at_a_time() {
+fn queued_max_requests_limits_the_requests_per_write() {
     // Requests that arrive together are appended in one write, up to `queued.max.requests` of them.
     const FRAMES: i32 = 40;
     let writes = |settings: &[&str]| {
@@ -360,7 +360,7 @@ fn requests_that_are_taken_at_a_time() {
 }
 
 #[test]
-fn bytes_that_large_requests_take() {
+fn queued_max_request_bytes_limits_the_memory_of_large_requests() {
     with(&["queued.max.request.bytes=500000", "message.max.bytes=2000000"], |broker, client, _| {
         assert_eq!(client.create("t", 1, &[]), 0);
         let waits = || broker.metric("kqd_requests_crowded_total").unwrap();

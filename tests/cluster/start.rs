@@ -43,7 +43,7 @@ fn a_clean_stop_and_a_start_keep_everything() {
 
 /// Consumers fetch again as soon as they get a response, so there is always another delayed fetch.
 #[test]
-fn a_stop_does_not_wait_for_clients_that_go_on_asking() {
+fn shutdown_does_not_wait_for_clients_that_keep_sending() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     assert_eq!(broker.client().create("t", 1, &[]), 0);
@@ -67,7 +67,7 @@ fn a_stop_does_not_wait_for_clients_that_go_on_asking() {
 
 /// A supervisor forwards a signal that its broker has also received directly.
 #[test]
-fn a_signal_that_comes_twice_at_once_is_one() {
+fn two_simultaneous_signals_count_as_one() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     assert_eq!(broker.client().create("t", 1, &[]), 0);
@@ -107,7 +107,7 @@ fn a_taken_port_is_named() {
 }
 
 #[test]
-fn what_cannot_be_used_is_one_clear_line() {
+fn an_invalid_setting_is_reported_in_one_line() {
     let dir = tempfile::tempdir().unwrap();
     let (code, why) = run_to_exit(command(dir.path(), &["num.partitons=3"]));
     assert_eq!(
@@ -186,7 +186,7 @@ fn listening_on_localhost_answers_both_families() {
 
 /// With a blocked stderr (a waiting pager, a hung log driver), the broker keeps serving and still handles signals.
 #[test]
-fn a_stderr_that_nobody_reads_stops_nothing() {
+fn an_unread_stderr_does_not_block_the_broker() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_kqd"));
     let data = format!("log.dirs={}/data", dir.path().display());
@@ -205,7 +205,7 @@ fn a_stderr_that_nobody_reads_stops_nothing() {
 
 /// SIGHUP shuts the broker down cleanly, unless it was started with the signal ignored.
 #[test]
-fn a_hangup_is_a_stop() {
+fn sighup_stops_the_broker() {
     let dir = tempfile::tempdir().unwrap();
     // The tests themselves may have been started with nohup.
     let mut plain = std::process::Command::new("env");

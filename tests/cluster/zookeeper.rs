@@ -367,7 +367,7 @@ fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_cont
 /// ZooKeeper is down for longer than the client library waits. After its restart it keeps every session and ephemeral
 /// node for a full session timeout, so no other broker could become the controller during that time.
 #[test]
-fn the_controller_goes_on_with_its_session_after_an_outage() {
+fn the_controller_keeps_its_session_after_an_outage() {
     const LONG_MS: u64 = 5_000;
     let dir = tempfile::tempdir().unwrap();
     let mut zookeeper = start_zookeeper(dir.path());

@@ -155,7 +155,7 @@ fn ten_thousand_members_join_one_group() {
 }
 
 #[test]
-fn ids_that_nobody_comes_back_with_are_forgotten() {
+fn unused_pending_member_ids_expire() {
     let mut told = Harness::with("");
     let asks = |told: &mut Harness| {
         let Command::Join(request) = join("", b"") else { unreachable!("a join") };
@@ -172,7 +172,7 @@ fn ids_that_nobody_comes_back_with_are_forgotten() {
 }
 
 #[test]
-fn hostile_subscriptions_are_the_members_own_affair() {
+fn malformed_subscriptions_do_not_affect_other_groups() {
     let mut told = Harness::with("");
     let other = told.create_single_member_group("other");
     let mut dice = Rng(0x6b71_0003);
@@ -205,7 +205,7 @@ fn hostile_subscriptions_are_the_members_own_affair() {
 }
 
 #[test]
-fn who_is_wrong_is_told_how() {
+fn invalid_requests_get_their_error_codes() {
     let mut told = Harness::with("offset.metadata.max.bytes=10");
     let id = told.create_single_member_group("g");
     let cases = [
@@ -252,7 +252,7 @@ fn log(records: &[(Vec<u8>, Option<Vec<u8>>)], apart: bool) -> Vec<u8> {
 }
 
 #[test]
-fn damaged_records_of_groups_are_left_out_and_counted() {
+fn corrupt_group_records_are_skipped_and_counted() {
     let mut told = Harness::with("");
     told.create_single_member_group("a");
     told.submit("b", commit(identity("", -1), 7, "so far"));
@@ -297,7 +297,7 @@ fn damaged_records_of_groups_are_left_out_and_counted() {
 }
 
 #[test]
-fn a_batch_that_does_not_unpack_costs_only_itself() {
+fn only_the_batch_that_fails_to_decompress_is_skipped() {
     let mut told = Harness::with("");
     told.submit("a", commit(identity("", -1), 7, ""));
     told.submit("b", commit(identity("", -1), 8, ""));

@@ -78,7 +78,7 @@ fn damaged_frames() {
 }
 
 #[test]
-fn frames_of_nothing_but_claims() {
+fn frames_of_one_repeated_byte_are_decoded_safely() {
     let requests = TABLE.iter().map(|row| (Kind::Request, row.key));
     let responses = TABLE.iter().map(|row| (Kind::Response, row.key));
     let listed = LISTS.iter().flat_map(|(kind, keys)| keys.iter().map(|key| (*kind, *key)));

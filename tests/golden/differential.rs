@@ -56,7 +56,7 @@ fn the_crate_reads_and_writes_the_golden_lines_as_we_do() {
 }
 
 #[test]
-fn what_we_read_from_damaged_frames_the_crate_reads_too() {
+fn damaged_frames_that_we_accept_are_accepted_by_the_crate() {
     let lines = lines();
     let mut dice = Rng(0x6b71);
     let mut compared = 0;

@@ -176,7 +176,7 @@ fn every_version_that_kafka_serves_is_served() {
 }
 
 #[test]
-fn nothing_is_kept_of_keys_that_are_gone() {
+fn the_schema_file_has_only_declared_keys() {
     for message in kafka_schemas() {
         let mut words = message.split(' ');
         let (kind, key) =

@@ -55,7 +55,7 @@ fn golden_dir() -> PathBuf {
 }
 
 #[test]
-fn the_committed_files_are_what_kafka_says() {
+fn the_committed_files_match_kafka() {
     let mut java = kafka("Golden.java");
     let made = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("golden");
     std::fs::create_dir_all(&made).expect("create the output directory");

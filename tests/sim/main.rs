@@ -358,7 +358,7 @@ fn one_seed() {
 }
 
 #[test]
-fn the_same_seed_is_the_same_story() {
+fn the_same_seed_gives_the_same_run() {
     for kind in KINDS {
         for seed in 0..20 {
             assert_eq!(run_seed(kind, seed, Verbosity::Quiet), run_seed(kind, seed, Verbosity::Quiet), "seed {seed}");

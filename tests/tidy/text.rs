@@ -43,14 +43,14 @@ fn has_word(line: &str, mark: &str) -> bool {
 }
 
 #[test]
-fn nothing_is_left_for_later() {
+fn no_file_has_a_marker_of_unfinished_work() {
     let marks: Vec<String> = MARKS.iter().map(|(a, b)| format!("{a}{b}")).collect();
     none(&find(&marks), "do it now, or open an issue");
 }
 
 /// Home directories and the path of this checkout.
 #[test]
-fn no_path_of_one_machine() {
+fn no_file_has_a_machine_specific_path() {
     let mut marks = vec![["/ho", "me/"].concat(), ["/Us", "ers/"].concat()];
     const ORDINARY: [&str; 12] =
         ["home", "Users", "root", "tmp", "var", "opt", "usr", "srv", "mnt", "data", "src", "build"];
@@ -62,7 +62,7 @@ fn no_path_of_one_machine() {
 }
 
 #[test]
-fn marks_are_words() {
+fn markers_match_whole_words() {
     assert!(has_word("// FOO: later", "FOO"));
     assert!(!has_word("FOOD", "FOO") && !has_word("AFOO", "FOO"));
     assert!(has_word("x = bar!(1)", "bar!("));

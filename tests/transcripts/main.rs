@@ -68,7 +68,7 @@ fn acks_one_waits_for_the_page_cache() {
 }
 
 #[test]
-fn the_page_cache_promise_is_one_setting_away() {
+fn one_setting_selects_page_cache_mode() {
     check(
         "create t flush.messages=9223372036854775807; produce t acks=all; appended t",
         expect![[r#"
@@ -87,7 +87,7 @@ fn the_page_cache_promise_is_one_setting_away() {
 }
 
 #[test]
-fn a_duplicate_gets_the_first_answer_and_waits_for_the_same_disk() {
+fn a_duplicate_gets_the_original_offset_and_waits_for_the_same_sync() {
     check(
         "create t; produce t acks=all pid=7 seq=0; produce t acks=all pid=7 seq=0; appended t; synced t; \
          produce t acks=all pid=7 seq=0; produce t acks=all pid=7 seq=5",
@@ -115,7 +115,7 @@ fn a_duplicate_gets_the_first_answer_and_waits_for_the_same_disk() {
 }
 
 #[test]
-fn who_sent_deleted_records_is_written_down_before_they_go() {
+fn producer_state_is_snapshotted_when_records_are_deleted() {
     check(
         "create t; produce t pid=7 seq=0; produce t pid=7 seq=1; appended t; synced t; delete-records t below=1; \
          trimmed t end=1; produce t pid=7 seq=0",
@@ -148,7 +148,7 @@ fn who_sent_deleted_records_is_written_down_before_they_go() {
 }
 
 #[test]
-fn a_failed_append_voids_what_was_given_out_after_it() {
+fn a_failed_append_voids_the_offsets_assigned_after_it() {
     check(
         "create t; produce t acks=all pid=7 seq=0; produce t acks=1; append-failed t; appended t; opened t end=0; \
          produce t acks=1",
@@ -179,7 +179,7 @@ fn a_failed_append_voids_what_was_given_out_after_it() {
 
 /// A range located in a log that is deleted before the result arrives must not be read.
 #[test]
-fn a_topic_goes_while_a_fetch_looks_for_its_bytes() {
+fn a_fetch_does_not_read_a_topic_that_is_deleted_during_its_lookup() {
     check(
         "create t; produce t acks=all; appended t; synced t; fetch t from=0; delete t; located t bytes=100",
         expect![[r#"
@@ -209,7 +209,7 @@ fn a_topic_goes_while_a_fetch_looks_for_its_bytes() {
 }
 
 #[test]
-fn a_failed_sync_takes_the_partition_out_of_service() {
+fn a_failed_sync_takes_the_partition_offline() {
     check(
         "create t; produce t acks=all; appended t; sync-failed t; produce t acks=all; fetch t from=0",
         expect![[r#"
@@ -260,7 +260,7 @@ fn a_fetch_waits_for_data_and_never_sees_what_is_not_synced() {
 }
 
 #[test]
-fn a_fetch_gives_up_at_its_deadline() {
+fn a_fetch_returns_at_its_deadline() {
     check(
         "create t; fetch t from=0 wait=500; time 499; time 501",
         expect![[r#"
@@ -294,7 +294,7 @@ fn a_fetch_below_the_start_or_above_the_end_is_out_of_range() {
 }
 
 #[test]
-fn a_deleted_topic_fails_who_waits_for_it() {
+fn deleting_a_topic_fails_its_delayed_requests() {
     check(
         "create t; produce t acks=all; delete t; appended t",
         expect![[r#"
@@ -318,7 +318,7 @@ fn a_deleted_topic_fails_who_waits_for_it() {
 }
 
 #[test]
-fn a_session_tells_only_what_changed() {
+fn a_fetch_session_returns_only_changed_partitions() {
     // KIP-227: the second fetch lists no partitions and gets none back. A wrong epoch or an unknown session is
     // rejected.
     check(
@@ -356,7 +356,7 @@ fn a_session_tells_only_what_changed() {
 }
 
 #[test]
-fn a_session_hears_of_a_high_watermark_without_asking_for_data() {
+fn a_fetch_session_reports_a_new_high_watermark_without_data() {
     check(
         "create t; fetch t from=0 epoch=0; produce t acks=all; appended t; synced t; fetch t from=1 epoch=1; \
          fetch - epoch=2; fetch t from=9 epoch=3; fetch t from=1 epoch=4",

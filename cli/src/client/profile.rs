@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn profiles_survive_the_file() {
+    fn profiles_round_trip_through_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("deep/profiles.toml");
         assert_eq!(Profiles::load_from(&path).unwrap(), Profiles::default());

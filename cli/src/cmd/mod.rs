@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn the_contents_name_every_command() {
+    fn the_help_lists_every_command() {
         for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
             let line = format!("\n  {} ", command.get_name());
             let name = command.get_name();

@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_out_whole_however_they_came_in() {
+    fn frames_are_reassembled_from_any_split() {
         let frames: Vec<Vec<u8>> =
             [0usize, 1, 5, READ_BYTES - 4, READ_BYTES, 3 * READ_BYTES, 7].iter().map(|n| vec![*n as u8; *n]).collect();
         let mut wire = Vec::new();

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patched_frame_reads_as_it_should() {
+    fn a_patched_frame_decodes_correctly() {
         for version in 3..=PRODUCE_VERSION_MAX {
             let long = vec![7; 20_000];
             let mut template = Template::new(&fixed(version), batch(&[b"one", &long]), 2, 20_003);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_code_is_where_it_is_looked_for() {
+    fn the_error_code_is_at_the_expected_position() {
         for topic in ["t", "a-topic", &"long".repeat(50)] {
             for version in 3..=PRODUCE_VERSION_MAX {
                 let partition = PartitionProduceResponse { index: 5, error_code: 0x1234, ..Default::default() };

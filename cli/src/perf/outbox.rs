@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_leaves_once_and_in_order() {
+    fn all_bytes_are_sent_once_and_in_order() {
         let shared: Rc<[u8]> = (0..SHARED_BYTES_MIN * 3).map(|i| (i % 251) as u8).collect();
         let mut outbox = Outbox::default();
         let mut want = Vec::new();

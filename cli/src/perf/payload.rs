@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_take_values_in_turns() {
+    fn batches_cycle_through_the_values() {
         let mut values = Values { values: vec![b"a".to_vec(), b"bb".to_vec(), b"ccc".to_vec()], turn: 0 };
         assert_eq!((values.batches(2), values.longest()), (2, 3));
         for (want, bytes) in [("a bb", 3), ("ccc a", 4)] {

@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn again_from_the_beginning_until_there_is_enough() {
+    fn reading_restarts_until_the_record_count_is_reached() {
         let mut reading = reading(7, Verify::Nothing, AtEnd::Restart);
         let all = [batch(0), batch(2)].concat();
         assert_eq!(round(&mut reading, 1, ErrorCode::None, &all), Some(0));
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_and_errors_end_it() {
+    fn corruption_and_errors_end_the_run() {
         let mut bad = batch(0);
         *bad.last_mut().unwrap() ^= 1;
         for (verify, want) in [(Verify::Checksums, Some("CORRUPT_MESSAGE")), (Verify::Nothing, None)] {

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_are_dealt_out_evenly() {
+    fn connections_are_distributed_evenly() {
         let partitions = [(0, 1), (1, 2), (2, 1), (3, 2)];
         let dealt = assign_connections(&partitions, 3);
         let short: Vec<_> = dealt.iter().map(|spot| (spot.leader, spot.index, spot.count)).collect();

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_without_end_is_refused() {
+    fn an_unterminated_request_is_refused() {
         let mut request = b"GET / HTTP/1.1\r\nA: ".to_vec();
         request.resize(9000, b'a');
         check(&request, "HTTP/1.1 431 Request Header Fields Too Large the request is too long\n");

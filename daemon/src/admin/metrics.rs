@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_has_what_was_counted() {
+    fn the_page_has_the_recorded_metrics() {
         let mut metrics = Metrics { bytes_in: 12, ..Metrics::default() };
         metrics.answered(0, 150);
         [9999, 16000, 16001, 16002].into_iter().for_each(|key| metrics.answered(key, 1));

@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn files_do_what_the_trait_says() {
+    fn files_follow_the_contract_of_the_trait() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::open_root(dir.path()).unwrap();
         disk.create_dir("t-0").unwrap();

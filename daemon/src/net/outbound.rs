@@ -480,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_ready_prefix_leaves_and_in_order() {
+    fn only_the_ready_prefix_is_sent_and_in_order() {
         let (mut out, mut theirs) = outbound();
         (0..4).for_each(|slot| out.reserve_slot(slot, 0, 0));
         assert!(out.fill(2, vec![Part::Bytes(vec![2])], 0).is_some());

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wall_clock_set_back_slows_time_but_never_turns_it() {
+    fn a_wall_clock_set_back_slows_time_but_never_reverses_it() {
         let mut clock = Clock { last: since_boot(), now_us: 1_000_000_000, wall_us: 0, ahead_since: None };
         clock.advance(Duration::from_secs(8), 1_000_000_000 - 60_000_000);
         assert_eq!(clock.now_us, 1_000_000_000 + 7_000_000);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_as_old_as_the_earlier_clock_says_until_the_later_one_has_proved_right() {
+    fn record_age_uses_the_earlier_clock_until_a_forward_jump_has_persisted() {
         let (hour_us, hour) = (3_600_000_000, Duration::from_secs(3_600));
         let mut clock = Clock { last: hour, now_us: 30 * hour_us, wall_us: 0, ahead_since: None };
         let mut pass = |elapsed: Duration, wall_us: i64| {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_booted_without_a_clock_is_set_right_at_once() {
+    fn a_machine_that_booted_without_a_clock_is_corrected_immediately() {
         let mut clock = Clock { last: since_boot(), now_us: 0, wall_us: 0, ahead_since: None };
         clock.advance(Duration::from_secs(1), JUMP_US * 50);
         assert_eq!(clock.now_us, JUMP_US * 50);

@@ -237,7 +237,7 @@ fn a_pem_file_is_read_however_it_was_saved() {
 }
 
 #[test]
-fn a_damaged_store_gets_its_cause() {
+fn the_error_for_a_damaged_store_names_the_cause() {
     let dir = Dir::new();
     dir.write("a.pem", &issue(params("a", &[]), None));
     dir.run(

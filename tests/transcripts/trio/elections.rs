@@ -4,7 +4,7 @@ use super::*;
 use kq::api::elect_leaders::*;
 
 #[test]
-fn rule_15_an_unclean_election_takes_the_replica_that_has_most() {
+fn rule_15_an_unclean_election_takes_the_replica_with_the_longest_log() {
     for (short, long) in [(2, 3), (3, 2)] {
         let mut world = cluster();
         let topic = CreatableTopic {
@@ -34,7 +34,7 @@ fn rule_15_an_unclean_election_takes_the_replica_that_has_most() {
 }
 
 #[test]
-fn rule_30_preferred_leaders_return_by_themselves_and_who_stood_in_coordinates_no_more() {
+fn rule_30_preferred_leaders_are_reelected_and_the_interim_coordinator_resigns() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     world.commit(1, "g", "t", 5);

@@ -12,7 +12,7 @@ fn written() -> (World, NodeId) {
 }
 
 #[test]
-fn a_leader_without_room_lets_another_one_lead() {
+fn a_leader_with_a_full_disk_gives_up_leadership() {
     let (mut world, full) = written();
     world.disk(full).is_full = true;
     assert_eq!(world.produce(full, "t", "b"), Err(ErrorCode::KafkaStorageError));
@@ -26,7 +26,7 @@ fn a_leader_without_room_lets_another_one_lead() {
 }
 
 #[test]
-fn nobody_waits_for_a_follower_without_room() {
+fn a_follower_with_a_full_disk_does_not_delay_writes() {
     let (mut world, leader) = written();
     world.disk(leader % 3 + 1).is_full = true;
     for offset in 1..50 {
@@ -38,7 +38,7 @@ fn nobody_waits_for_a_follower_without_room() {
 }
 
 #[test]
-fn where_all_are_full_leadership_comes_to_rest() {
+fn leadership_is_stable_when_all_disks_are_full() {
     let (mut world, _) = written();
     IDS.into_iter().for_each(|id| world.disk(id).is_full = true);
     for _ in 0..50 {

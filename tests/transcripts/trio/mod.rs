@@ -275,7 +275,7 @@ fn three_nodes_elect_and_register_and_serve() {
 }
 
 #[test]
-fn what_is_acknowledged_survives_the_leader() {
+fn acknowledged_records_survive_a_leader_failure() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, epoch) = world.await_leader(1, "t", 3);
@@ -298,7 +298,7 @@ fn what_is_acknowledged_survives_the_leader() {
 }
 
 #[test]
-fn commits_of_which_nothing_comes_do_not_pile_up() {
+fn unreplicated_offset_commits_are_limited() {
     const PARTITIONS: i32 = 2_000;
     let mut world = cluster();
     assert_eq!(world.create(1, "t", PARTITIONS, 1), ErrorCode::None);
@@ -317,7 +317,7 @@ fn commits_of_which_nothing_comes_do_not_pile_up() {
 }
 
 #[test]
-fn the_death_of_the_controller_is_noticed_as_soon() {
+fn a_controller_crash_is_detected_before_its_broker_session_expires() {
     let mut world = cluster();
     let controller = world.controller(1);
     assert_eq!(world.create(1, "t", 3, 3), ErrorCode::None);
@@ -331,7 +331,7 @@ fn the_death_of_the_controller_is_noticed_as_soon() {
 }
 
 #[test]
-fn a_stop_in_good_order_moves_leaders_away_at_once() {
+fn a_controlled_shutdown_moves_leaders_immediately() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.await_leader(1, "t", 3);
@@ -368,7 +368,7 @@ fn rule_30_a_group_moves_with_its_coordinator() {
 }
 
 #[test]
-fn rule_31_a_commit_is_told_when_others_have_it() {
+fn rule_31_an_offset_commit_is_acknowledged_once_it_is_replicated() {
     let mut world = cluster();
     assert_eq!(world.create(2, "t", 1, 3), ErrorCode::None);
     world.await_leader(2, "t", 3);
@@ -388,7 +388,7 @@ fn rule_31_a_commit_is_told_when_others_have_it() {
 }
 
 #[test]
-fn the_whole_cluster_comes_back() {
+fn the_whole_cluster_restarts() {
     let mut world = cluster();
     assert_eq!(world.create(3, "t", 1, 3), ErrorCode::None);
     let (leader, epoch) = world.await_leader(3, "t", 3);
@@ -406,7 +406,7 @@ fn the_whole_cluster_comes_back() {
 }
 
 #[test]
-fn a_stop_does_not_wait_for_replicas_that_are_gone() {
+fn shutdown_does_not_wait_for_offline_replicas() {
     // Models a host whose packets are dropped: no follower fetches its records, and no controller sees its shutdown.
     // The shutdown must not wait for the produce timeouts, which can be 30 s or more.
     let mut world = cluster();
@@ -431,7 +431,7 @@ fn a_stop_does_not_wait_for_replicas_that_are_gone() {
 }
 
 #[test]
-fn the_last_ones_of_a_cluster_that_stops_do_not_wait_for_ever() {
+fn the_last_nodes_of_a_stopping_cluster_shut_down_promptly() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 3, 3), ErrorCode::None);
     world.await_leader(1, "t", 3);
@@ -446,7 +446,7 @@ fn the_last_ones_of_a_cluster_that_stops_do_not_wait_for_ever() {
 }
 
 #[test]
-fn what_a_client_wants_of_the_controller_is_done_in_its_order_also_when_that_moves() {
+fn forwarded_requests_keep_their_order_across_a_controller_change() {
     for (at, moves) in IDS.into_iter().flat_map(|at| [(at, false), (at, true)]) {
         let mut world = cluster();
         let controller = world.controller(at);

@@ -4,7 +4,7 @@
 use super::*;
 
 #[test]
-fn a_first_batch_that_came_too_early_is_not_overtaken() {
+fn a_first_batch_that_was_refused_as_too_early_is_not_overtaken() {
     // A producer sends several batches to the future leader. The first is rejected, and a later one must not be
     // accepted as the producer's first batch.
     let mut world = cluster();
@@ -23,7 +23,7 @@ fn a_first_batch_that_came_too_early_is_not_overtaken() {
 }
 
 #[test]
-fn nor_is_one_that_came_before_the_topic() {
+fn a_first_batch_that_arrived_before_its_topic_is_not_overtaken() {
     // The leader learns of a new topic slightly later than other nodes.
     let mut world = World::new(&[1]);
     assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.log_lines);
@@ -36,7 +36,7 @@ fn nor_is_one_that_came_before_the_topic() {
 }
 
 #[test]
-fn nor_is_one_that_went_to_the_leader_before() {
+fn a_first_batch_that_went_to_the_previous_leader_is_not_overtaken() {
     // The client has meanwhile learned of a new leader and sent the next batch there. If that batch is accepted, Apache
     // Kafka's Java client drops the first one after two minutes.
     let mut world = cluster();
@@ -81,7 +81,7 @@ fn a_leader_that_may_have_forgotten_a_producer_waits_for_its_first_batch() {
 }
 
 #[test]
-fn a_batch_behind_a_refused_one_is_to_come_again() {
+fn a_batch_behind_a_refused_one_gets_a_retriable_error() {
     // "b" is in the log, but its response was lost. On a sequence gap error, librdkafka would resend it in a new epoch.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
@@ -104,7 +104,7 @@ fn a_batch_behind_a_refused_one_is_to_come_again() {
 }
 
 #[test]
-fn a_gap_that_is_not_filled_is_told() {
+fn a_persistent_sequence_gap_is_reported() {
     let mut world = World::new(&[1]);
     assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.log_lines);
     assert_eq!(world.create(1, "t", 1, 1), ErrorCode::None);

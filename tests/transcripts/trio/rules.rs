@@ -87,7 +87,7 @@ fn outcome(body: &[u8]) -> ErrorCode {
 }
 
 #[test]
-fn rule_2_what_too_few_have_is_refused_and_not_shown() {
+fn rule_2_writes_below_min_isr_are_refused_and_not_visible() {
     let mut world = cluster();
     let (leader, follower) = world.pair();
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
@@ -108,7 +108,7 @@ fn rule_2_what_too_few_have_is_refused_and_not_shown() {
 }
 
 #[test]
-fn rule_5_a_leader_answers_only_who_is_in_its_epoch() {
+fn rule_5_a_leader_rejects_other_leader_epochs() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (first, _) = world.await_leader(1, "t", 3);
@@ -138,7 +138,7 @@ fn rule_9_the_latest_offset_does_not_go_back() {
 }
 
 #[test]
-fn who_may_have_been_replaced_sends_no_consumer_back_to_the_beginning() {
+fn a_possibly_stale_leader_does_not_make_consumers_reset_their_offsets() {
     // The consumer has read further on a newer leader and then fetches from the old one again.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
@@ -151,7 +151,7 @@ fn who_may_have_been_replaced_sends_no_consumer_back_to_the_beginning() {
 }
 
 #[test]
-fn records_are_deleted_when_nobody_who_may_lead_next_has_them() {
+fn delete_records_waits_for_every_replica_that_may_lead() {
     let mut world = cluster();
     let (leader, follower) = world.pair();
     (0..3).for_each(|n| assert_eq!(world.produce(leader, "t", "a"), Ok(n)));

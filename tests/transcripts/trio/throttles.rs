@@ -79,7 +79,7 @@ impl World {
 }
 
 #[test]
-fn a_replica_on_its_way_is_held_to_a_rate() {
+fn a_reassigned_replica_is_throttled() {
     let free = cluster().copies_within("");
     assert!(free < 1_000, "without a throttle it took {free} ms");
     for throttle in ["leader", "follower"] {
@@ -90,7 +90,7 @@ fn a_replica_on_its_way_is_held_to_a_rate() {
 }
 
 #[test]
-fn settings_that_change_at_the_same_time_change_one_after_the_other() {
+fn concurrent_config_changes_are_serialized() {
     let mut world = cluster();
     let controller = world.controller(1);
     assert_eq!(world.create(1, "t", 1, 1), ErrorCode::None);

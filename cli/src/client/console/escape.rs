@@ -37,7 +37,7 @@ mod tests {
     use super::unescape;
 
     #[test]
-    fn known_sequences_are_meant_others_stay() {
+    fn known_escapes_are_decoded_and_others_are_kept() {
         assert_eq!(unescape(r"a\tb\n\\n\x1f\0"), b"a\tb\n\\n\x1f\0");
         assert_eq!(unescape(r"\d+\x1"), br"\d+\x1");
         assert_eq!(unescape("\\"), b"\\");

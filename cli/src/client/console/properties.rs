@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_stand_above_the_file() {
+    fn flags_override_the_file() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         std::io::Write::write_all(&mut file, b"# comment\nparse.key: true\nkey.separator=:\nline.separator \\\\n\\t")
             .unwrap();

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_and_ranges() {
+    fn positions_and_ranges_are_parsed() {
         let range = |text| Range::parse(text, 1_000_000).map(|range| (range.from, range.to));
         assert_eq!(range("start"), Ok((Point::Start, None)));
         assert_eq!(range("-10"), Ok((Point::BeforeEnd(10), None)));

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_guessed() {
+    fn malformed_headings_and_rows_are_rejected() {
         for (heading, row) in [
             ("key,value", "a"),
             ("key,value", "a,b,"),

@@ -31,7 +31,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn answers_come_in_order_and_no_more_than_asked_for_run_at_once() {
+    fn results_keep_their_order_and_concurrency_is_limited() {
         let (running, most) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let items: Vec<u64> = (0..20).collect();
         let answers = each(&items, 4, |item| {

@@ -15,7 +15,7 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn a_shell_gives_back_what_was_quoted() {
+    fn quoted_arguments_round_trip_through_a_shell() {
         for text in ["", "plain", "a b", "it's", "$HOME `id` \\", "two\nlines", "\"", "*", "~", "a;b", "ü", "-n"] {
             let output = Command::new("sh").args(["-c", &format!("printf %s {}", quoted(text))]).output().unwrap();
             assert_eq!(String::from_utf8(output.stdout).unwrap(), text);

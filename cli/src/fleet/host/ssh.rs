@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ssh_itself_says_whether_host_keys_are_checked_strictly() {
+    fn strict_host_key_checking_is_read_from_ssh() {
         let config = tempfile::NamedTempFile::new().unwrap();
         fs::write(&config, "Host strict\n  \"StrictHostKeyChecking\" yes\n").unwrap();
         let login = Login { config: Some(config.path().to_owned()), ..Login::default() };

@@ -45,7 +45,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_shorter_program_still_runs() {
+    fn a_stripped_program_still_runs() {
         let own = std::env::current_exe().unwrap();
         let mut file = std::fs::read(own).unwrap();
         let whole = file.len();

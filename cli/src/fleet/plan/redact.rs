@@ -39,7 +39,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn secrets_are_left_out_wherever_they_stand() {
+    fn secrets_are_redacted_in_every_position() {
         let mut value =
             json!({ "argv": ["-X", "sasl.password=a,b", "--name", "x"], "why": "Token: \"a b\" was refused" });
         redact(&mut value);

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_servers_are_asked_again() {
+    fn a_busy_server_is_retried() {
         let url = serve(&["408 Timeout\r\n\r\n", "429 Busy\r\nRetry-After: 0\r\n\r\n", "200 OK\r\n\r\nlist"]);
         assert_eq!(text(&url).unwrap(), "list");
     }

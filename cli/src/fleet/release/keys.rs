@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_holds_for_its_text_and_for_those_who_trust_its_key() {
+    fn a_signature_is_valid_only_for_its_text_and_a_trusted_key() {
         let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (here, there) = (Keys::in_dir(here.path().join("new")), Keys::in_dir(there.path().to_owned()));
         let (key, made) = here.load_or_generate().unwrap();

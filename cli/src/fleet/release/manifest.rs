@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_read_as_it_was_written() {
+    fn a_manifest_round_trips() {
         assert_eq!(Manifest::parse(&manifest().to_text()).unwrap(), manifest());
         assert_eq!(manifest().name(), "kq-0.4.0-x86_64-linux");
     }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn every_line_counts() {
+    fn an_error_in_any_line_is_rejected() {
         let text = manifest().to_text();
         for (from, to) in [
             ("release 1", "release 2"),

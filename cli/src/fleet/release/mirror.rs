@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_no_directory() {
+    fn a_url_is_not_treated_as_a_directory() {
         assert_eq!(Mirror::new("http://host/kq/"), Mirror::Web("http://host/kq".into()));
         assert_eq!(Mirror::new("/srv/kq"), Mirror::Directory("/srv/kq".into()));
         assert!(list("x  ../up\n").is_empty() && list(&format!("{}  ../up\n", "1".repeat(64))).is_empty());

@@ -123,7 +123,7 @@ fn the_same_files_give_the_same_bytes() {
 }
 
 #[test]
-fn a_version_is_one_release() {
+fn different_contents_under_one_version_are_rejected() {
     let mut scene = fixture("0.4.0");
     scene.install(&scene.archive()).unwrap();
     scene.files.insert("more".into(), b"x".to_vec());
@@ -151,7 +151,7 @@ fn wrong_platform_or_version_is_rejected() {
 }
 
 #[test]
-fn a_manifest_that_lies_is_found_out() {
+fn a_manifest_that_does_not_match_the_archive_is_rejected() {
     let sum = |scene: &mut Fixture, path: &str| scene.manifest.files.insert(path.into(), "0".repeat(64));
     let mut other = fixture("0.4.0");
     sum(&mut other, "man/kq.1");
@@ -181,7 +181,7 @@ fn untrusted_or_mismatched_signatures_are_rejected() {
 }
 
 #[test]
-fn an_archive_that_is_cut_leaves_nothing() {
+fn a_truncated_archive_leaves_no_files() {
     let scene = fixture("0.4.0");
     let whole = scene.archive();
     let (mut refused, mut installed) = (0, 0);
@@ -255,7 +255,7 @@ fn hostile_entries_are_refused() {
 }
 
 #[test]
-fn a_bomb_is_not_read_to_its_end() {
+fn a_decompression_bomb_is_rejected_early() {
     let scene = fixture("0.4.0");
     let zeros = vec![0; 64 << 20];
     let bomb = archive("kq", &String::from_utf8(zeros).unwrap(), "", &Files::new()).unwrap();

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_is_a_harmless_folder_name() {
+    fn a_version_is_a_safe_directory_name() {
         let long = "1".repeat(65);
         for text in ["", "..", "../1", "1/2", "latest", "1 2", "-1", "1.0.partial", "1\n", "1\0", &long] {
             assert!(text.parse::<Version>().is_err(), "{text}");

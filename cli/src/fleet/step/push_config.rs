@@ -53,7 +53,7 @@ mod tests {
     use super::differing;
 
     #[test]
-    fn names_of_what_changed() {
+    fn changed_settings_are_named() {
         assert_eq!(differing("# a\na=1\nb=2\nc=3\n", "# b\na=1\nb=3\nd=4\n"), "b, c, d");
         assert_eq!(differing("# a\na=1\n", "# b\na=1\n"), "only comments or formatting");
     }

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_new_goes_over() {
+    fn only_changed_data_is_sent() {
         let old = Rng::new(1).bytes(1_000_000);
         assert_eq!(check(&old, &old), (0, true));
         let appended = [&old[..], b"more"].concat();
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_the_sizes_the_new_file_comes_out() {
+    fn the_new_file_is_rebuilt_for_any_sizes() {
         let noise = Rng::new(2).bytes(200_000);
         for length in [0, 1, 8191, 8192, 8193, 16_384, 20_000, 199_999] {
             for other in [0, 1, 8192, 16_385, 200_000] {

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_brokers_promise_the_same() {
+    fn both_brokers_get_the_same_durability() {
         let trio = allocate_ports(3).unwrap();
         for (promise, want) in [(Durability::PageCache, "9223372036854775807"), (Durability::Synced, "1")] {
             for kind in [Kind::Kqd, Kind::Kafka] {

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_end_by_themselves_or_are_ended() {
+    fn a_child_process_exits_or_is_killed() {
         let stop = AtomicBool::new(false);
         let mut shell = Command::new("sh");
         shell.args(["-c", "echo out; echo err >&2; exit 3"]);

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn processor_time_is_told_by_request_and_by_gigabyte() {
+    fn cpu_time_is_reported_per_request_and_per_gigabyte() {
         let data = json!({"requests": 2_000_000, "bytes": 536_870_912, "requests_per_sec": 5.0, "p50_ms": 0.25});
         let got = sample(&data, 3.0);
         assert_eq!(got, Sample::from([(RequestsPerSec, 5.0), (P50, 0.25), (CpuPerRequest, 1.5), (CpuPerGb, 6.0)]));

@@ -250,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_have_three_digits_that_count() {
+    fn numbers_have_three_significant_digits() {
         let texts = [0.0, 0.0123, 0.5, 7.25, 12.34, 99.96, 512.4, 1234.0, 1_234_567.8, -1234.0].map(number);
         assert_eq!(texts, ["0", "0.012", "0.50", "7.25", "12.3", "100", "512", "1,234", "1,234,568", "-1,234"]);
         assert_eq!((RequestsPerSec.show(58_000.0), P50.show(0.2)), ("58,000/s".into(), "0.20 ms".into()));

@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_system_tells_of_a_process() {
+    fn process_statistics_are_read() {
         let stat = "7 (a) b) S 1 7 7 0 -1 4194560 1 0 0 0 150 50 0 0 20 0 1 0 5";
         assert_eq!(ticks(stat), Some(200.0));
         assert_eq!(ticks(""), None);

@@ -354,7 +354,7 @@ mod tests {
     use crate::perf::compare::plan::Preset;
 
     #[test]
-    fn rows_have_names_of_their_own_and_all_but_one_have_goals() {
+    fn row_names_are_unique_and_all_but_one_row_have_goals() {
         let mut names: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
         names.sort_unstable();
         names.dedup();

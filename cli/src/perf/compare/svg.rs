@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_measured_is_still_a_picture() {
+    fn a_chart_without_measurements_is_rendered() {
         assert!(draw(&[]).starts_with("<svg ") && draw(&[]).ends_with("</svg>\n"));
     }
 }

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn goals_are_reached_on_the_line_and_missed_beyond() {
+    fn a_goal_includes_its_threshold() {
         let cases = [
             (finding(&[6.0], &[2.0], Some(Goal::AtLeast(3.0))), Verdict::Reached),
             (finding(&[5.9], &[2.0], Some(Goal::AtLeast(3.0))), Verdict::Missed),

@@ -83,7 +83,7 @@ mod tests {
     use std::os::unix::fs::MetadataExt;
 
     #[test]
-    fn the_log_is_long_and_takes_no_room() {
+    fn a_long_sparse_log_uses_little_disk_space() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("00000000000000000000.snapshot"), "old").unwrap();
         grow(dir.path(), 2).unwrap();

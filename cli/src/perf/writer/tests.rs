@@ -67,7 +67,7 @@ fn send(writing: &mut ProduceLoad, now: Instant) -> Vec<(usize, DecodedRequest)>
 }
 
 #[test]
-fn the_window_is_kept_and_the_rest_is_smaller() {
+fn in_flight_requests_are_limited_and_the_last_batch_is_smaller() {
     let mut writing = writing(plan(10, 4), vec![ProducerConnection::new(vec![0, 1], 1, Some((5, 0)))]);
     let now = Instant::now();
     assert_eq!(send(&mut writing, now), [(0, (1, 1, 0, 4)), (0, (2, 0, 0, 4))]);
@@ -150,7 +150,7 @@ fn acks_0_ends_with_a_barrier_request() {
 }
 
 #[test]
-fn an_answer_that_does_not_come_is_noticed() {
+fn a_missing_response_is_detected() {
     let mut writing = writing(plan(4, 4), vec![ProducerConnection::new(vec![0], 0, None)]);
     let now = Instant::now();
     send(&mut writing, now);

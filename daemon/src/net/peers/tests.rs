@@ -129,7 +129,7 @@ fn reply(stream: &mut impl Write, bytes: &[u8]) {
 }
 
 #[test]
-fn requests_leave_in_order_and_replies_come_back() {
+fn requests_are_sent_in_order_and_responses_are_delivered() {
     let (mut world, server) = (Harness::new(), listener());
     world.set_address(PeerChannel::Control, &server);
     for i in 0..3 {

@@ -144,7 +144,7 @@ fn an_acknowledged_commit_survives_a_power_cut_of_all_nodes() {
 }
 
 #[test]
-fn a_marker_is_synced_even_if_its_topic_promises_only_the_page_cache() {
+fn a_marker_is_synced_even_in_page_cache_mode() {
     let mut world = one_node("");
     world.create_on("cached", &[1], &[("flush.messages", "9223372036854775807")]);
     let mut producer = Producer::new(&mut world, "x", Protocol::V2);

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_asked_is_answered() {
+    fn every_request_is_answered() {
         let rate = requests_per_sec((210, 60), 4, 2, Duration::from_millis(100)).unwrap();
         assert!(rate > 0.0, "{rate}");
         assert_eq!((frame(10).len(), frame(10)[3]), (10, 6));

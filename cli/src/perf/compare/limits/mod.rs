@@ -184,7 +184,7 @@ mod tests {
 
     /// The values depend on the machine, so this only checks that each measurement finishes with a positive result.
     #[test]
-    fn every_limit_comes_to_a_number() {
+    fn every_limit_can_be_measured() {
         let dir = tempfile::tempdir().unwrap();
         assert!(measure_copy(&dir.path().join("a"), 16_384).unwrap() > 0.0);
         assert!(measure_sendfile(&dir.path().join("b"), 65_536).unwrap() > 0.0);

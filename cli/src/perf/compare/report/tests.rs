@@ -63,7 +63,7 @@ fn markdown_is_a_table() {
 }
 
 #[test]
-fn a_missed_row_says_what_the_machine_can_do() {
+fn a_missed_goal_shows_the_hardware_limit() {
     expect![[r#"
         tiny: failed on kafka: it fell over
         16k-1: socket to page cache: 400 MB/s; kqd is at 25 % of that"#]]
