@@ -13,11 +13,13 @@
 //! logging, zookeeper        server.log; the ZooKeeper session
 //! recovery                  reads stored metadata, also for the CLI; rebuilds a lost quorum
 //! input                     reads users' files, also for the CLI
+//! deprecated                old names of public items
 //! ```
 
 mod admin;
 mod bootstrap;
 mod cli;
+mod deprecated;
 mod disk;
 mod environment;
 mod event_loop;
@@ -34,9 +36,9 @@ pub mod tls;
 mod zookeeper;
 
 pub use admin::metrics;
+#[allow(deprecated, reason = "the released path")]
+pub use deprecated::note;
 pub use disk::{format, refuse_foreign};
-#[deprecated(note = "renamed to `logging`")]
-pub use logging as note;
 pub use zookeeper::zookeeper_connector;
 
 use kq::config::BrokerSettings;

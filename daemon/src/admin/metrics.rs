@@ -152,10 +152,8 @@ fn own_apis() -> impl Iterator<Item = (i16, &'static str)> {
     quorum.into_iter().chain(OWN.iter().map(|row| (row.key, row.name)))
 }
 
-#[deprecated(note = "renamed to `LogMetrics`")]
-pub type LogFigures = LogMetrics;
-#[deprecated(note = "renamed to `MetricsSnapshot`")]
-pub type Moment = MetricsSnapshot;
+#[allow(deprecated, reason = "the released path")]
+pub use crate::deprecated::{LogFigures, Moment};
 
 #[cfg(test)]
 mod tests {

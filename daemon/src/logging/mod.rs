@@ -284,8 +284,8 @@ fn numbered(path: &Path, n: usize) -> PathBuf {
     name.into()
 }
 
-#[deprecated(note = "renamed to `Logger`")]
-pub type Notes = Logger;
+#[allow(deprecated, reason = "the released path")]
+pub use crate::deprecated::Notes;
 
 #[cfg(test)]
 mod tests {
