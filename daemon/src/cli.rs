@@ -144,14 +144,14 @@ pub struct LoadedConfig {
 /// # Errors
 /// Returns one line per problem, with its location and a suggested fix. Warnings come first.
 pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
-    let (mut entries, mut place, mut is_toml) = (Vec::new(), String::new(), false);
+    let (mut entries, mut prefix, mut is_toml) = (Vec::new(), String::new(), false);
     if let Some(file) = &options.config {
-        place = format!("{}: ", file.display());
+        prefix = format!("{}: ", file.display());
         is_toml = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
         let unreadable = |error| vec![format!("cannot read {}: {error}", file.display())];
         entries = match is_toml {
             true => {
-                parse_toml(&input::read_config(file).map_err(unreadable)?).map_err(|e| vec![format!("{place}{e}")])?
+                parse_toml(&input::read_config(file).map_err(unreadable)?).map_err(|e| vec![format!("{prefix}{e}")])?
             }
             false => input::read_properties(file).map_err(unreadable)?,
         };
@@ -179,7 +179,7 @@ pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
             0 => Some(format!("--override: {rest}")),
             line => Some(format!("{}: {rest}", options.variables.name_at(line)?)),
         });
-        source.unwrap_or_else(|| format!("{place}{text}"))
+        source.unwrap_or_else(|| format!("{prefix}{text}"))
     };
     let lines =
         |problems: &[ConfigError]| problems.iter().map(|problem| locate(problem.to_string())).collect::<Vec<_>>();

@@ -128,14 +128,14 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         tracing::info!("serving {audience} at {}; http at {http}", addresses.listeners.join(", "));
         on_ready(&addresses);
     });
-    let has_begun = drive.can_mark_clean_shutdown();
+    let can_mark_clean = drive.can_mark_clean_shutdown();
     let mut executor = drive.into_executor();
     // Closing the logs may take a while. Disconnect clients first, so that they move to other brokers.
     executor.connections.shutdown_writes();
     if let Some(zookeeper) = &mut executor.zookeeper {
         zookeeper.close();
     }
-    finish(executor, end, has_begun, closing)
+    finish(executor, end, can_mark_clean, closing)
 }
 
 /// Reads and checks the key stores and trust stores, including those for ZooKeeper.
@@ -153,11 +153,11 @@ pub fn load_stores(settings: &BrokerSettings) -> Result<Contexts, String> {
 fn finish(
     executor: EffectExecutor,
     end: Result<LoopExit, String>,
-    has_begun: bool,
+    can_mark_clean: bool,
     closing: Arc<AtomicBool>,
 ) -> Result<(), String> {
     match end {
-        Ok(LoopExit::Stopped) if !has_begun => {
+        Ok(LoopExit::Stopped) if !can_mark_clean => {
             tracing::warn!("stopped while the logs were being opened: the next start will check them");
             Ok(())
         }

@@ -68,21 +68,21 @@ impl ZooKeeper {
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    pub fn request(&mut self, ask: ZkRequest) -> Result<(), String> {
-        let orders = match &self.commands {
-            Some(orders) => orders,
+    pub fn request(&mut self, request: ZkRequest) -> Result<(), String> {
+        let commands = match &self.commands {
+            Some(commands) => commands,
             None => self.commands.insert(start(self.settings.clone(), self.security.clone(), self.mailbox.clone())?),
         };
         // The thread exits only on a close command.
-        let _ = orders.send(ZkCommand::Request(ask));
+        let _ = commands.send(ZkCommand::Request(request));
         Ok(())
     }
 
     /// Closes the session, if there is one.
     pub fn close(&mut self) {
-        if let Some(orders) = self.commands.take() {
+        if let Some(commands) = self.commands.take() {
             let (done, wait) = mpsc::channel();
-            let _ = orders.send(ZkCommand::Close(done));
+            let _ = commands.send(ZkCommand::Close(done));
             let _ = wait.recv_timeout(CLOSE_TIMEOUT);
         }
     }
@@ -193,17 +193,17 @@ async fn find_id(
     stored: StoredCluster,
     new_id: impl FnOnce() -> Result<Uuid, String>,
 ) -> Result<Uuid, ClusterIdError> {
-    let is_there =
+    let exists =
         async |path| client.check_stat(path).await.map(|stat| stat.is_some()).map_err(ClusterIdError::ZooKeeper);
-    if is_there(KAFKA_MARKER_PATH).await? && !is_there(KQ_MARKER_PATH).await? {
+    if exists(KAFKA_MARKER_PATH).await? && !exists(KQ_MARKER_PATH).await? {
         return Err(ClusterIdError::Other(
             "this ZooKeeper path holds an Apache Kafka cluster, which kqd cannot join (hint: give kqd its own \
              chroot: zookeeper.connect = HOST:2181/kq)"
                 .to_owned(),
         ));
     }
-    let mut made = stored.id;
-    let mut new_id = made.is_none().then_some(new_id);
+    let mut cluster_id = stored.id;
+    let mut new_id = cluster_id.is_none().then_some(new_id);
     loop {
         match client.get_data(CLUSTER_ID).await {
             Ok((json, _)) => {
@@ -225,9 +225,9 @@ async fn find_id(
             )));
         }
         if let Some(new_id) = new_id.take() {
-            made = Some(new_id().map_err(ClusterIdError::Other)?);
+            cluster_id = Some(new_id().map_err(ClusterIdError::Other)?);
         }
-        let Some(id) = made else { continue };
+        let Some(id) = cluster_id else { continue };
         let parent = CLUSTER_ID.rsplit_once('/').map_or("/", |(parent, _)| parent);
         for (path, data) in [(parent, Vec::new()), (CLUSTER_ID, cluster_id_node(id))] {
             match client.create(path, &data, &CreateMode::Persistent.with_acls(acls)).await {
@@ -250,14 +250,14 @@ fn start(
     security: ZooKeeperSecurity,
     mailbox: Mailbox<Completion>,
 ) -> Result<UnboundedSender<ZkCommand>, String> {
-    let (sender, mut orders) = unbounded_channel();
+    let (sender, mut commands) = unbounded_channel();
     let runtime = runtime()?;
     thread::Builder::new()
         .name("kqd-zookeeper".to_owned())
         .spawn(move || {
             // The client library may panic on a malformed response.
             while let Err(panic) = catch_unwind(AssertUnwindSafe(|| {
-                runtime.block_on(serve(&settings, &security, &mut orders, &mailbox));
+                runtime.block_on(serve(&settings, &security, &mut commands, &mailbox));
             })) {
                 drop(panic);
                 let message = "cannot parse a response from ZooKeeper: starting a new session".to_owned();
@@ -315,7 +315,7 @@ async fn close(client: Client) {
 async fn serve(
     settings: &ZooKeeperSettings,
     security: &ZooKeeperSecurity,
-    orders: &mut UnboundedReceiver<ZkCommand>,
+    commands: &mut UnboundedReceiver<ZkCommand>,
     mailbox: &Mailbox<Completion>,
 ) {
     let connect = settings.connect();
@@ -324,7 +324,7 @@ async fn serve(
     loop {
         let client = tokio::select! {
             client = connect_to(settings, security, former.clone()) => client,
-            done = wait_for_close(orders) => {
+            done = wait_for_close(commands) => {
                 let _ = done.send(());
                 return;
             }
@@ -351,7 +351,7 @@ async fn serve(
         last_logged.clear();
         let timeout = client.session_timeout().as_millis();
         tracing::info!("ZooKeeper at {connect}: session {} established, timeout {timeout} ms", client.session_id());
-        match run_session(&client, acls(security), orders, mailbox).await {
+        match run_session(&client, acls(security), commands, mailbox).await {
             Some(done) => {
                 close(client).await;
                 let _ = done.send(());
@@ -373,9 +373,9 @@ async fn serve(
 }
 
 /// Waits for the close command, dropping requests made while there is no session.
-async fn wait_for_close(orders: &mut UnboundedReceiver<ZkCommand>) -> mpsc::Sender<()> {
+async fn wait_for_close(commands: &mut UnboundedReceiver<ZkCommand>) -> mpsc::Sender<()> {
     loop {
-        match orders.recv().await {
+        match commands.recv().await {
             Some(ZkCommand::Close(done)) => return done,
             Some(ZkCommand::Request(_)) => {}
             None => return mpsc::channel().0,
@@ -396,7 +396,7 @@ struct RequestOutcome {
 async fn run_session(
     client: &Client,
     acls: Acls<'static>,
-    orders: &mut UnboundedReceiver<ZkCommand>,
+    commands: &mut UnboundedReceiver<ZkCommand>,
     mailbox: &Mailbox<Completion>,
 ) -> Option<mpsc::Sender<()>> {
     let notify = |notify: ZkEvent| mailbox.post(Completion::ZooKeeper(notify));
@@ -415,8 +415,8 @@ async fn run_session(
                 SessionState::Disconnected | SessionState::ConnectedReadOnly => notify(ZkEvent::Silence),
                 _ => return None,
             },
-            order = orders.recv() => match order {
-                Some(ZkCommand::Request(ask)) => answers.extend(send(client, acls, ask)),
+            command = commands.recv() => match command {
+                Some(ZkCommand::Request(request)) => answers.extend(send(client, acls, request)),
                 Some(ZkCommand::Close(done)) => return Some(done),
                 None => return Some(mpsc::channel().0),
             },
@@ -443,8 +443,8 @@ async fn run_session(
 }
 
 /// Sends a request immediately and returns a future for its response.
-fn send<'c>(client: &'c Client, acls: Acls<'static>, ask: ZkRequest) -> Option<LocalFuture<'c, RequestOutcome>> {
-    Some(match ask {
+fn send<'c>(client: &'c Client, acls: Acls<'static>, request: ZkRequest) -> Option<LocalFuture<'c, RequestOutcome>> {
+    Some(match request {
         ZkRequest::Begin => return None,
         ZkRequest::Read { id, path } => {
             let read = client.get_data(&path);
@@ -461,9 +461,9 @@ fn send<'c>(client: &'c Client, acls: Acls<'static>, ask: ZkRequest) -> Option<L
         }
         ZkRequest::Watch { id, path } => {
             // Watch the data of an existing znode, or the creation of a missing one.
-            let there = client.check_stat(&path);
+            let stat_request = client.check_stat(&path);
             Box::pin(async move {
-                let mut first = there.await.map(|stat| stat.is_some());
+                let mut first = stat_request.await.map(|stat| stat.is_some());
                 loop {
                     let (result, watcher) = match first {
                         Ok(true) => match client.get_and_watch_data(&path).await {

@@ -32,8 +32,8 @@ fn probe_response(broker: i32, reasons: &[String], details: &[(&str, Value)]) ->
     (if ok { "200 OK" } else { "503 Service Unavailable" }, "application/json", format!("{body}\n"))
 }
 
-fn partitions_json(places: &PartitionSample) -> Value {
-    json!({ "count": places.count, "partitions": places.names })
+fn partitions_json(sample: &PartitionSample) -> Value {
+    json!({ "count": sample.count, "partitions": sample.names })
 }
 
 #[cfg(test)]

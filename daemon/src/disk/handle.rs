@@ -86,10 +86,10 @@ impl Directory {
     /// Opens something in order to sync it. Returns `None` if no descriptor was left and `syncfs` has done the work. A
     /// failed sync takes the directory offline, so without `syncfs` this waits for a descriptor.
     pub fn open_for_sync<T>(&self, open: impl Fn() -> DiskResult<T>) -> DiskResult<Option<T>> {
-        let began = Instant::now();
+        let started = Instant::now();
         loop {
             match open() {
-                Err(error) if error.kind == DiskErrorKind::Full && began.elapsed() < DESCRIPTOR_WAIT_MAX => {}
+                Err(error) if error.kind == DiskErrorKind::Full && started.elapsed() < DESCRIPTOR_WAIT_MAX => {}
                 result => return result.map(Some),
             }
             if self.sync_file_system() {

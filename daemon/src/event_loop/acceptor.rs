@@ -77,11 +77,13 @@ impl EventLoop {
             if limited && !self.executor.connections.is_below_limit(&self.executor.settings) {
                 return;
             }
-            let gives_way = limited && self.executor.connections.len() >= CONNECTIONS_GUARANTEED;
+            let may_be_refused = limited && self.executor.connections.len() >= CONNECTIONS_GUARANTEED;
             let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
             match acceptfrom_with(socket, flags) {
                 // Drop the client: it can reconnect, whereas a log that cannot open a file goes offline.
-                Ok((client, _)) if gives_way && is_reserved_for_logs(&client) => return self.handle_fd_exhaustion(),
+                Ok((client, _)) if may_be_refused && is_reserved_for_logs(&client) => {
+                    return self.handle_fd_exhaustion();
+                }
                 Ok((client, _)) if http => self.accept_http(client),
                 Ok((client, address)) => {
                     let address = address.and_then(|any| SocketAddr::try_from(any).ok());

@@ -18,7 +18,7 @@ impl EventLoop {
     pub(super) fn poll_peers(&mut self) {
         for _ in 0..POLL_ROUNDS_MAX {
             let EventLoop { executor, epoll, congestion, .. } = self;
-            with_peer_context(executor, epoll, congestion.as_deref(), |peers, now, around| peers.poll(now, around));
+            with_peer_context(executor, epoll, congestion.as_deref(), |peers, now, context| peers.poll(now, context));
             for job in executor.peers.take_login_jobs() {
                 let mailbox = executor.mailbox.clone();
                 executor.logins.run(move || mailbox.post(Completion::Login(job.run())));
@@ -26,8 +26,8 @@ impl EventLoop {
             for job in executor.peers.take_tls_jobs() {
                 executor.network.run_for_peer(job, &executor.logins);
             }
-            for (level, note) in executor.peers.take_log_messages() {
-                crate::logging::emit(level, &note);
+            for (level, message) in executor.peers.take_log_messages() {
+                crate::logging::emit(level, &message);
             }
             let lost = executor.peers.take_disconnects();
             if lost.is_empty() {
@@ -42,7 +42,7 @@ impl EventLoop {
     /// The earliest deadline of any connection to another node.
     pub(super) fn peer_deadline(&mut self) -> Option<Millis> {
         let EventLoop { executor, epoll, congestion, .. } = self;
-        with_peer_context(executor, epoll, congestion.as_deref(), |peers, _, around| peers.deadline(around))
+        with_peer_context(executor, epoll, congestion.as_deref(), |peers, _, context| peers.deadline(context))
     }
 
     pub(super) fn handle_peer_event(&mut self, token: u64, flags: EventFlags) {

@@ -295,10 +295,10 @@ mod tests {
     fn rotation_respects_its_limits() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("server.log");
-        let mut notes = Logger::new();
-        notes.open(&path, 1024, 2).unwrap();
+        let mut logger = Logger::new();
+        logger.open(&path, 1024, 2).unwrap();
         for i in 0..100 {
-            notes.info(&format!("note {i}\nof several lines"));
+            logger.info(&format!("note {i}\nof several lines"));
         }
         let mut names: Vec<_> =
             std::fs::read_dir(&dir).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
@@ -311,12 +311,12 @@ mod tests {
         let next = dir.path().join("server.log.next");
         std::fs::create_dir(&next).unwrap();
         let older = std::fs::read_to_string(dir.path().join("server.log.1")).unwrap();
-        (0..100).for_each(|i| notes.info(&format!("more {i}")));
+        (0..100).for_each(|i| logger.info(&format!("more {i}")));
         let newest = std::fs::read_to_string(&path).unwrap();
         assert!((0..100).all(|i| newest.contains(&format!("more {i}\n"))), "{newest}");
         assert_eq!(std::fs::read_to_string(dir.path().join("server.log.1")).unwrap(), older);
         std::fs::remove_dir(&next).unwrap();
-        notes.info("room again");
+        logger.info("room again");
         assert!(std::fs::read_to_string(&path).unwrap().len() < 1024);
     }
 }

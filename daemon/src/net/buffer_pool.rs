@@ -34,10 +34,10 @@ impl Default for BufferPool {
 impl BufferPool {
     /// Creates a pool whose budget is `queued.max.request.bytes`, or unlimited if that is not positive.
     pub fn new(bytes_max: i64) -> BufferPool {
-        let room = usize::try_from(bytes_max).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
+        let limit = usize::try_from(bytes_max).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
         BufferPool {
             spare: Vec::new(),
-            budget_bytes: room,
+            budget_bytes: limit,
             reserved_bytes: 0,
             deferred_bytes: 0,
             waiting: VecDeque::new(),

@@ -97,13 +97,13 @@ impl Inbound {
             if !self.ensure_capacity(buffers) {
                 return (total, ReadEnd::MemoryThrottled);
             }
-            let room = self.buffer.capacity() - self.buffer.len();
+            let spare = self.buffer.capacity() - self.buffer.len();
             match rustix::io::read(&socket, spare_capacity(&mut self.buffer)) {
                 Ok(0) => return (total, ReadEnd::Closed),
                 Ok(n) => {
                     total += n;
                     // A short read drained the socket, so skip the call that would return EAGAIN.
-                    if n < room {
+                    if n < spare {
                         return (total, ReadEnd::Drained);
                     }
                     if total >= bytes_max || !self.wants_more() {
@@ -218,16 +218,16 @@ impl Inbound {
     /// Reserves memory for the first frame, regardless of the budget.
     pub fn reserve(&mut self, buffers: &mut BufferPool) {
         let frame = self.frame_bytes();
-        if let Some(room) = &mut self.reserved {
-            buffers.reserve(frame.saturating_sub(*room));
-            *room = frame.max(*room);
+        if let Some(reserved) = &mut self.reserved {
+            buffers.reserve(frame.saturating_sub(*reserved));
+            *reserved = frame.max(*reserved);
         }
     }
 
     /// Releases the first frame's reservation.
     pub fn release(&mut self, buffers: &mut BufferPool) {
-        if let Some(room) = &mut self.reserved {
-            buffers.release(std::mem::take(room));
+        if let Some(reserved) = &mut self.reserved {
+            buffers.release(std::mem::take(reserved));
         }
     }
 

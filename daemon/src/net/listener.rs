@@ -71,7 +71,7 @@ impl Failure {
         match self {
             Failure::Resolve(why) => format!("cannot resolve the listener's host '{host}': {why}"),
             Failure::Address(address, Errno::ADDRINUSE) => {
-                let owner = owner_of(address.port()).map(|who| format!(" by {who}")).unwrap_or_default();
+                let owner = owner_of(address.port()).map(|process| format!(" by {process}")).unwrap_or_default();
                 format!("cannot listen on {address}: port {port} is in use{owner}")
             }
             Failure::Address(address, Errno::ADDRNOTAVAIL) => {

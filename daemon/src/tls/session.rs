@@ -114,8 +114,8 @@ impl Session {
     /// records, the buffer is left without spare capacity.
     pub fn read(&mut self, plaintext: &mut Vec<u8>) -> Received {
         // The read may complete a record that began in an earlier one.
-        let room = (plaintext.capacity() - plaintext.len()).saturating_sub(RECORD_BYTES_MAX);
-        let wanted = room.clamp(RECORD_BYTES_MAX, CHUNK_BYTES);
+        let spare = (plaintext.capacity() - plaintext.len()).saturating_sub(RECORD_BYTES_MAX);
+        let wanted = spare.clamp(RECORD_BYTES_MAX, CHUNK_BYTES);
         CHUNK.with_borrow_mut(|chunk| {
             let length = match retry_on_intr(|| rustix::io::read(&self.socket.0, &mut chunk[..wanted])) {
                 Err(Errno::AGAIN) => return Received::Drained,
@@ -151,12 +151,12 @@ impl Session {
     /// # Errors
     /// Earlier bytes must be sent first, and the socket is full (`EAGAIN`) or has failed.
     pub fn encrypt(&mut self, slices: &[IoSlice<'_>]) -> Result<usize, Errno> {
-        let mut room = self.make_room()?;
+        let mut spare = self.make_room()?;
         let mut taken = Vec::with_capacity(slices.len());
         for slice in slices {
-            let length = slice.len().min(room);
+            let length = slice.len().min(spare);
             taken.push(IoSlice::new(&slice[..length]));
-            room -= length;
+            spare -= length;
         }
         let length = self.tls.writer().write_vectored(&taken).map_err(|_| Errno::PIPE)?;
         self.unflushed += length;

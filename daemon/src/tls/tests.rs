@@ -294,14 +294,14 @@ fn handshakes_check_issuer_hostname_and_expiry() {
     assert_eq!(connect(&client, &server, "a"), "ok");
     assert_has(&connect(&client, &server, "b"), "is not valid for the hostname b");
     assert_eq!(connect(&TlsSettings { verify_hostname: false, ..client.clone() }, &server, "b"), "ok");
-    let distrustful = TlsSettings { verify_hostname: false, ..inline(Some(&alice), &other_ca) };
-    assert_has(&connect(&distrustful, &server, "a"), "not signed by a trusted CA");
+    let with_other_ca = TlsSettings { verify_hostname: false, ..inline(Some(&alice), &other_ca) };
+    assert_has(&connect(&with_other_ca, &server, "a"), "not signed by a trusted CA");
 
-    let stranger = inline(Some(&issue(params("alice", &[]), Some(&other_ca))), &ca);
+    let untrusted_client = inline(Some(&issue(params("alice", &[]), Some(&other_ca))), &ca);
     let lenient = TlsSettings { client_auth: ClientAuth::Requested, ..server.clone() };
     assert_has(&connect(&inline(None, &ca), &server, "a"), "sent no certificate");
     assert_eq!(connect(&inline(None, &ca), &lenient, "a"), "ok");
-    assert_has(&connect(&stranger, &lenient, "a"), "not signed by a trusted CA");
+    assert_has(&connect(&untrusted_client, &lenient, "a"), "not signed by a trusted CA");
 
     let mut old = params("alice", &[]);
     old.not_after = rcgen::date_time_ymd(2001, 2, 3);

@@ -217,7 +217,7 @@ impl PeerConnection {
     }
 
     /// The next deadline: a retry, a step of the login, or a timeout.
-    pub fn deadline(&self, around: &PeerContext<'_>) -> Option<Millis> {
+    pub fn deadline(&self, context: &PeerContext<'_>) -> Option<Millis> {
         let step = match &self.state {
             State::Idle if self.waiting.is_empty() => None,
             State::Idle => Some(self.retry_at),
@@ -225,7 +225,7 @@ impl PeerConnection {
             State::Open(open) => open.authenticator.deadline(),
         };
         let oldest = self.unanswered.front();
-        let given_up = oldest.map(|since| since.saturating_add(request_timeout_ms(self.channel, around.settings)));
+        let given_up = oldest.map(|since| since.saturating_add(request_timeout_ms(self.channel, context.settings)));
         [step, given_up].into_iter().flatten().min()
     }
 
@@ -239,11 +239,11 @@ impl PeerConnection {
         next_id: &mut u64,
         tokens: &mut Tokens,
         tls_jobs: &mut Vec<TlsJob>,
-        around: &PeerContext<'_>,
+        context: &PeerContext<'_>,
     ) -> Result<(), String> {
-        let patience_ms = request_timeout_ms(self.channel, around.settings);
-        if self.unanswered.front().is_some_and(|since| since.saturating_add(patience_ms) <= now) {
-            return Err(format!("a request timed out after {patience_ms} ms"));
+        let timeout_ms = request_timeout_ms(self.channel, context.settings);
+        if self.unanswered.front().is_some_and(|since| since.saturating_add(timeout_ms) <= now) {
+            return Err(format!("a request timed out after {timeout_ms} ms"));
         }
         loop {
             match &mut self.state {
@@ -251,7 +251,7 @@ impl PeerConnection {
                 State::Idle => {
                     *next_id += 1;
                     self.id = *next_id;
-                    self.resolve(around);
+                    self.resolve(context);
                     self.state = State::Resolving { until: now + CONNECT_MS_MAX };
                 }
                 State::Resolving { until } => match self.addresses.take() {
@@ -260,7 +260,7 @@ impl PeerConnection {
                         let mut left: VecDeque<SocketAddr> = found?.into();
                         // Start with a different address each time, because the first may never respond.
                         left.rotate_left(self.failures as usize % left.len().max(1));
-                        self.state = self.connect(left, until, "the hostname has no addresses".into(), around)?;
+                        self.state = self.connect(left, until, "the hostname has no addresses".into(), context)?;
                     }
                     None if now >= *until => return Err(format!("timed out resolving {}", self.host)),
                     None => return Ok(()),
@@ -271,18 +271,18 @@ impl PeerConnection {
                         false => Ok(()),
                     };
                 }
-                State::Connecting { .. } => self.state = self.finish_connect(now, around)?,
+                State::Connecting { .. } => self.state = self.finish_connect(now, context)?,
                 State::Open(open) => {
                     // Held requests count as unanswered too, so none is in flight if there are no others.
                     if !self.waiting.is_empty() && self.unanswered.len() <= self.waiting.len() {
                         open.authenticator.reauthenticate_if_due(now);
                     }
-                    let credentials = target(self.channel, around.settings).1.sasl.as_ref();
+                    let credentials = target(self.channel, context.settings).1.sasl.as_ref();
                     if open.authenticator.poll(now, credentials, tokens, &mut open.out)? {
                         self.waiting_bytes = 0;
                         std::mem::take(&mut self.waiting).into_iter().for_each(|frame| open.out.push(frame));
                     }
-                    let flushed = open.flush(around, tls_jobs);
+                    let flushed = open.flush(context, tls_jobs);
                     self.is_abandoned = flushed.is_err();
                     return flushed;
                 }
@@ -331,14 +331,14 @@ impl PeerConnection {
     }
 
     /// Uses an IP address directly, or resolves a hostname on a worker thread.
-    fn resolve(&mut self, around: &PeerContext<'_>) {
+    fn resolve(&mut self, context: &PeerContext<'_>) {
         if let Ok(ip) = self.host.parse::<IpAddr>() {
             self.addresses = Some(Ok(vec![SocketAddr::new(ip, self.port)]));
         } else if !self.resolving && !matches!(self.addresses, Some(Ok(_))) {
             // A result that arrived too late for the last attempt is reused instead of starting a new lookup.
             self.resolving = true;
             self.addresses = None;
-            (around.resolve)(self.node, self.channel, self.host.clone(), self.port);
+            (context.resolve)(self.node, self.channel, self.host.clone(), self.port);
         }
     }
 
@@ -348,10 +348,10 @@ impl PeerConnection {
         mut left: VecDeque<SocketAddr>,
         until: Millis,
         mut why: String,
-        around: &PeerContext<'_>,
+        context: &PeerContext<'_>,
     ) -> Result<State, String> {
         while let Some(address) = left.pop_front() {
-            match start_connect(address, self.id, around) {
+            match start_connect(address, self.id, context) {
                 Ok(socket) => {
                     // An error from a previous address does not apply to this one.
                     self.disconnect_reason = DisconnectReason::Broken;
@@ -367,39 +367,39 @@ impl PeerConnection {
     }
 
     /// Completes a non-blocking connect. On failure, tries the next address.
-    fn finish_connect(&mut self, now: Millis, around: &PeerContext<'_>) -> Result<State, String> {
+    fn finish_connect(&mut self, now: Millis, context: &PeerContext<'_>) -> Result<State, String> {
         let state = std::mem::replace(&mut self.state, State::Idle);
         let State::Connecting { socket, address, left, until, .. } = state else { return Ok(state) };
         let outcome = socket_error(&socket).and_then(|result| result).and_then(|()| reject_self_connect(&socket));
         if let Err(e) = outcome {
             self.disconnect_reason = disconnect_reason(e);
-            return self.connect(left, until, format!("cannot connect to {address}: {e}"), around);
+            return self.connect(left, until, format!("cannot connect to {address}: {e}"), context);
         }
-        let (target, security) = target(self.channel, around.settings);
+        let (target, security) = target(self.channel, context.settings);
         let mut out = Outbound::new(socket);
         if security.tls.is_some() {
-            let session = Session::connect(around.tls, target, Arc::clone(&out.socket), &self.host);
+            let session = Session::connect(context.tls, target, Arc::clone(&out.socket), &self.host);
             out.transport = Transport::Tls(Box::new(session.map_err(|e| format!("cannot start TLS: {e}"))?));
         }
-        let authenticator = Authenticator::new(now, security, around.settings.security.authentication_timeout_ms);
+        let authenticator = Authenticator::new(now, security, context.settings.security.authentication_timeout_ms);
         // The listener index is unused, because this connection only receives responses.
         let inbound = Inbound::from_node(Peer { listener: 0, host: address.ip().to_string() });
         Ok(State::Open(Box::new(Open::new(self.id, now, out, inbound, authenticator))))
     }
 }
 
-fn start_connect(address: SocketAddr, id: u64, around: &PeerContext<'_>) -> Result<OwnedFd, Errno> {
+fn start_connect(address: SocketAddr, id: u64, context: &PeerContext<'_>) -> Result<OwnedFd, Errno> {
     let family = if address.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
     let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)?;
     configure_peer_socket(&socket)?;
-    if let Some(name) = around.congestion {
+    if let Some(name) = context.congestion {
         let _ = set_tcp_congestion(&socket, name);
     }
     match connect(&socket, &address) {
         Ok(()) | Err(Errno::INPROGRESS | Errno::INTR) => {}
         Err(e) => return Err(e),
     }
-    epoll::add(around.epoll, &socket, EventData::new_u64(around.token | id), EventFlags::IN | EventFlags::OUT)?;
+    epoll::add(context.epoll, &socket, EventData::new_u64(context.token | id), EventFlags::IN | EventFlags::OUT)?;
     Ok(socket)
 }
 

@@ -142,8 +142,8 @@ impl Peers {
 
     /// Records an epoll event for the connection with this id.
     pub fn event(&mut self, id: u64, flags: EventFlags) {
-        if let Some(line) = self.connections.iter_mut().find(|line| line.id == id) {
-            line.event(flags);
+        if let Some(connection) = self.connections.iter_mut().find(|connection| connection.id == id) {
+            connection.event(flags);
         }
     }
 
@@ -186,33 +186,33 @@ impl Peers {
     }
 
     /// The earliest time at which [`Peers::poll`] must be called.
-    pub fn deadline(&self, around: &PeerContext<'_>) -> Option<Millis> {
+    pub fn deadline(&self, context: &PeerContext<'_>) -> Option<Millis> {
         let at_once = (self.needs_poll || !self.disconnects.is_empty()).then_some(0);
-        self.connections.iter().filter_map(|line| line.deadline(around)).chain(at_once).min()
+        self.connections.iter().filter_map(|connection| connection.deadline(context)).chain(at_once).min()
     }
 
     /// Connects, sends, and closes connections that have failed or timed out.
-    pub fn poll(&mut self, now: Millis, around: &PeerContext<'_>) {
+    pub fn poll(&mut self, now: Millis, context: &PeerContext<'_>) {
         self.needs_poll = false;
         for at in 0..self.connections.len() {
-            let line = &mut self.connections[at];
-            let was_open = line.is_open();
-            if let Err(why) = line.poll(now, &mut self.next_id, &mut self.tokens, &mut self.tls_jobs, around) {
+            let connection = &mut self.connections[at];
+            let was_open = connection.is_open();
+            if let Err(why) = connection.poll(now, &mut self.next_id, &mut self.tokens, &mut self.tls_jobs, context) {
                 self.disconnect(at, now, &why);
-            } else if !was_open && line.is_open() {
+            } else if !was_open && connection.is_open() {
                 // The first failure was logged, so log the recovery too.
-                let level = if line.failures() > 0 { Level::Info } else { Level::Debug };
-                self.log_messages.push((level, format!("connected to {}", line.name())));
+                let level = if connection.failures() > 0 { Level::Info } else { Level::Debug };
+                self.log_messages.push((level, format!("connected to {}", connection.name())));
             }
         }
     }
 
     /// Reads the next readable connection, up to the per-pass limit.
     pub fn receive(&mut self, buffers: &mut BufferPool) -> Option<Received> {
-        self.connections.iter_mut().find_map(|line| {
-            let (inbound, end) = line.established()?.receive(buffers, &mut self.tls_jobs)?;
+        self.connections.iter_mut().find_map(|connection| {
+            let (inbound, end) = connection.established()?.receive(buffers, &mut self.tls_jobs)?;
             let closed = end == ReadEnd::Closed;
-            Some(Received { node: line.node, channel: line.channel, id: line.id, inbound, closed })
+            Some(Received { node: connection.node, channel: connection.channel, id: connection.id, inbound, closed })
         })
     }
 
@@ -258,7 +258,7 @@ impl Peers {
     /// Hands the receive state back, or disconnects if `error` is set or the connection has ended.
     pub fn finish_receive(&mut self, now: Millis, received: Received, error: Option<String>) {
         let Received { id, inbound, closed, .. } = received;
-        let Some(at) = self.connections.iter().position(|line| line.id == id) else { return };
+        let Some(at) = self.connections.iter().position(|connection| connection.id == id) else { return };
         let Some(open) = self.connections[at].established() else { return };
         match error.or_else(|| open.out.transport.failure().map(|why| format!("TLS failed: {why}"))) {
             Some(why) => self.disconnect(at, now, &why),
@@ -283,26 +283,26 @@ impl Peers {
 
     /// Number of open connections.
     pub fn open_count(&self) -> usize {
-        self.connections.iter().filter(|line| line.is_open()).count()
+        self.connections.iter().filter(|connection| connection.is_open()).count()
     }
 
     fn position(&self, node: NodeId, channel: PeerChannel) -> Option<usize> {
-        self.connections.iter().position(|line| line.node == node && line.channel == channel)
+        self.connections.iter().position(|connection| connection.node == node && connection.channel == channel)
     }
 
     fn disconnect(&mut self, at: usize, now: Millis, why: &str) {
-        let line = &mut self.connections[at];
-        let (name, was_open) = (line.name(), line.is_open());
-        let was_authenticating = !was_open && line.socket().is_some();
+        let connection = &mut self.connections[at];
+        let (name, was_open) = (connection.name(), connection.is_open());
+        let was_authenticating = !was_open && connection.socket().is_some();
         let (key, is_unused, may_be_restarting) =
-            ((line.node, line.channel), line.is_unused(), line.may_be_restarting());
-        let loss = match line.disconnect(now) {
+            ((connection.node, connection.channel), connection.is_unused(), connection.may_be_restarting());
+        let loss = match connection.disconnect(now) {
             DisconnectReason::Broken if !was_open => DisconnectReason::Unreached,
             loss => loss,
         };
-        self.disconnects.push((line.node, line.channel, loss));
+        self.disconnects.push((connection.node, connection.channel, loss));
         // A stable connection resets the count of failures.
-        if was_open && line.failures() == 1 {
+        if was_open && connection.failures() == 1 {
             self.outages.end(key);
         }
         let level = if was_open && is_unused {

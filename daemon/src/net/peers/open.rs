@@ -105,7 +105,7 @@ impl Open {
     ///
     /// # Errors
     /// Returns the reason why the caller must disconnect.
-    pub fn flush(&mut self, around: &PeerContext<'_>, jobs: &mut Vec<TlsJob>) -> Result<(), String> {
+    pub fn flush(&mut self, context: &PeerContext<'_>, jobs: &mut Vec<TlsJob>) -> Result<(), String> {
         if !self.awaits_writable && !self.out.is_lent() {
             if self.out.transport.is_tls() && self.out.queued_bytes() >= TLS_BULK_BYTES_MIN as u64 {
                 jobs.extend(self.lend());
@@ -121,7 +121,7 @@ impl Open {
         };
         if wanted != self.interest {
             self.interest = wanted;
-            epoll::modify(around.epoll, &self.out.socket, EventData::new_u64(around.token | self.id), wanted)
+            epoll::modify(context.epoll, &self.out.socket, EventData::new_u64(context.token | self.id), wanted)
                 .map_err(|e| format!("cannot update the epoll registration: {e}"))?;
         }
         Ok(())

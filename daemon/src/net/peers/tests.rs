@@ -192,9 +192,12 @@ fn an_unreachable_node_is_reported_and_retried_with_backoff() {
         assert_eq!((world.lost.len(), world.next()), (failures + 1, Some(world.now + pause)));
         world.now += pause;
     }
-    let notes = world.peers.take_log_messages();
-    assert!(notes[0].1.contains("cannot reach node 2 at 127.0.0.1:") && notes[0].0 == Level::Info, "{notes:?}");
-    assert!(notes[1..].iter().all(|(level, _)| *level == Level::Debug), "{notes:?}");
+    let messages = world.peers.take_log_messages();
+    assert!(
+        messages[0].1.contains("cannot reach node 2 at 127.0.0.1:") && messages[0].0 == Level::Info,
+        "{messages:?}"
+    );
+    assert!(messages[1..].iter().all(|(level, _)| *level == Level::Debug), "{messages:?}");
     let server = TcpListener::bind(("127.0.0.1", port)).unwrap();
     world.until("a connection", |world| world.peers.open_count() == 1);
     drop(server);
@@ -240,7 +243,9 @@ fn an_unsolicited_or_oversized_response_closes_the_connection() {
     let (mut stream, _) = server.accept().unwrap();
     stream.write_all(&i32::MAX.to_be_bytes()).unwrap();
     world.until("the disconnect", |world| world.lost == [(2, PeerChannel::Control)]);
-    assert!(world.peers.take_log_messages().iter().any(|(_, note)| note.contains("2147483647 bytes is not allowed")));
+    assert!(
+        world.peers.take_log_messages().iter().any(|(_, message)| message.contains("2147483647 bytes is not allowed"))
+    );
 }
 
 #[test]
