@@ -209,8 +209,8 @@ impl Admin {
 
     fn delete_records(&mut self, cx: &mut Cx<'_>, index: usize) {
         let partition = cx.rng.below(i64::from(cx.topics[index].partitions)) as i32;
-        let Some(place) = cx.partition_id(index, partition) else { return };
-        let Some(known) = cx.oracle.partitions.get(&place) else { return };
+        let Some(partition_id) = cx.partition_id(index, partition) else { return };
+        let Some(known) = cx.oracle.partitions.get(&partition_id) else { return };
         let high_watermark = known.high_watermark;
         let offset = cx.rng.below(high_watermark + 1);
         let name = cx.topics[index].name.clone();
@@ -218,7 +218,7 @@ impl Admin {
         let topic = DeleteRecordsTopic { name: name.as_str().into(), partitions };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 60_000 };
         cx.send(RECORDS_VERSION, &request);
-        self.asked = Some(AdminRequest::DeleteRecords(place));
+        self.asked = Some(AdminRequest::DeleteRecords(partition_id));
     }
 }
 
@@ -332,12 +332,12 @@ impl Client for Admin {
                 let code = if done { 0 } else { codes.first().copied().unwrap_or(response.error_code) };
                 self.on_group_deletion(cx, &group, Some(&topic), ErrorCode::from_code(code));
             }
-            AdminRequest::DeleteRecords(place) => {
+            AdminRequest::DeleteRecords(partition_id) => {
                 let response: DeleteRecordsResponse<'_> = read(bytes, RECORDS_VERSION);
                 let part = &response.topics[0].partitions[0];
                 if part.error_code == 0 {
-                    cx.oracle.trimmed(place, part.low_watermark);
-                    self.deleted = Some(place);
+                    cx.oracle.trimmed(partition_id, part.low_watermark);
+                    self.deleted = Some(partition_id);
                 }
             }
         }

@@ -135,13 +135,13 @@ impl Client for Auditor {
                 (if absent { 0 } else { code }, group.clone(), format!("{:?}", response.groups[0]))
             }
             AuditRequest::Offsets(group) => {
-                let (code, told) = decode_offsets(cx, FETCH_VERSION, bytes);
+                let (code, fetched) = decode_offsets(cx, FETCH_VERSION, bytes);
                 if code.is_none() {
-                    self.counted.offsets += told.len();
+                    self.counted.offsets += fetched.len();
                     let known = cx.oracle.group(group);
                     let mut results: Vec<Result<(), String>> = Vec::new();
                     for (part, floor) in known.floors() {
-                        results.push(match told.get(&part) {
+                        results.push(match fetched.get(&part) {
                             Some(Ok(at)) => known.read(cx.now, &part, floor, *at),
                             Some(Err(what)) => Err(what.clone()),
                             None => known.read(cx.now, &part, floor, None),
@@ -151,7 +151,7 @@ impl Client for Auditor {
                         cx.oracle.check_result(group, result);
                     }
                 }
-                (code.code(), format!("offsets of {group}"), format!("{told:?}"))
+                (code.code(), format!("offsets of {group}"), format!("{fetched:?}"))
             }
         };
         if code == 0 {

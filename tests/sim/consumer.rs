@@ -99,8 +99,8 @@ impl Consumer {
         self.high_watermark = 0;
     }
 
-    fn list(&self, cx: &mut Cx<'_>, place: PartitionId, timestamp: i64) {
-        let partition = ListOffsetsPartition { partition_index: place.1, timestamp, ..Default::default() };
+    fn list(&self, cx: &mut Cx<'_>, partition_id: PartitionId, timestamp: i64) {
+        let partition = ListOffsetsPartition { partition_index: partition_id.1, timestamp, ..Default::default() };
         let name = cx.topics[self.topic].name.clone();
         let topic = ListOffsetsTopic { name: name.as_str().into(), partitions: vec![partition] };
         cx.send(LIST_VERSION, &ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() });
@@ -122,7 +122,7 @@ impl Consumer {
         }
     }
 
-    fn fetched(&mut self, cx: &mut Cx<'_>, place: PartitionId, from: Offset, bytes: &[u8]) {
+    fn fetched(&mut self, cx: &mut Cx<'_>, partition_id: PartitionId, from: Offset, bytes: &[u8]) {
         let response: FetchResponse<'_> = read(bytes, FETCH_VERSION);
         if response.error_code != 0 {
             return cx.oracle.violated(format!("{}: fetch failed with {}", self.name(), response.error_code));
@@ -144,7 +144,7 @@ impl Consumer {
             cx.oracle.violated(format!("{}: the high watermark went from {before} to {now}", self.name()));
         }
         self.high_watermark = part.high_watermark;
-        cx.oracle.saw_high_watermark(place, part.high_watermark);
+        cx.oracle.observed_high_watermark(partition_id, part.high_watermark);
         let records = match &part.records {
             Some(Records::Bytes(bytes)) => bytes.as_ref(),
             _ => &[],
@@ -161,10 +161,10 @@ impl Consumer {
                 if record.offset >= part.high_watermark || record.offset < next {
                     cx.oracle.violated(format!("{}: got offset {} after {next}", self.name(), record.offset));
                 }
-                cx.oracle.check_skipped(place, next, record.offset);
+                cx.oracle.check_skipped(partition_id, next, record.offset);
                 next = record.offset + 1;
                 let value = String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned();
-                cx.oracle.saw(place, record.offset, &value);
+                cx.oracle.observed(partition_id, record.offset, &value);
                 if let Some(audit) = &mut self.audit {
                     audit.content.insert(record.offset, value);
                 }
@@ -178,7 +178,7 @@ impl Consumer {
         }
         // A new leader may not know the full high watermark yet.
         if let Some(audit) = &mut self.audit
-            && next >= part.high_watermark.max(cx.oracle.max_high_watermark(place))
+            && next >= part.high_watermark.max(cx.oracle.max_high_watermark(partition_id))
         {
             audit.end = Some(part.high_watermark);
         }
@@ -190,36 +190,36 @@ impl Client for Consumer {
         if self.asked.is_some() || self.audit.as_ref().is_some_and(|audit| audit.end.is_some()) {
             return;
         }
-        let place = cx.partition_id(self.topic, self.partition);
-        if place != self.partition_id {
-            (self.partition_id, self.offset, self.high_watermark) = (place, None, 0);
+        let partition_id = cx.partition_id(self.topic, self.partition);
+        if partition_id != self.partition_id {
+            (self.partition_id, self.offset, self.high_watermark) = (partition_id, None, 0);
         }
-        let Some(place) = place else {
+        let Some(partition_id) = partition_id else {
             cx.wake_in = Some(10);
             return;
         };
         // ListOffsets uses topic names, so use only the topic that is never recreated. A lagging node may miss a
         // recreation.
         if self.leaders_change && self.topic == 0 && self.audit.is_none() && cx.rng.one_in(6) {
-            let known = cx.oracle.partitions.get(&place).map_or(0, |known| known.high_watermark);
-            self.list(cx, place, LATEST);
+            let known = cx.oracle.partitions.get(&partition_id).map_or(0, |known| known.high_watermark);
+            self.list(cx, partition_id, LATEST);
             self.asked = Some(ConsumerRequest::End(known));
             return;
         }
         match self.offset {
             None => {
-                let deleted = cx.oracle.partitions.get(&place).map_or(0, |known| known.trimmed_to);
-                self.list(cx, place, EARLIEST);
+                let deleted = cx.oracle.partitions.get(&partition_id).map_or(0, |known| known.trimmed_to);
+                self.list(cx, partition_id, EARLIEST);
                 self.asked = Some(ConsumerRequest::Start(deleted));
             }
             Some(offset) => {
                 let partition = FetchPartition {
-                    partition: place.1,
+                    partition: partition_id.1,
                     fetch_offset: offset,
                     partition_max_bytes: 1 + cx.rng.below(3000),
                     ..Default::default()
                 };
-                let topic = FetchTopic { topic_id: place.0, partitions: vec![partition], ..Default::default() };
+                let topic = FetchTopic { topic_id: partition_id.0, partitions: vec![partition], ..Default::default() };
                 let request = FetchRequest {
                     max_wait_ms: if self.audit.is_some() { 0 } else { cx.rng.below(30) },
                     min_bytes: 1,
@@ -233,7 +233,7 @@ impl Client for Consumer {
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        let place = self.partition_id.expect("a partition was requested");
+        let partition_id = self.partition_id.expect("a partition was requested");
         let asked = self.asked.take().expect("a pending request");
         cx.wake_in = Some(cx.rng.below(10));
         if std::mem::take(&mut self.stale) {
@@ -262,11 +262,11 @@ impl Client for Consumer {
                             format!("{}: the log ends at {}, but a client saw {known}", self.name(), part.offset);
                         cx.oracle.violated(what);
                     }
-                    cx.oracle.saw_high_watermark(place, part.offset);
+                    cx.oracle.observed_high_watermark(partition_id, part.offset);
                 }
                 cx.wrong_node |= part.error_code != 0 && part.error_code != ErrorCode::OffsetNotAvailable.code();
             }
-            ConsumerRequest::Records(from) => self.fetched(cx, place, from, bytes),
+            ConsumerRequest::Records(from) => self.fetched(cx, partition_id, from, bytes),
         }
         if self.audit.is_none() && cx.rng.one_in(30) {
             self.offset = None;

@@ -93,12 +93,12 @@ const KINDS: [Kind; 11] = [
 ];
 
 /// Runs one seed. On failure, panics with the command that reproduces it.
-fn run_seed(kind: Kind, seed: u64, telling: Verbosity) -> Summary {
-    attempt(kind, seed, telling).unwrap_or_else(|failure| panic!("{failure}"))
+fn run_seed(kind: Kind, seed: u64, verbosity: Verbosity) -> Summary {
+    attempt(kind, seed, verbosity).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
-fn attempt((name, run): Kind, seed: u64, telling: Verbosity) -> Result<Summary, String> {
-    let failure = match catch_unwind(AssertUnwindSafe(|| run(seed, telling))) {
+fn attempt((name, run): Kind, seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    let failure = match catch_unwind(AssertUnwindSafe(|| run(seed, verbosity))) {
         Ok(Ok(summary)) => return Ok(summary),
         Ok(Err(what)) => what,
         Err(panic) => {

@@ -104,15 +104,15 @@ impl Oracle {
     }
 
     /// Records a violation if `result` is an error.
-    pub fn check_result(&mut self, who: &str, result: Result<(), String>) {
+    pub fn check_result(&mut self, label: &str, result: Result<(), String>) {
         if let Err(what) = result {
-            self.violated(format!("{who}: {what}"));
+            self.violated(format!("{label}: {what}"));
         }
     }
 
     /// Records a topic creation.
-    pub fn created(&mut self, id: TopicId, partitions: i32, promise: Durability, cleanup: Cleanup) {
-        self.topics.insert(id, (promise, cleanup));
+    pub fn created(&mut self, id: TopicId, partitions: i32, durability: Durability, cleanup: Cleanup) {
+        self.topics.insert(id, (durability, cleanup));
         for partition in 0..partitions {
             self.partitions.entry((id, partition)).or_default();
         }
@@ -130,86 +130,86 @@ impl Oracle {
     }
 
     /// Records that a value was sent.
-    pub fn sending(&mut self, place: PartitionId, value: &str) {
-        if let Some(known) = self.partitions.get_mut(&place) {
+    pub fn sending(&mut self, partition_id: PartitionId, value: &str) {
+        if let Some(known) = self.partitions.get_mut(&partition_id) {
             known.sent.insert(value.to_owned());
         }
     }
 
     /// Records values whose connection closed. They may arrive after values sent on the next connection.
-    pub fn may_be_late(&mut self, place: PartitionId, values: Vec<String>) {
-        if let Some(known) = self.partitions.get_mut(&place) {
+    pub fn may_be_late(&mut self, partition_id: PartitionId, values: Vec<String>) {
+        if let Some(known) = self.partitions.get_mut(&partition_id) {
             known.late.extend(values);
         }
     }
 
     /// Records an acknowledged batch.
-    pub fn acked(&mut self, place: PartitionId, base_offset: Offset, values: &[String], acks: i16) {
-        let promise = self.topics.get(&place.0).map(|(promise, _)| *promise);
-        let Some(known) = self.partitions.get_mut(&place) else { return };
+    pub fn acked(&mut self, partition_id: PartitionId, base_offset: Offset, values: &[String], acks: i16) {
+        let durability = self.topics.get(&partition_id.0).map(|(durability, _)| *durability);
+        let Some(known) = self.partitions.get_mut(&partition_id) else { return };
         self.acks += values.len() as u64;
         if self.replicated && acks != -1 {
             return;
         }
         for (offset, value) in (base_offset..).zip(values) {
-            let on_disk = acks == -1 && promise == Some(Durability::Disk);
+            let on_disk = acks == -1 && durability == Some(Durability::Disk);
             let map = if on_disk { &mut known.acked } else { &mut known.acked_cached };
             let other = map.insert(offset, value.clone()).filter(|other| other != value);
             let seen = known.seen.get(&offset).filter(|seen| *seen != value);
             if let Some(other) = other.as_ref().or(seen) {
-                self.violation.get_or_insert(format!("offset {offset} of {place:?} holds {other} and {value}"));
+                self.violation.get_or_insert(format!("offset {offset} of {partition_id:?} holds {other} and {value}"));
             }
         }
     }
 
     /// Records a batch that was acknowledged as a duplicate.
-    pub fn acked_before(&mut self, place: PartitionId, values: &[String]) {
-        if let Some(known) = self.partitions.get_mut(&place) {
+    pub fn acked_before(&mut self, partition_id: PartitionId, values: &[String]) {
+        if let Some(known) = self.partitions.get_mut(&partition_id) {
             known.acked_somewhere.extend(values.iter().cloned());
         }
     }
 
     /// Checks a record that a consumer read.
-    pub fn saw(&mut self, place: PartitionId, offset: Offset, value: &str) {
-        let Some(known) = self.partitions.get_mut(&place) else { return };
+    pub fn observed(&mut self, partition_id: PartitionId, offset: Offset, value: &str) {
+        let Some(known) = self.partitions.get_mut(&partition_id) else { return };
         self.reads += 1;
         if !known.sent.contains(value) {
-            self.violation.get_or_insert(format!("{value} at {offset} of {place:?} was never sent there"));
+            self.violation.get_or_insert(format!("{value} at {offset} of {partition_id:?} was never sent there"));
         }
         let promised = known.acked.get(&offset).or(known.acked_cached.get(&offset)).or(known.seen.get(&offset));
         if let Some(other) = promised.filter(|other| *other != value) {
-            self.violation.get_or_insert(format!("offset {offset} of {place:?} held {other}, now {value}"));
+            self.violation.get_or_insert(format!("offset {offset} of {partition_id:?} held {other}, now {value}"));
         }
         known.seen.insert(offset, value.to_owned());
     }
 
     /// Checks that a consumer that jumped from `from` to `to` skipped no known record.
-    pub fn check_skipped(&mut self, place: PartitionId, from: Offset, to: Offset) {
-        let compacted = self.topics.get(&place.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
-        let Some(known) = self.partitions.get(&place).filter(|_| from < to && !compacted) else { return };
+    pub fn check_skipped(&mut self, partition_id: PartitionId, from: Offset, to: Offset) {
+        let compacted = self.topics.get(&partition_id.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
+        let Some(known) = self.partitions.get(&partition_id).filter(|_| from < to && !compacted) else { return };
         let skipped = known.acked.range(from..to).chain(known.seen.range(from..to)).next();
         if let Some((offset, value)) = skipped {
-            self.violation.get_or_insert(format!("a consumer of {place:?} skipped {value} at {offset}"));
+            self.violation.get_or_insert(format!("a consumer of {partition_id:?} skipped {value} at {offset}"));
         }
     }
 
     /// The largest high watermark known to any client. An acks=all response implies one too.
-    pub fn max_high_watermark(&self, place: PartitionId) -> Offset {
-        let Some(known) = self.partitions.get(&place) else { return 0 };
+    pub fn max_high_watermark(&self, partition_id: PartitionId) -> Offset {
+        let Some(known) = self.partitions.get(&partition_id) else { return 0 };
         let acked = known.acked.last_key_value().map_or(0, |(offset, _)| offset + 1);
         known.high_watermark.max(acked)
     }
 
     /// Records a high watermark reported to a client.
-    pub fn saw_high_watermark(&mut self, place: PartitionId, high_watermark: Offset) {
-        if let Some(known) = self.partitions.get_mut(&place) {
+    pub fn observed_high_watermark(&mut self, partition_id: PartitionId, high_watermark: Offset) {
+        if let Some(known) = self.partitions.get_mut(&partition_id) {
             known.high_watermark = known.high_watermark.max(high_watermark);
         }
     }
 
     /// Records a successful DeleteRecords.
-    pub fn trimmed(&mut self, place: PartitionId, start: Offset) {
-        if let Some(known) = self.partitions.get_mut(&place) {
+    pub fn trimmed(&mut self, partition_id: PartitionId, start: Offset) {
+        if let Some(known) = self.partitions.get_mut(&partition_id) {
             known.trimmed_to = known.trimmed_to.max(start);
         }
     }
@@ -218,7 +218,7 @@ impl Oracle {
     pub fn power_cut(&mut self) {
         for ((topic, _), known) in &mut self.partitions {
             known.acked_cached.clear();
-            if self.topics.get(topic).is_some_and(|(promise, _)| *promise == Durability::PageCache) {
+            if self.topics.get(topic).is_some_and(|(durability, _)| *durability == Durability::PageCache) {
                 known.seen.clear();
                 known.acked_somewhere.clear();
                 known.high_watermark = 0;
@@ -227,9 +227,9 @@ impl Oracle {
     }
 
     /// Checks a partition's full content, from `start` to `end`, against the expected state.
-    pub fn check(&mut self, place: PartitionId, start: Offset, end: Offset, content: &BTreeMap<Offset, String>) {
-        let Some(known) = self.partitions.get(&place) else { return };
-        let compacted = self.topics.get(&place.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
+    pub fn check(&mut self, partition_id: PartitionId, start: Offset, end: Offset, content: &BTreeMap<Offset, String>) {
+        let Some(known) = self.partitions.get(&partition_id) else { return };
+        let compacted = self.topics.get(&partition_id.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
         let superseded = |offset: Offset, value: &str| {
             compacted && content.range(offset + 1..).any(|(_, later)| key_of(later) == key_of(value))
         };
@@ -238,24 +238,26 @@ impl Oracle {
             for (offset, value) in map.range(start..) {
                 let now = content.get(offset);
                 if now != Some(value) && !(now.is_none() && superseded(*offset, value)) {
-                    wrong.push(format!("{what}: {value} was at {offset} of {place:?}, found {now:?} ({start}..{end})"));
+                    wrong.push(format!(
+                        "{what}: {value} was at {offset} of {partition_id:?}, found {now:?} ({start}..{end})"
+                    ));
                 }
             }
         }
         if end < known.high_watermark {
-            wrong.push(format!("{place:?} ends at {end}, but a client saw {}", known.high_watermark));
+            wrong.push(format!("{partition_id:?} ends at {end}, but a client saw {}", known.high_watermark));
         }
         if start < known.trimmed_to {
-            wrong.push(format!("{place:?} starts at {start}, deleted up to {}", known.trimmed_to));
+            wrong.push(format!("{partition_id:?} starts at {start}, deleted up to {}", known.trimmed_to));
         }
         let mut values = BTreeSet::new();
         let mut latest: BTreeMap<&str, u64> = BTreeMap::new();
         for (offset, value) in content {
             if !known.sent.contains(value) {
-                wrong.push(format!("{value} at {offset} of {place:?} was never sent"));
+                wrong.push(format!("{value} at {offset} of {partition_id:?} was never sent"));
             }
             if !values.insert(value) {
-                wrong.push(format!("{value} is duplicated in {place:?} at {offset}"));
+                wrong.push(format!("{value} is duplicated in {partition_id:?} at {offset}"));
             }
             // Values are `producer:number:key`, and numbers only grow.
             let mut parts = value.split(':');
@@ -265,12 +267,14 @@ impl Oracle {
                 continue;
             }
             if latest.insert(producer, number).is_some_and(|before| before > number) {
-                wrong.push(format!("{value} at {offset} of {place:?} follows a later value of the same producer"));
+                wrong.push(format!(
+                    "{value} at {offset} of {partition_id:?} follows a later value of the same producer"
+                ));
             }
         }
         if start == 0 && !compacted {
             let missing = known.acked_somewhere.iter().find(|value| !values.contains(value));
-            wrong.extend(missing.map(|value| format!("{value} was acknowledged and is not in {place:?}")));
+            wrong.extend(missing.map(|value| format!("{value} was acknowledged and is not in {partition_id:?}")));
         }
         if let Some(first) = wrong.into_iter().next() {
             self.violated(first);

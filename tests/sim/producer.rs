@@ -106,7 +106,7 @@ impl Producer {
         self.acks == -1
     }
 
-    fn fresh(&mut self, cx: &mut Cx<'_>, place: PartitionId) -> Batch {
+    fn fresh(&mut self, cx: &mut Cx<'_>, partition_id: PartitionId) -> Batch {
         let codec = if cx.rng.one_in(4) { Codec::Lz4 } else { Codec::None };
         let mut builder = Builder::new(codec, None);
         let mut values = Vec::new();
@@ -114,7 +114,7 @@ impl Producer {
             let key = vec![b'.'; cx.rng.below(120) as usize];
             let value = format!("{}:{}:{}", self.id, self.next_value, key.len());
             self.next_value += 1;
-            cx.oracle.sending(place, &value);
+            cx.oracle.sending(partition_id, &value);
             builder.push(cx.now, Some(&key), Some(value.as_bytes()), &[]);
             values.push(value);
         }
@@ -122,7 +122,7 @@ impl Producer {
             builder.set_producer(id, epoch, self.next_sequence);
             self.next_sequence += values.len() as i32;
         }
-        Batch { partition_id: place, values, bytes: builder.finish(), is_retry: false }
+        Batch { partition_id, values, bytes: builder.finish(), is_retry: false }
     }
 
     fn send(&mut self, cx: &mut Cx<'_>, batch: Batch) {
@@ -205,12 +205,12 @@ impl Client for Producer {
         for batch in self.given_up.drain(..) {
             cx.oracle.may_be_late(batch.partition_id, batch.values);
         }
-        let place = cx.partition_id(self.topic, self.partition);
-        if place != self.partition_id && self.in_flight.is_empty() && !self.asked_for_id {
+        let partition_id = cx.partition_id(self.topic, self.partition);
+        if partition_id != self.partition_id && self.in_flight.is_empty() && !self.asked_for_id {
             self.forget();
-            self.partition_id = place;
+            self.partition_id = partition_id;
         }
-        let Some(place) = self.partition_id.filter(|place| Some(*place) != self.dead) else {
+        let Some(partition_id) = self.partition_id.filter(|partition_id| Some(*partition_id) != self.dead) else {
             cx.wake_in = Some(10);
             return;
         };
@@ -234,7 +234,9 @@ impl Client for Producer {
             }
             let batch = match self.queue.pop_front() {
                 Some(batch) => batch,
-                None if cx.busy && Some(place) == cx.partition_id(self.topic, self.partition) => self.fresh(cx, place),
+                None if cx.busy && Some(partition_id) == cx.partition_id(self.topic, self.partition) => {
+                    self.fresh(cx, partition_id)
+                }
                 None => break,
             };
             self.send(cx, batch);

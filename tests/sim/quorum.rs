@@ -88,11 +88,11 @@ struct World {
 }
 
 /// Runs the quorum simulation for one seed.
-pub fn run(seed: u64, telling: Verbosity) -> Result<Summary, String> {
-    let mut chance = Rng::new(seed);
-    let count = if chance.one_in(3) { 5 } else { 3 };
+pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    let mut rng = Rng::new(seed);
+    let count = if rng.one_in(3) { 5 } else { 3 };
     let mut world = World {
-        rng: chance,
+        rng,
         now: 1_000,
         nodes: Vec::new(),
         initial_voters: count,
@@ -106,7 +106,7 @@ pub fn run(seed: u64, telling: Verbosity) -> Result<Summary, String> {
         leadership_checks: BTreeMap::new(),
         proposals: 0,
         summary: Summary::default(),
-        verbosity: telling,
+        verbosity,
     };
     let all = count + OBSERVERS;
     for _ in 0..all {

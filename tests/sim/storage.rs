@@ -166,20 +166,20 @@ impl Storage {
     }
 
     /// Returns the new events with their times. `now` is the world's time; the node's clock is `skew_ms` ahead.
-    pub fn schedule(&mut self, now: Millis, skew_ms: Millis, chance: &mut Rng) -> Vec<(Millis, StorageEvent)> {
+    pub fn schedule(&mut self, now: Millis, skew_ms: Millis, rng: &mut Rng) -> Vec<(Millis, StorageEvent)> {
         let mut events = Vec::new();
         for job in self.manager.output().jobs.drain(..) {
             let worker = job.worker();
             let queue = self.queues.entry(worker).or_default();
             // A flusher takes its whole queue at once.
             if queue.is_empty() || !matches!(worker, Worker::Flusher(_)) {
-                events.push((now + chance.below(6), StorageEvent::Run(worker)));
+                events.push((now + rng.below(6), StorageEvent::Run(worker)));
             }
             queue.push_back(job);
         }
         for result in self.finished.drain(..) {
             // All workers post to one mailbox, so results arrive in order.
-            self.completed_at = self.completed_at.max(now + chance.below(3));
+            self.completed_at = self.completed_at.max(now + rng.below(3));
             events.push((self.completed_at, StorageEvent::Complete(Box::new(result))));
         }
         let deadline = self.manager.deadline().map(|at| at - skew_ms);
@@ -190,7 +190,7 @@ impl Storage {
         events
     }
 
-    pub fn handle(&mut self, now: Millis, event: StorageEvent, chance: &mut Rng) {
+    pub fn handle(&mut self, now: Millis, event: StorageEvent, rng: &mut Rng) {
         match event {
             StorageEvent::Run(worker) => {
                 let queue = self.queues.get_mut(&worker).expect("a queue");
@@ -198,7 +198,7 @@ impl Storage {
                     Worker::Flusher(_) => queue.drain(..).reduce(Job::merge),
                     Worker::Mover(_) | Worker::Cleaner => queue.pop_front(),
                     // These have several threads, so any queued job may be the next to finish.
-                    _ => queue.remove(chance.below(queue.len() as i64) as usize),
+                    _ => queue.remove(rng.below(queue.len() as i64) as usize),
                 };
                 self.finished.push(job.expect("a job").run());
             }
@@ -241,17 +241,17 @@ impl Storage {
     }
 
     /// An AlterReplicaLogDirs request that moves a random replica to a random directory.
-    pub fn move_request(&self, chance: &mut Rng) -> Option<Vec<u8>> {
+    pub fn move_request(&self, rng: &mut Rng) -> Option<Vec<u8>> {
         let logs = self.manager.logs().filter(|(id, ..)| *id != META_LOG);
         let names: Vec<&LogName> = logs.map(|(_, _, log)| log.name()).collect();
         let dirs = self.manager.dir_states().count();
         if names.is_empty() || dirs < 2 {
             return None;
         }
-        let name = names[chance.below(names.len() as i64) as usize];
+        let name = names[rng.below(names.len() as i64) as usize];
         let topics =
             vec![AlterReplicaLogDirTopic { name: name.topic.as_str().into(), partitions: vec![name.partition] }];
-        let path = path_of(chance.below(dirs as i64) as usize).display().to_string();
+        let path = path_of(rng.below(dirs as i64) as usize).display().to_string();
         let request = AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path: path.into(), topics }] };
         let api_key = AlterReplicaLogDirsRequest::KEY;
         let mut writer = Writer::new();
@@ -264,7 +264,7 @@ impl Storage {
         self.manager.dir_states().any(|(_, online)| !online)
     }
 
-    pub fn place(&self, log: LogId) -> Option<PartitionId> {
+    pub fn partition_id(&self, log: LogId) -> Option<PartitionId> {
         self.names.get(&log).map(|name| (name.topic_id, name.partition))
     }
 

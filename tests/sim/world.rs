@@ -134,7 +134,7 @@ pub struct World {
     /// Slowdown factor for the timing of group members.
     pace: Millis,
     /// Maximum uptime of the node between restarts, in milliseconds.
-    life_ms: Millis,
+    uptime_ms_max: Millis,
 }
 
 /// How much a run prints.
@@ -151,27 +151,27 @@ const CLUSTER_ID: Uuid = Uuid([7; 16]);
 
 impl World {
     fn new(seed: u64) -> World {
-        let mut chance = Rng::new(seed);
-        let shape = Rng::new(chance.bits());
-        let disks: Vec<MemoryDisk> = (0..=chance.below(2)).map(|_| MemoryDisk::new()).collect();
+        let mut rng = Rng::new(seed);
+        let shape = Rng::new(rng.bits());
+        let disks: Vec<MemoryDisk> = (0..=rng.below(2)).map(|_| MemoryDisk::new()).collect();
         let mut topics = Vec::new();
         let mut clients = vec![(AnyClient::Admin(Admin::default()), None)];
-        for index in 0..=chance.below(2) as usize {
-            let promise = if chance.one_in(4) { Durability::PageCache } else { Durability::Disk };
-            let cleanup = if chance.one_in(4) { Cleanup::Compact } else { Cleanup::Delete };
-            let partitions = 1 + chance.below(2);
+        for index in 0..=rng.below(2) as usize {
+            let durability = if rng.one_in(4) { Durability::PageCache } else { Durability::Disk };
+            let cleanup = if rng.one_in(4) { Cleanup::Compact } else { Cleanup::Delete };
+            let partitions = 1 + rng.below(2);
             topics.push(Topic {
                 name: format!("topic-{index}"),
                 id: None,
                 partitions,
                 replicas: 1,
-                durability: promise,
+                durability,
                 cleanup,
             });
             for partition in 0..partitions {
-                for _ in 0..=chance.below(2) {
+                for _ in 0..=rng.below(2) {
                     let id = clients.len();
-                    let producer = match chance.below(5) {
+                    let producer = match rng.below(5) {
                         0 => Producer::plain(id, index, partition, 0),
                         1 => Producer::plain(id, index, partition, 1),
                         2 => Producer::plain(id, index, partition, -1),
@@ -182,20 +182,20 @@ impl World {
                 clients.push((AnyClient::Consumer(Consumer::new(index, partition)), None));
             }
         }
-        World::of(chance, shape, disks, topics, clients, SETTINGS.to_owned())
+        World::of(rng, shape, disks, topics, clients, SETTINGS.to_owned())
     }
 
     fn of(
-        mut chance: Rng,
+        mut rng: Rng,
         shape: Rng,
         disks: Vec<MemoryDisk>,
         topics: Vec<Topic>,
         clients: Vec<(AnyClient, Option<Conn>)>,
         settings: String,
     ) -> World {
-        let node = new_node(&parse_settings(&settings), CLUSTER_ID, [chance.bits(), chance.bits()]);
+        let node = new_node(&parse_settings(&settings), CLUSTER_ID, [rng.bits(), rng.bits()]);
         World {
-            rng: chance,
+            rng,
             shape,
             now: 1_000_000,
             node,
@@ -218,7 +218,7 @@ impl World {
             silent: false,
             commits_paused: false,
             pace: 1,
-            life_ms: 250,
+            uptime_ms_max: 250,
         }
     }
 
@@ -234,14 +234,14 @@ impl World {
     fn closed(&mut self, id: u64, reason: &str) {
         let found = self.clients.iter_mut().position(|(_, conn)| conn.as_ref().is_some_and(|conn| conn.id == id));
         let Some(client) = found else { return };
-        let (someone, conn) = &mut self.clients[client];
-        if !matches!(someone, AnyClient::Producer(producer) if producer.wants_no_reply()) {
-            let name = someone.client().name();
+        let (any_client, conn) = &mut self.clients[client];
+        if !matches!(any_client, AnyClient::Producer(producer) if producer.wants_no_reply()) {
+            let name = any_client.client().name();
             self.oracle.violated(format!("the connection of {name} was closed: {reason}"));
             return;
         }
         *conn = None;
-        someone.client().disconnected();
+        any_client.client().disconnected();
         self.at(self.now, Event::Gone(id));
         let again = self.now + 1 + self.rng.below(20);
         self.at(again, Event::Connect(client));
@@ -409,9 +409,9 @@ impl World {
         let found = self.clients.iter().position(|(_, conn)| conn.as_ref().is_some_and(|conn| conn.id == id));
         let Some(client) = found else { return };
         let delay = self.rng.below(4);
-        let hurt = self.dir_failed && self.disks.len() == 1;
+        let has_failed_dir = self.dir_failed && self.disks.len() == 1;
         let Some(conn) = &mut self.clients[client].1 else { return };
-        if hurt && conn.acks_all.remove(&slot).is_some() && !is_refusal(&bytes) {
+        if has_failed_dir && conn.acks_all.remove(&slot).is_some() && !is_refusal(&bytes) {
             self.oracle.violated("an acks=all request succeeded after a failed sync".to_owned());
         }
         let before = conn.ready.insert(slot, Some(bytes).filter(|bytes| !bytes.is_empty()));
@@ -431,9 +431,9 @@ impl World {
     }
 
     fn call(&mut self, client: usize, id: u64, act: impl FnOnce(&mut dyn Client, &mut Cx<'_>)) {
-        let (someone, conn) = &mut self.clients[client];
+        let (any_client, conn) = &mut self.clients[client];
         let Some(conn) = conn.as_mut().filter(|conn| conn.id == id) else { return };
-        if self.silent && matches!(someone, AnyClient::Member(_)) {
+        if self.silent && matches!(any_client, AnyClient::Member(_)) {
             return;
         }
         let mut cx = Cx {
@@ -451,10 +451,10 @@ impl World {
             stale_leader: false,
             began_late: false,
         };
-        act(someone.client(), &mut cx);
+        act(any_client.client(), &mut cx);
         let (frames, wake_in, hang_up) = (cx.frames, cx.wake_in, cx.hang_up);
         if let Some(again_in) = hang_up {
-            someone.client().disconnected();
+            any_client.client().disconnected();
             self.clients[client].1 = None;
             self.at(self.now, Event::Gone(id));
             self.at(self.now + again_in, Event::Connect(client));

@@ -120,10 +120,10 @@ pub struct ClientConn {
 
 impl ClientConn {
     /// Creates a disconnected client.
-    pub fn new(someone: AnyClient, room: usize) -> ClientConn {
+    pub fn new(client: AnyClient, location: usize) -> ClientConn {
         ClientConn {
-            client: someone,
-            location: room,
+            client,
+            location,
             stage: Stage::LookingUp,
             conn: None,
             asked: 0,
@@ -154,51 +154,51 @@ impl ClientConn {
 
 impl Cluster {
     /// Connects to a random broker.
-    pub(super) fn bootstrap(&mut self, seat: usize) {
-        if self.clients[seat].conn.is_some() {
+    pub(super) fn bootstrap(&mut self, client_index: usize) {
+        if self.clients[client_index].conn.is_some() {
             return;
         }
-        let stage = match self.clients[seat].target() {
-            Target::Broker(host) => return self.connect_client(seat, host, Stage::Connected),
+        let stage = match self.clients[client_index].target() {
+            Target::Broker(host) => return self.connect_client(client_index, host, Stage::Connected),
             Target::Anyone => Stage::Connected,
             _ => Stage::LookingUp,
         };
         let host = self.rng.below(self.brokers as i64) as usize;
-        self.connect_client(seat, host, stage);
+        self.connect_client(client_index, host, stage);
     }
 
     /// Connects to a node.
-    pub(super) fn connect_client(&mut self, seat: usize, host: usize, stage: Stage) {
-        let conn = self.connect(Initiator::Client(seat), host, DATA_PORT, self.now);
-        let known = &mut self.clients[seat];
+    pub(super) fn connect_client(&mut self, client_index: usize, host: usize, stage: Stage) {
+        let conn = self.connect(Initiator::Client(client_index), host, DATA_PORT, self.now);
+        let known = &mut self.clients[client_index];
         (known.stage, known.conn, known.asked, known.answered) = (stage, Some(conn), 0, 0);
         let at = self.now + self.rng.below(5);
-        self.at(at, Event::Wake { seat, conn });
+        self.at(at, Event::Wake { client_index, conn });
     }
 
     /// Connects a client to its new target, without a lookup if one was made before.
-    fn reroute(&mut self, seat: usize, conn: u64) {
-        let known = self.clients[seat].routes.get(&self.clients[seat].target()).copied();
+    fn reroute(&mut self, client_index: usize, conn: u64) {
+        let known = self.clients[client_index].routes.get(&self.clients[client_index].target()).copied();
         match known {
-            Some(host) if self.conns.get(&conn).is_some_and(|conn| conn.far == host) => {
-                self.at(self.now + 1, Event::Wake { seat, conn });
+            Some(host) if self.conns.get(&conn).is_some_and(|conn| conn.server == host) => {
+                self.at(self.now + 1, Event::Wake { client_index, conn });
             }
             Some(host) => {
-                self.leave(seat);
-                self.connect_client(seat, host, Stage::Connected);
+                self.leave(client_index);
+                self.connect_client(client_index, host, Stage::Connected);
             }
             None => {
-                self.leave(seat);
-                self.bootstrap(seat);
+                self.leave(client_index);
+                self.bootstrap(client_index);
             }
         }
     }
 
     /// Closes the client's connection.
-    pub(super) fn leave(&mut self, seat: usize) {
-        let Some(conn) = self.clients[seat].conn.take() else { return };
-        self.clients[seat].client.client().disconnected();
-        match self.clients[seat].client {
+    pub(super) fn leave(&mut self, client_index: usize) {
+        let Some(conn) = self.clients[client_index].conn.take() else { return };
+        self.clients[client_index].client.client().disconnected();
+        match self.clients[client_index].client {
             // Commits have no sequence numbers, so the broker cannot detect a delayed one.
             AnyClient::Committer(_) => self.hang_up_at_once(conn),
             _ => self.hang_up(conn),
@@ -206,50 +206,50 @@ impl Cluster {
     }
 
     /// Handles the loss of a client's connection.
-    pub(super) fn cut_off(&mut self, seat: usize, conn: u64) {
-        if self.clients[seat].conn != Some(conn) {
+    pub(super) fn cut_off(&mut self, client_index: usize, conn: u64) {
+        if self.clients[client_index].conn != Some(conn) {
             return;
         }
-        self.clients[seat].conn = None;
-        self.clients[seat].client.client().disconnected();
+        self.clients[client_index].conn = None;
+        self.clients[client_index].client.client().disconnected();
         let at = self.now + 1 + self.rng.below(20);
-        self.at(at, Event::Bootstrap { seat });
+        self.at(at, Event::Bootstrap { client_index });
     }
 
-    pub(super) fn request_timed_out(&mut self, seat: usize, conn: u64, asked: u64) {
-        if self.clients[seat].conn == Some(conn) && self.clients[seat].answered < asked {
-            self.leave(seat);
-            self.at(self.now + 1, Event::Bootstrap { seat });
+    pub(super) fn request_timed_out(&mut self, client_index: usize, conn: u64, asked: u64) {
+        if self.clients[client_index].conn == Some(conn) && self.clients[client_index].answered < asked {
+            self.leave(client_index);
+            self.at(self.now + 1, Event::Bootstrap { client_index });
         }
     }
 
-    pub(super) fn wake(&mut self, seat: usize, conn: u64) {
-        if self.clients[seat].conn != Some(conn) {
+    pub(super) fn wake(&mut self, client_index: usize, conn: u64) {
+        if self.clients[client_index].conn != Some(conn) {
             return;
         }
-        match self.clients[seat].stage {
-            Stage::Connected => self.call(seat, conn, |client, cx| client.act(cx)),
-            Stage::LookingUp if self.clients[seat].asked > self.clients[seat].answered => {}
+        match self.clients[client_index].stage {
+            Stage::Connected => self.call(client_index, conn, |client, cx| client.act(cx)),
+            Stage::LookingUp if self.clients[client_index].asked > self.clients[client_index].answered => {}
             Stage::LookingUp => {
-                let needs = self.clients[seat].target();
-                self.call(seat, conn, |_, cx| ask(&needs, cx));
+                let needs = self.clients[client_index].target();
+                self.call(client_index, conn, |_, cx| ask(&needs, cx));
             }
         }
     }
 
     /// Delivers a response to a client.
-    pub(super) fn answered(&mut self, seat: usize, conn: u64, bytes: &[u8]) {
-        if self.clients[seat].conn != Some(conn) {
+    pub(super) fn answered(&mut self, client_index: usize, conn: u64, bytes: &[u8]) {
+        if self.clients[client_index].conn != Some(conn) {
             return;
         }
         for byte in bytes {
             self.summary.fingerprint = (self.summary.fingerprint ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
         }
-        self.clients[seat].answered += 1;
-        if self.clients[seat].stage == Stage::Connected {
-            return self.call(seat, conn, |client, cx| client.reply(cx, bytes));
+        self.clients[client_index].answered += 1;
+        if self.clients[client_index].stage == Stage::Connected {
+            return self.call(client_index, conn, |client, cx| client.reply(cx, bytes));
         }
-        let found = match self.clients[seat].target() {
+        let found = match self.clients[client_index].target() {
             Target::LeaderOf(topic, partition) => {
                 let response: MetadataResponse<'_> = read(bytes, METADATA_VERSION);
                 if let Err(what) = self.invariants.check_metadata(&response) {
@@ -263,64 +263,68 @@ impl Cluster {
             }
             Target::Anyone | Target::Broker(_) => None,
         };
-        let here = self.conns.get(&conn).map(|conn| conn.far);
+        let here = self.conns.get(&conn).map(|conn| conn.server);
         let found = found.and_then(|node| usize::try_from(node - 1).ok()).filter(|host| *host < self.hosts.len());
-        let target = self.clients[seat].target();
-        self.clients[seat].routes.extend(found.map(|host| (target, host)));
+        let target = self.clients[client_index].target();
+        self.clients[client_index].routes.extend(found.map(|host| (target, host)));
         match found {
             Some(host) if Some(host) == here => {
-                self.clients[seat].stage = Stage::Connected;
-                self.at(self.now, Event::Wake { seat, conn });
+                self.clients[client_index].stage = Stage::Connected;
+                self.at(self.now, Event::Wake { client_index, conn });
             }
             Some(host) => {
-                self.leave(seat);
-                self.connect_client(seat, host, Stage::Connected);
+                self.leave(client_index);
+                self.connect_client(client_index, host, Stage::Connected);
             }
             None if self.rng.one_in(3) => {
-                self.leave(seat);
+                self.leave(client_index);
                 let at = self.now + 1 + self.rng.below(20);
-                self.at(at, Event::Bootstrap { seat });
+                self.at(at, Event::Bootstrap { client_index });
             }
             None => {
                 let at = self.now + 5 + self.rng.below(20);
-                self.at(at, Event::Wake { seat, conn });
+                self.at(at, Event::Wake { client_index, conn });
             }
         }
     }
 
     /// Whether the node is a stale leader of the client's partition.
-    fn is_stale_leader(&self, seat: usize, host: usize) -> bool {
-        self.partition_id_of(seat).is_some_and(|place| self.invariants.is_stale_leader(host, place))
+    fn is_stale_leader(&self, client_index: usize, host: usize) -> bool {
+        self.partition_id_of(client_index)
+            .is_some_and(|partition_id| self.invariants.is_stale_leader(host, partition_id))
     }
 
-    fn partition_id_of(&self, seat: usize) -> Option<PartitionId> {
-        match self.clients[seat].target() {
+    fn partition_id_of(&self, client_index: usize) -> Option<PartitionId> {
+        match self.clients[client_index].target() {
             Target::LeaderOf(topic, partition) => self.topics[topic].id.map(|id| (id, partition)),
             Target::CoordinatorOf(group) => self.invariants.of_offsets(partition_of(&group, self.offsets_partitions())),
             _ => None,
         }
     }
 
-    fn call(&mut self, seat: usize, conn: u64, act: impl FnOnce(&mut dyn Client, &mut Cx<'_>)) {
-        if let AnyClient::ShareConsumer(consumer) = &mut self.clients[seat].client {
+    fn call(&mut self, client_index: usize, conn: u64, act: impl FnOnce(&mut dyn Client, &mut Cx<'_>)) {
+        if let AnyClient::ShareConsumer(consumer) = &mut self.clients[client_index].client {
             consumer.conn = conn;
         }
-        if matches!(self.clients[seat].client, AnyClient::ShareConsumer(_) | AnyClient::ShareAdmin(_)) {
+        if matches!(self.clients[client_index].client, AnyClient::ShareConsumer(_) | AnyClient::ShareAdmin(_)) {
             self.observe_share_leaders();
         }
-        let changes_target = matches!(self.clients[seat].client, AnyClient::TxnWriter(_) | AnyClient::TxnReader(_));
-        let target = changes_target.then(|| self.clients[seat].target());
+        let changes_target =
+            matches!(self.clients[client_index].client, AnyClient::TxnWriter(_) | AnyClient::TxnReader(_));
+        let target = changes_target.then(|| self.clients[client_index].target());
         // A producer may have several requests in flight, so the current state counts too.
-        let produces = matches!(self.clients[seat].client, AnyClient::Producer(_) | AnyClient::TxnWriter(_));
-        let far = self.conns.get(&conn).map(|conn| conn.far).filter(|_| produces);
-        let deposed = self.clients[seat].asked_deposed || far.is_some_and(|host| self.is_stale_leader(seat, host));
-        let place = self.partition_id_of(seat);
-        let began_late = far.zip(place).is_some_and(|(host, place)| self.invariants.began_late(host, place));
-        let someone = &mut self.clients[seat].client;
+        let produces = matches!(self.clients[client_index].client, AnyClient::Producer(_) | AnyClient::TxnWriter(_));
+        let server = self.conns.get(&conn).map(|conn| conn.server).filter(|_| produces);
+        let deposed = self.clients[client_index].asked_deposed
+            || server.is_some_and(|host| self.is_stale_leader(client_index, host));
+        let partition_id = self.partition_id_of(client_index);
+        let began_late =
+            server.zip(partition_id).is_some_and(|(host, partition_id)| self.invariants.began_late(host, partition_id));
+        let client = &mut self.clients[client_index].client;
         // Producers without acks=all stop too: the final checks do not wait for them, and their writes keep followers
         // busy.
         let rests = self.faults_ended
-            && match someone {
+            && match client {
                 AnyClient::Admin(_)
                 | AnyClient::QuorumAdmin(_)
                 | AnyClient::Reassigner(_)
@@ -343,46 +347,47 @@ impl Cluster {
             stale_leader: deposed,
             began_late,
         };
-        act(someone.client(), &mut cx);
+        act(client.client(), &mut cx);
         let (frames, wake_in, hang_up, elsewhere) = (cx.frames, cx.wake_in, cx.hang_up, cx.wrong_node);
-        if let AnyClient::Observer(observer) = someone
-            && let Some(Err(what)) = observer.take_view().map(|news| self.invariants.record_observation(&news))
+        if let AnyClient::Observer(observer) = client
+            && let Some(Err(what)) = observer.take_view().map(|view| self.invariants.record_observation(&view))
         {
             self.oracle.violated(what);
         }
-        if let AnyClient::Admin(admin) = someone
-            && let Some(place) = admin.take_deleted()
+        if let AnyClient::Admin(admin) = client
+            && let Some(partition_id) = admin.take_deleted()
             && let Some(conn) = self.conns.get(&conn)
         {
-            self.invariants.deleted(conn.far, place);
+            self.invariants.deleted(conn.server, partition_id);
         }
-        if let AnyClient::TxnWriter(writer) = someone
+        if let AnyClient::TxnWriter(writer) = client
             && let Some(bytes) = writer.take_late_frame()
-            && let Some(host) = far
+            && let Some(host) = server
         {
             self.delay_request(host, bytes);
         }
         if hang_up.is_some() || elsewhere {
-            self.leave(seat);
+            self.leave(client_index);
             let at = self.now + hang_up.unwrap_or(1);
-            return self.at(at, Event::Bootstrap { seat });
+            return self.at(at, Event::Bootstrap { client_index });
         }
-        if target.is_some_and(|target| target != self.clients[seat].target()) {
-            return self.reroute(seat, conn);
+        if target.is_some_and(|target| target != self.clients[client_index].target()) {
+            return self.reroute(client_index, conn);
         }
         if !frames.is_empty() {
-            let host = self.conns.get(&conn).map(|conn| conn.far);
-            self.clients[seat].asked_deposed = host.is_some_and(|host| self.is_stale_leader(seat, host));
+            let host = self.conns.get(&conn).map(|conn| conn.server);
+            self.clients[client_index].asked_deposed =
+                host.is_some_and(|host| self.is_stale_leader(client_index, host));
         }
         for bytes in frames {
-            self.clients[seat].asked += 1;
-            let asked = self.clients[seat].asked;
+            self.clients[client_index].asked += 1;
+            let asked = self.clients[client_index].asked;
             self.post(conn, Direction::ToServer, Packet::Frame(bytes));
             let at = self.now + REQUEST_TIMEOUT_MS + self.rng.below(REQUEST_TIMEOUT_MS);
-            self.at(at, Event::RequestTimeout { seat, conn, asked });
+            self.at(at, Event::RequestTimeout { client_index, conn, asked });
         }
         if let Some(wake_in) = wake_in {
-            self.at(self.now + wake_in.max(1), Event::Wake { seat, conn });
+            self.at(self.now + wake_in.max(1), Event::Wake { client_index, conn });
         }
     }
 }

@@ -100,11 +100,11 @@ impl Client for ConfigAdmin {
             Step::Change | Step::Delete => altered(bytes),
             Step::Verify(since) => {
                 let response: DescribeConfigsResponse<'_> = read(bytes, DESCRIBE_VERSION);
-                let told = response.results[0].configs.first().and_then(|config| config.value.as_deref());
-                if told == Some("1") {
+                let configured = response.results[0].configs.first().and_then(|config| config.value.as_deref());
+                if configured == Some("1") {
                     self.step = Step::Delete;
                 } else if cx.now > since + BEHIND_MS_MAX {
-                    cx.oracle.violated(format!("{SETTING} was last set to 1, but is {told:?}"));
+                    cx.oracle.violated(format!("{SETTING} was last set to 1, but is {configured:?}"));
                 }
                 cx.wake_in = Some(5);
                 return;

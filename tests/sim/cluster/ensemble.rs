@@ -61,191 +61,191 @@ impl Cluster {
     }
 
     fn is_zk_blocked(&self, h: usize) -> bool {
-        let room = self.zk_location();
-        let away = self.zookeeper.as_ref().is_some_and(|keeper| keeper.unavailable_until > self.now);
-        away || self.links.is_blocked((h, room)) || self.links.is_blocked((room, h))
+        let location = self.zk_location();
+        let is_unavailable = self.zookeeper.as_ref().is_some_and(|zookeeper| zookeeper.unavailable_until > self.now);
+        is_unavailable || self.links.is_blocked((h, location)) || self.links.is_blocked((location, h))
     }
 
     /// Sends a node's request to ZooKeeper.
-    pub(super) fn send_zk_request(&mut self, h: usize, ask: ZkRequest) {
-        let life = self.hosts[h].incarnation;
+    pub(super) fn send_zk_request(&mut self, h: usize, request: ZkRequest) {
+        let incarnation = self.hosts[h].incarnation;
         let delay = self.rng.below(4);
         let queue = self.rng.one_in(2);
-        let Some(keeper) = &mut self.zookeeper else {
+        let Some(zookeeper) = &mut self.zookeeper else {
             return self
                 .oracle
                 .violated(format!("n{} sent a ZooKeeper request, but the cluster has no ZooKeeper", h + 1));
         };
-        let line = &mut keeper.connections[h];
-        if ask == ZkRequest::Begin {
-            let number = line.number + 1;
-            *line = ZkConnection { incarnation: life, number, ..ZkConnection::default() };
-            return self.at(self.now + delay, Event::ZkPoll { host: h, life, number });
+        let connection = &mut zookeeper.connections[h];
+        if request == ZkRequest::Begin {
+            let number = connection.number + 1;
+            *connection = ZkConnection { incarnation, number, ..ZkConnection::default() };
+            return self.at(self.now + delay, Event::ZkPoll { host: h, incarnation, number });
         }
-        if !line.up {
+        if !connection.up {
             if queue {
-                line.queued.push(ask);
+                connection.queued.push(request);
             }
             return;
         }
-        line.last_at[0] = line.last_at[0].max(self.now + delay);
-        let (at, number) = (line.last_at[0], line.number);
-        self.at(at, Event::ZkRequest { host: h, number, ask });
+        connection.last_at[0] = connection.last_at[0].max(self.now + delay);
+        let (at, number) = (connection.last_at[0], connection.number);
+        self.at(at, Event::ZkRequest { host: h, number, request });
     }
 
     /// Handles a request that reaches the ensemble.
-    pub(super) fn handle_zk_request(&mut self, h: usize, number: u64, ask: ZkRequest) {
+    pub(super) fn handle_zk_request(&mut self, h: usize, number: u64, request: ZkRequest) {
         if self.is_zk_blocked(h) {
             return self.break_zk_connection(h, number);
         }
         let now = self.now;
-        let Some(keeper) = &mut self.zookeeper else { return };
-        let line = &keeper.connections[h];
-        let Some(session) = line.session.filter(|session| keeper.tree.lives(*session)) else { return };
+        let Some(zookeeper) = &mut self.zookeeper else { return };
+        let connection = &zookeeper.connections[h];
+        let Some(session) = connection.session.filter(|session| zookeeper.tree.is_alive(*session)) else { return };
         // A request sent before the disconnect is still applied, unless the session has moved to another server.
-        if line.number != number {
-            if !line.up {
-                keeper.tree.ask(session, &ask);
+        if connection.number != number {
+            if !connection.up {
+                zookeeper.tree.ask(session, &request);
                 self.notify_watchers();
             }
             return;
         }
-        keeper.last_active.insert(session, now);
-        let answer = keeper.tree.ask(session, &ask);
+        zookeeper.last_active.insert(session, now);
+        let answer = zookeeper.tree.ask(session, &request);
         self.notify_watchers();
-        if let Some(heard) = answer {
-            self.send_zk_event(h, heard);
+        if let Some(event) = answer {
+            self.send_zk_event(h, event);
         }
     }
 
     fn notify_watchers(&mut self) {
-        let Some(keeper) = &mut self.zookeeper else { return };
-        let fired = keeper.tree.take_fired();
+        let Some(zookeeper) = &mut self.zookeeper else { return };
+        let fired = zookeeper.tree.take_fired();
         for (session, path) in fired {
-            let lines = self.zookeeper.iter().flat_map(|keeper| &keeper.connections);
-            let host = lines.into_iter().position(|line| line.up && line.session == Some(session));
+            let lines = self.zookeeper.iter().flat_map(|zookeeper| &zookeeper.connections);
+            let host = lines.into_iter().position(|connection| connection.up && connection.session == Some(session));
             if let Some(h) = host {
                 self.send_zk_event(h, ZkEvent::Changed { path });
             }
         }
     }
 
-    fn send_zk_event(&mut self, h: usize, heard: ZkEvent) {
+    fn send_zk_event(&mut self, h: usize, event: ZkEvent) {
         let delay = self.rng.below(4);
-        let Some(keeper) = &mut self.zookeeper else { return };
-        let line = &mut keeper.connections[h];
-        line.last_at[1] = line.last_at[1].max(self.now + delay);
-        let (at, number, life) = (line.last_at[1], line.number, line.incarnation);
-        self.at(at, Event::ZkDelivery { host: h, life, number, heard });
+        let Some(zookeeper) = &mut self.zookeeper else { return };
+        let connection = &mut zookeeper.connections[h];
+        connection.last_at[1] = connection.last_at[1].max(self.now + delay);
+        let (at, number, incarnation) = (connection.last_at[1], connection.number, connection.incarnation);
+        self.at(at, Event::ZkDelivery { host: h, incarnation, number, event });
     }
 
     /// Delivers a ZooKeeper event to a node.
-    pub(super) fn deliver_zk_event(&mut self, h: usize, life: u64, number: u64, heard: ZkEvent) {
-        let current = self.zookeeper.as_ref().is_some_and(|keeper| keeper.connections[h].number == number);
-        if self.hosts[h].incarnation != life || !current {
+    pub(super) fn deliver_zk_event(&mut self, h: usize, incarnation: u64, number: u64, event: ZkEvent) {
+        let current = self.zookeeper.as_ref().is_some_and(|zookeeper| zookeeper.connections[h].number == number);
+        if self.hosts[h].incarnation != incarnation || !current {
             return;
         }
         if self.is_zk_blocked(h) {
             return self.break_zk_connection(h, number);
         }
-        self.oracle.trace(|| format!("{} n{} receives {heard:?}", self.now, h + 1));
-        self.step(h, Input::Ensemble(heard));
+        self.oracle.trace(|| format!("{} n{} receives {event:?}", self.now, h + 1));
+        self.step(h, Input::Ensemble(event));
     }
 
     /// The node's client detects that its server is not responding.
     fn break_zk_connection(&mut self, h: usize, number: u64) {
         let again = RECONNECT_MS + self.rng.below(RECONNECT_MS);
-        let Some(keeper) = &mut self.zookeeper else { return };
-        let line = &mut keeper.connections[h];
-        if !line.up || line.number != number {
+        let Some(zookeeper) = &mut self.zookeeper else { return };
+        let connection = &mut zookeeper.connections[h];
+        if !connection.up || connection.number != number {
             return;
         }
-        (line.up, line.number, line.last_at) = (false, line.number + 1, [self.now; 2]);
-        let (life, number) = (line.incarnation, line.number);
-        self.at(self.now + again, Event::ZkPoll { host: h, life, number });
-        if self.hosts[h].incarnation == life {
+        (connection.up, connection.number, connection.last_at) = (false, connection.number + 1, [self.now; 2]);
+        let (incarnation, number) = (connection.incarnation, connection.number);
+        self.at(self.now + again, Event::ZkPoll { host: h, incarnation, number });
+        if self.hosts[h].incarnation == incarnation {
             self.oracle.trace(|| format!("{} n{} is disconnected from ZooKeeper", self.now, h + 1));
             self.step(h, Input::Ensemble(ZkEvent::Silence));
         }
     }
 
     /// Establishes a node's connection or keeps it alive.
-    pub(super) fn poll_zk_connection(&mut self, h: usize, life: u64, number: u64) {
-        let current = self.zookeeper.as_ref().is_some_and(|keeper| keeper.connections[h].number == number);
-        if self.hosts[h].incarnation != life || !current || self.hosts[h].process.is_none() {
+    pub(super) fn poll_zk_connection(&mut self, h: usize, incarnation: u64, number: u64) {
+        let current = self.zookeeper.as_ref().is_some_and(|zookeeper| zookeeper.connections[h].number == number);
+        if self.hosts[h].incarnation != incarnation || !current || self.hosts[h].process.is_none() {
             return;
         }
         let (blocked, now) = (self.is_zk_blocked(h), self.now);
         let again = RECONNECT_MS + self.rng.below(RECONNECT_MS);
-        let Some(keeper) = &mut self.zookeeper else { return };
-        let up = keeper.connections[h].up;
+        let Some(zookeeper) = &mut self.zookeeper else { return };
+        let up = zookeeper.connections[h].up;
         if blocked {
             match up {
                 true => self.break_zk_connection(h, number),
-                false => self.at(now + again, Event::ZkPoll { host: h, life, number }),
+                false => self.at(now + again, Event::ZkPoll { host: h, incarnation, number }),
             }
             return;
         }
-        let session = keeper.connections[h].session;
-        let lives = session.is_some_and(|session| keeper.tree.lives(session));
-        if up && lives {
+        let session = zookeeper.connections[h].session;
+        let is_alive = session.is_some_and(|session| zookeeper.tree.is_alive(session));
+        if up && is_alive {
             // Session heartbeat.
-            keeper.last_active.extend(session.map(|session| (session, now)));
-            let next = now + (keeper.timeout_ms / 4).max(1);
-            return self.at(next, Event::ZkPoll { host: h, life, number });
+            zookeeper.last_active.extend(session.map(|session| (session, now)));
+            let next = now + (zookeeper.timeout_ms / 4).max(1);
+            return self.at(next, Event::ZkPoll { host: h, incarnation, number });
         }
         if up {
             // The session expired while the node was paused.
             return self.break_zk_connection(h, number);
         }
-        if session.is_some() && !lives {
-            keeper.connections[h].session = None;
-            keeper.connections[h].queued.clear();
-            self.at(now + again, Event::ZkPoll { host: h, life, number });
+        if session.is_some() && !is_alive {
+            zookeeper.connections[h].session = None;
+            zookeeper.connections[h].queued.clear();
+            self.at(now + again, Event::ZkPoll { host: h, incarnation, number });
             self.oracle.trace(|| format!("{now} n{}'s session expired", h + 1));
             return self.step(h, Input::Ensemble(ZkEvent::Expired));
         }
-        let id = session.unwrap_or_else(|| keeper.tree.open());
-        keeper.last_active.insert(id, now);
-        let timeout_ms = keeper.timeout_ms;
-        let line = &mut keeper.connections[h];
-        (line.session, line.up) = (Some(id), true);
-        let queued = std::mem::take(&mut line.queued);
+        let id = session.unwrap_or_else(|| zookeeper.tree.open());
+        zookeeper.last_active.insert(id, now);
+        let timeout_ms = zookeeper.timeout_ms;
+        let connection = &mut zookeeper.connections[h];
+        (connection.session, connection.up) = (Some(id), true);
+        let queued = std::mem::take(&mut connection.queued);
         if session.is_none() {
             self.at(now + timeout_ms, Event::Expiry { session: id });
         }
-        for ask in queued {
-            self.send_zk_request(h, ask);
+        for request in queued {
+            self.send_zk_request(h, request);
         }
         self.send_zk_event(h, ZkEvent::Session { id });
-        self.at(now + timeout_ms / 4, Event::ZkPoll { host: h, life, number });
+        self.at(now + timeout_ms / 4, Event::ZkPoll { host: h, incarnation, number });
     }
 
     /// Expires a session that has been inactive for its timeout.
     pub(super) fn expire_if_silent(&mut self, session: i64) {
         let now = self.now;
-        let Some(keeper) = &mut self.zookeeper else { return };
-        if !keeper.tree.lives(session) {
+        let Some(zookeeper) = &mut self.zookeeper else { return };
+        if !zookeeper.tree.is_alive(session) {
             return;
         }
         // Sessions do not expire while the ensemble has no leader.
-        let heard = keeper.last_active.get(&session).copied().unwrap_or(0).max(keeper.unavailable_until);
-        let due = heard + keeper.timeout_ms;
+        let last_active = zookeeper.last_active.get(&session).copied().unwrap_or(0).max(zookeeper.unavailable_until);
+        let due = last_active + zookeeper.timeout_ms;
         if due > now {
             return self.at(due, Event::Expiry { session });
         }
-        keeper.tree.expire(session);
+        zookeeper.tree.expire(session);
         self.notify_watchers();
     }
 
     /// Disconnects a stopped node. A clean shutdown closes its session; otherwise the session has to time out.
     pub(super) fn disconnect_zk(&mut self, h: usize, clean: bool) {
-        let Some(keeper) = &mut self.zookeeper else { return };
-        let line = &mut keeper.connections[h];
-        (line.up, line.number) = (false, line.number + 1);
-        line.queued.clear();
-        if let Some(session) = line.session.take().filter(|_| clean) {
-            keeper.tree.expire(session);
+        let Some(zookeeper) = &mut self.zookeeper else { return };
+        let connection = &mut zookeeper.connections[h];
+        (connection.up, connection.number) = (false, connection.number + 1);
+        connection.queued.clear();
+        if let Some(session) = connection.session.take().filter(|_| clean) {
+            zookeeper.tree.expire(session);
             self.notify_watchers();
         }
     }
@@ -256,10 +256,10 @@ impl Cluster {
             return;
         }
         let (brief, now) = (self.rng.one_in(2), self.now);
-        let Some(keeper) = &mut self.zookeeper else { return };
-        keeper.unavailable_until = if brief { now + 1 } else { now + ms.min(OUTAGE_MS_MAX) };
-        let numbers: Vec<u64> = keeper.connections.iter().map(|line| line.number).collect();
-        let until = keeper.unavailable_until;
+        let Some(zookeeper) = &mut self.zookeeper else { return };
+        zookeeper.unavailable_until = if brief { now + 1 } else { now + ms.min(OUTAGE_MS_MAX) };
+        let numbers: Vec<u64> = zookeeper.connections.iter().map(|connection| connection.number).collect();
+        let until = zookeeper.unavailable_until;
         self.oracle.trace(|| format!("{now} ZooKeeper is unavailable until {until}"));
         for (h, number) in numbers.into_iter().enumerate() {
             if self.rng.one_in(2) {

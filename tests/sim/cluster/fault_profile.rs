@@ -40,7 +40,7 @@ impl FaultProfile {
     /// Returns the profile for a seed.
     pub fn of(seed: u64) -> FaultProfile {
         // Four consecutive seeds share a profile, so each quarter of the seeds covers every profile.
-        let temper = match seed / 4 % 8 {
+        let profile = match seed / 4 % 8 {
             // Faults outlast the session, election and replica lag timeouts.
             0..=3 => FaultProfile { fault_ms: 500, pause_ms: 250, ..NO_FAULTS },
             4 => FaultProfile { fault_ms: 500, pause_ms: 250, moves_ms: Some(200), ..NO_FAULTS },
@@ -55,7 +55,7 @@ impl FaultProfile {
             bad_disks: kind == 3,
             page_cache: kind == 4,
             moves_between_dirs: seed / 160 % 2 == 1,
-            ..temper
+            ..profile
         }
     }
 

@@ -76,7 +76,7 @@ impl Cluster {
         if host.process.is_none() || std::mem::replace(&mut host.has_bad_disk, true) {
             return;
         }
-        let (dir, life) = (self.rng.below(host.disks.len() as i64) as usize, host.incarnation);
+        let (dir, incarnation) = (self.rng.below(host.disks.len() as i64) as usize, host.incarnation);
         let (how, soon) = (self.rng.below(4), 1 + self.rng.below(10) as u64);
         match how {
             0 => host.disks[dir].fail_sync(soon),
@@ -84,16 +84,16 @@ impl Cluster {
             _ => host.disks[dir].set_capacity(Some(0)),
         }
         let (what, end) = match how {
-            0 | 1 => ("fails", Event::KillIfRunning { host: h, life }),
-            _ => ("is full", Event::FreeDiskSpace { host: h, life }),
+            0 | 1 => ("fails", Event::KillIfRunning { host: h, incarnation }),
+            _ => ("is full", Event::FreeDiskSpace { host: h, incarnation }),
         };
         self.oracle.trace(|| format!("{} n{} disk {dir} {what} for {ms} ms", self.now, h + 1));
         self.at(self.now + ms, end);
     }
 
     /// Frees space on a full disk.
-    pub(super) fn free_disk_space(&mut self, h: usize, life: u64) {
-        if self.hosts[h].incarnation == life {
+    pub(super) fn free_disk_space(&mut self, h: usize, incarnation: u64) {
+        if self.hosts[h].incarnation == incarnation {
             self.hosts[h].disks.iter().for_each(|disk| disk.set_capacity(None));
         }
     }
@@ -144,7 +144,10 @@ impl Cluster {
     fn is_healthy(&self) -> bool {
         let runs =
             |host: &Host| host.process.as_ref().is_some_and(|process| process.node.is_ready() && !process.stopping);
-        let seen = self.invariants.last().is_some_and(|sight| sight.in_sync && sight.asked_at + FRESH_MS > self.now);
+        let seen = self
+            .invariants
+            .last()
+            .is_some_and(|observation| observation.in_sync && observation.asked_at + FRESH_MS > self.now);
         seen && !self.keeps_disks
             && !self.is_fragile()
             && !self.hosts.iter().any(|host| host.has_bad_disk)
@@ -154,7 +157,11 @@ impl Cluster {
     /// Whether a node has lost a disk, or is about to, and has not been seen in sync since. The other nodes must then
     /// stay up.
     pub(super) fn is_fragile(&self) -> bool {
-        let whole_at = self.invariants.last().filter(|sight| sight.in_sync).map_or(0, |sight| sight.asked_at);
+        let whole_at = self
+            .invariants
+            .last()
+            .filter(|observation| observation.in_sync)
+            .map_or(0, |observation| observation.asked_at);
         let is_back = whole_at > self.lost_disk_at && self.hosts.iter().all(Host::is_settled);
         self.hosts.iter().any(|host| host.loses_disks.is_some()) || (self.lost_disk_at > 0 && !is_back)
     }
@@ -171,12 +178,12 @@ impl Cluster {
     /// Partitions a node from all other nodes, and possibly from some or all clients.
     fn isolate(&mut self, h: usize, ms: Millis) {
         let nodes = self.hosts.len();
-        let rooms = match self.rng.below(3) {
+        let locations = match self.rng.below(3) {
             0 => 0,
             1 => 1,
             _ => CLIENT_LOCATIONS,
         };
-        let mut others: Vec<usize> = (0..nodes + rooms).filter(|other| *other != h).collect();
+        let mut others: Vec<usize> = (0..nodes + locations).filter(|other| *other != h).collect();
         others.extend(self.maybe_zk_location());
         self.cut(both_ways(&[h], &others), ms);
     }
@@ -184,13 +191,13 @@ impl Cluster {
     /// Blocks a node's outgoing or incoming traffic.
     fn block_one_direction(&mut self, h: usize, ms: Millis) {
         let nodes = self.hosts.len();
-        let rooms = self.rng.below(1 + CLIENT_LOCATIONS as i64) as usize;
+        let locations = self.rng.below(1 + CLIENT_LOCATIONS as i64) as usize;
         let one = self.rng.below(nodes as i64) as usize;
         let only_one = self.rng.one_in(3);
-        let others = (0..nodes + rooms).filter(|other| *other != h && (!only_one || *other == one));
+        let others = (0..nodes + locations).filter(|other| *other != h && (!only_one || *other == one));
         let mute = self.rng.one_in(2);
-        let roads = others.map(|other| if mute { (h, other) } else { (other, h) }).collect();
-        self.cut(roads, ms);
+        let links = others.map(|other| if mute { (h, other) } else { (other, h) }).collect();
+        self.cut(links, ms);
     }
 
     /// Partitions two nodes from each other. All other nodes reach both.
@@ -203,16 +210,16 @@ impl Cluster {
 
     /// Splits the cluster in two, with clients on either side.
     fn split(&mut self, ms: Millis) {
-        let rooms = self.hosts.len() + CLIENT_LOCATIONS;
-        let rooms = rooms + usize::from(self.zookeeper.is_some());
-        let sides: Vec<bool> = (0..rooms).map(|_| self.rng.one_in(2)).collect();
-        let side = |which: bool| (0..rooms).filter(|room| sides[*room] == which).collect::<Vec<_>>();
+        let locations = self.hosts.len() + CLIENT_LOCATIONS;
+        let locations = locations + usize::from(self.zookeeper.is_some());
+        let sides: Vec<bool> = (0..locations).map(|_| self.rng.one_in(2)).collect();
+        let side = |which: bool| (0..locations).filter(|location| sides[*location] == which).collect::<Vec<_>>();
         self.cut(both_ways(&side(true), &side(false)), ms);
     }
 
     /// Resets a random half of a node's incoming connections.
     fn reset(&mut self, h: usize) {
-        let ids: Vec<u64> = self.conns.iter().filter(|(_, conn)| conn.far == h).map(|(id, _)| *id).collect();
+        let ids: Vec<u64> = self.conns.iter().filter(|(_, conn)| conn.server == h).map(|(id, _)| *id).collect();
         for id in ids {
             if self.rng.one_in(2) {
                 self.post(id, Direction::ToClient, Packet::Fin);
@@ -249,7 +256,7 @@ impl Cluster {
         let ending = if self.rng.one_in(2) { StopKind::PowerCut } else { StopKind::Kill };
         for step in 0..2 + self.rng.below(3) {
             let h = (first + step as usize) % self.hosts.len();
-            self.at(self.now + step * gap_ms, Event::NodeFault { host: h, blow: NodeFault::Crash(ending) });
+            self.at(self.now + step * gap_ms, Event::NodeFault { host: h, fault: NodeFault::Crash(ending) });
         }
     }
 
@@ -269,46 +276,46 @@ impl Cluster {
         match self.rng.below(6) {
             0 => {
                 let ms = 1 + self.rng.below(self.profile.fault_ms);
-                self.at(at, Event::NodeFault { host: h, blow: NodeFault::Pause(ms) });
+                self.at(at, Event::NodeFault { host: h, fault: NodeFault::Pause(ms) });
             }
             1 | 2 if !self.is_fragile() => {
                 // One other node misses its last messages.
                 let other = (h + 1 + self.rng.below(self.hosts.len() as i64 - 1) as usize) % self.hosts.len();
                 let ms = 10 + self.rng.below(60);
                 self.cut(both_ways(&[h], &[other]), ms);
-                self.at(self.now + ms, Event::NodeFault { host: h, blow: NodeFault::Crash(ending) });
+                self.at(self.now + ms, Event::NodeFault { host: h, fault: NodeFault::Crash(ending) });
             }
-            _ => self.at(at, Event::NodeFault { host: h, blow: NodeFault::Crash(ending) }),
+            _ => self.at(at, Event::NodeFault { host: h, fault: NodeFault::Crash(ending) }),
         }
     }
 
     /// Crashes a node for a short time, or pauses it.
-    pub(super) fn apply_node_fault(&mut self, h: usize, blow: NodeFault) {
+    pub(super) fn apply_node_fault(&mut self, h: usize, fault: NodeFault) {
         if self.faults_ended || self.is_fragile() {
             return;
         }
         let down_ms = 1 + self.rng.below(80);
-        match blow {
+        match fault {
             NodeFault::Crash(ending) => self.end(h, ending, down_ms),
             NodeFault::Pause(ms) => self.pause(h, ms),
         }
     }
 
     /// Blocks links for a while.
-    pub(super) fn cut(&mut self, roads: Cut, ms: Millis) -> u64 {
-        self.oracle.trace(|| format!("{} network partition for {ms} ms: {roads:?}", self.now));
-        self.links.block(&roads);
+    pub(super) fn cut(&mut self, links: Cut, ms: Millis) -> u64 {
+        self.oracle.trace(|| format!("{} network partition for {ms} ms: {links:?}", self.now));
+        self.links.block(&links);
         let cut = self.event_count;
-        self.cuts.insert(cut, roads);
+        self.cuts.insert(cut, links);
         self.at(self.now + ms, Event::Heal { cut });
         cut
     }
 
     /// Ends a network partition.
     pub(super) fn heal(&mut self, cut: u64) {
-        if let Some(roads) = self.cuts.remove(&cut) {
-            self.oracle.trace(|| format!("{} healed: {roads:?}", self.now));
-            self.links.free(&roads);
+        if let Some(links) = self.cuts.remove(&cut) {
+            self.oracle.trace(|| format!("{} healed: {links:?}", self.now));
+            self.links.free(&links);
             self.resume_pipes();
         }
     }

@@ -27,8 +27,8 @@ impl Cluster {
         (self.busy, self.faults_ended) = (true, true);
         self.heal_all();
         self.hosts.iter_mut().for_each(|host| host.loses_mount = false);
-        let awake = self.hosts.iter().map(|host| host.paused_until).max();
-        self.advance(awake.unwrap_or(0));
+        let resumes_at = self.hosts.iter().map(|host| host.paused_until).max();
+        self.advance(resumes_at.unwrap_or(0));
         if self.hosts.iter().any(|host| host.has_bad_disk) {
             self.advance(self.now + self.profile.fault_ms);
         }
@@ -42,7 +42,7 @@ impl Cluster {
         }
         self.busy = false;
         if !self.advance_until(SETTLE_MS_MAX, Cluster::is_idle) {
-            let waiting = self.clients.iter_mut().map(|seat| seat.client.client()).find(|client| !client.is_idle());
+            let waiting = self.clients.iter_mut().map(|conn| conn.client.client()).find(|client| !client.is_idle());
             let name = waiting.map(|client| client.name()).unwrap_or_default();
             self.oracle.violated(format!("{name} never finishes"));
         }
@@ -55,7 +55,7 @@ impl Cluster {
     }
 
     fn is_idle(&mut self) -> bool {
-        self.clients.iter_mut().all(|seat| seat.client.client().is_idle())
+        self.clients.iter_mut().all(|conn| conn.client.client().is_idle())
     }
 
     /// Restarts all nodes at about the same time.
@@ -78,43 +78,44 @@ impl Cluster {
 
     /// Waits until every acks=all producer, committer and transactional writer gets a new acknowledgement.
     fn recover(&mut self) {
-        let begun = self.now;
-        let before: Vec<Option<u64>> = self.clients.iter().map(|seat| acked(&seat.client)).collect();
+        let started_at = self.now;
+        let before: Vec<Option<u64>> = self.clients.iter().map(|conn| acked(&conn.client)).collect();
         let behind = |cluster: &Cluster| -> Vec<usize> {
-            let mut seats: Vec<usize> = (0..before.len()).collect();
-            seats.retain(|seat| before[*seat].is_some() && acked(&cluster.clients[*seat].client) <= before[*seat]);
-            seats
+            let mut indexes: Vec<usize> = (0..before.len()).collect();
+            indexes
+                .retain(|index| before[*index].is_some() && acked(&cluster.clients[*index].client) <= before[*index]);
+            indexes
         };
         let topics = |cluster: &Cluster| cluster.topics.iter().position(|topic| topic.id.is_none());
         let done = |cluster: &mut Cluster| behind(cluster).is_empty() && topics(cluster).is_none();
-        let mut patience = RECOVERY_MS_MAX;
-        let mut is_done = self.advance_until(patience, done);
+        let mut timeout_ms = RECOVERY_MS_MAX;
+        let mut is_done = self.advance_until(timeout_ms, done);
         // Each new leader restarts the wait, and repeated fencing changes the leader often.
         while !is_done
-            && patience < FORGOTTEN_MS * LEADERS_MAX
+            && timeout_ms < FORGOTTEN_MS * LEADERS_MAX
             && topics(self).is_none()
-            && behind(self).into_iter().all(|seat| self.is_forgotten(seat))
+            && behind(self).into_iter().all(|index| self.is_forgotten(index))
         {
-            patience += FORGOTTEN_MS;
+            timeout_ms += FORGOTTEN_MS;
             is_done = self.advance_until(FORGOTTEN_MS, done);
         }
         if is_done {
-            self.summary.slowest_ms = self.summary.slowest_ms.max((self.now - begun) as u64);
+            self.summary.slowest_ms = self.summary.slowest_ms.max((self.now - started_at) as u64);
             return;
         }
         if let Some(topic) = topics(self) {
             let name = &self.topics[topic].name;
-            self.oracle.violated(format!("{patience} ms after all faults healed, {name} does not exist"));
+            self.oracle.violated(format!("{timeout_ms} ms after all faults healed, {name} does not exist"));
         }
-        if let Some(seat) = behind(self).first() {
-            let name = self.clients[*seat].client.client().name();
-            self.oracle.violated(format!("{patience} ms after all faults healed, {name} makes no progress"));
+        if let Some(index) = behind(self).first() {
+            let name = self.clients[*index].client.client().name();
+            self.oracle.violated(format!("{timeout_ms} ms after all faults healed, {name} makes no progress"));
         }
     }
 
     /// Whether the client is an idempotent producer with no records left on any replica.
-    fn is_forgotten(&mut self, seat: usize) -> bool {
-        let AnyClient::Producer(producer) = &self.clients[seat].client else { return false };
+    fn is_forgotten(&mut self, client_index: usize) -> bool {
+        let AnyClient::Producer(producer) = &self.clients[client_index].client else { return false };
         let (Some(id), (topic, partition)) = (producer.producer_id(), producer.of()) else { return false };
         let topic_id = self.topics[topic].id;
         self.hosts.iter_mut().filter_map(|host| host.process.as_mut()).all(|process| {
@@ -138,11 +139,11 @@ impl Cluster {
 
     /// Waits until all replicas are in sync and then identical.
     fn await_convergence(&mut self) {
-        let begun = self.now;
+        let started_at = self.now;
         let nodes = self.brokers;
         let whole = |cluster: &mut Cluster| {
-            let sight = cluster.invariants.last().filter(|sight| sight.asked_at > begun);
-            sight.is_some_and(|sight| sight.in_sync && sight.brokers == nodes)
+            let observation = cluster.invariants.last().filter(|observation| observation.asked_at > started_at);
+            observation.is_some_and(|observation| observation.in_sync && observation.brokers == nodes)
         };
         let is_whole = self.advance_until(SETTLE_MS_MAX, whole)
             || (self.accept_lost_logs() && self.advance_until(SETTLE_MS_MAX, whole));
@@ -187,16 +188,16 @@ impl Cluster {
     }
 
     fn read_everything(&mut self) {
-        for seat in 0..self.clients.len() {
-            if let AnyClient::Consumer(consumer) = &mut self.clients[seat].client {
+        for client_index in 0..self.clients.len() {
+            if let AnyClient::Consumer(consumer) = &mut self.clients[client_index].client {
                 consumer.audit();
                 // The consumer may have no wake-up pending, so make it reconnect.
-                self.leave(seat);
-                self.at(self.now, Event::Bootstrap { seat });
+                self.leave(client_index);
+                self.at(self.now, Event::Bootstrap { client_index });
             }
         }
         let audited = |cluster: &mut Cluster| {
-            cluster.clients.iter().all(|seat| match &seat.client {
+            cluster.clients.iter().all(|conn| match &conn.client {
                 AnyClient::Consumer(consumer) => consumer.audited().is_some(),
                 _ => true,
             })
@@ -204,7 +205,7 @@ impl Cluster {
         // Logs may be long, so keep waiting while any consumer makes progress.
         let mut read = 0;
         while !self.advance_until(SETTLE_MS_MAX, audited) && self.oracle.violation.is_none() {
-            let consumers = self.clients.iter().filter_map(|seat| match &seat.client {
+            let consumers = self.clients.iter().filter_map(|conn| match &conn.client {
                 AnyClient::Consumer(consumer) => Some(consumer.read_so_far()),
                 _ => None,
             });
@@ -214,12 +215,12 @@ impl Cluster {
             }
             read = now;
         }
-        for seat in &self.clients {
-            let AnyClient::Consumer(consumer) = &seat.client else { continue };
+        for conn in &self.clients {
+            let AnyClient::Consumer(consumer) = &conn.client else { continue };
             match consumer.audited() {
-                Some((place, audit)) => {
+                Some((partition_id, audit)) => {
                     let end = audit.end.unwrap_or_default();
-                    self.oracle.check(place, audit.start, end, &audit.content);
+                    self.oracle.check(partition_id, audit.start, end, &audit.content);
                 }
                 None => self.oracle.violated(format!("partition {:?} cannot be read to its end", consumer.of())),
             }
@@ -228,8 +229,8 @@ impl Cluster {
 }
 
 /// Number of acknowledgements, for clients that wait for the ISR.
-fn acked(someone: &AnyClient) -> Option<u64> {
-    match someone {
+fn acked(client: &AnyClient) -> Option<u64> {
+    match client {
         AnyClient::Producer(producer) => producer.wants_all().then_some(producer.acked),
         AnyClient::Committer(committer) => Some(committer.acked),
         AnyClient::TxnWriter(writer) => Some(writer.commits),

@@ -107,14 +107,14 @@ pub struct Process {
 
 impl Host {
     /// Creates a host that has not been started.
-    pub fn new(role: Role, chance: &mut Rng) -> Host {
-        let count = 1 + chance.below(2);
+    pub fn new(role: Role, rng: &mut Rng) -> Host {
+        let count = 1 + rng.below(2);
         Host {
             role,
             disks: (0..count).map(|_| MemoryDisk::new()).collect(),
-            disk_ids: (0..count).map(|_| new_id(chance)).collect(),
+            disk_ids: (0..count).map(|_| new_id(rng)).collect(),
             process: None,
-            skew_ms: chance.below(7_200_000) - 3_600_000,
+            skew_ms: rng.below(7_200_000) - 3_600_000,
             paused_until: 0,
             loses_disks: None,
             is_damaged: false,
@@ -153,10 +153,10 @@ impl Host {
     }
 }
 
-fn new_id(chance: &mut Rng) -> Uuid {
+fn new_id(rng: &mut Rng) -> Uuid {
     let mut id = [0; 16];
-    id[..8].copy_from_slice(&chance.bits().to_be_bytes());
-    id[8..].copy_from_slice(&chance.bits().to_be_bytes());
+    id[..8].copy_from_slice(&rng.bits().to_be_bytes());
+    id[8..].copy_from_slice(&rng.bits().to_be_bytes());
     Uuid(id)
 }
 
@@ -219,7 +219,7 @@ impl Cluster {
             self.hosts[h].has_bad_disk = true;
             // The operator mounts the disk and restarts the node.
             let restart_at = self.now + 1 + self.rng.below(self.profile.fault_ms);
-            self.at(restart_at, Event::KillIfRunning { host: h, life: self.hosts[h].incarnation });
+            self.at(restart_at, Event::KillIfRunning { host: h, incarnation: self.hosts[h].incarnation });
         }
         let mut shape = self.shape.clone();
         let mut store =
@@ -245,9 +245,9 @@ impl Cluster {
         }
         self.perform(h, effects);
         self.after_step(h);
-        let life = self.hosts[h].incarnation;
+        let incarnation = self.hosts[h].incarnation;
         if self.profile.moves_between_dirs {
-            self.at(self.now + 20, Event::MoveReplica { host: h, life });
+            self.at(self.now + 20, Event::MoveReplica { host: h, incarnation });
         }
     }
 
@@ -319,19 +319,19 @@ impl Cluster {
 
     /// Requests a controlled shutdown, like SIGTERM.
     pub(super) fn request_shutdown(&mut self, h: usize) {
-        let life = self.hosts[h].incarnation;
+        let incarnation = self.hosts[h].incarnation;
         if self.hosts[h].paused_until > self.now || (self.profile.page_cache && h > 0) {
             return;
         }
         let Some(process) = self.hosts[h].process.as_mut().filter(|process| !process.stopping) else { return };
         process.stopping = true;
         self.oracle.trace(|| format!("{} n{} receives SIGTERM", self.now, h + 1));
-        self.at(self.now + STOP_MS_MAX, Event::KillIfRunning { host: h, life });
+        self.at(self.now + STOP_MS_MAX, Event::KillIfRunning { host: h, incarnation });
         self.step(h, Input::Stop);
     }
 
-    pub(super) fn kill_if_running(&mut self, h: usize, life: u64) {
-        if self.hosts[h].incarnation == life {
+    pub(super) fn kill_if_running(&mut self, h: usize, incarnation: u64) {
+        if self.hosts[h].incarnation == incarnation {
             self.end(h, StopKind::Kill, 5);
         }
     }
@@ -366,9 +366,9 @@ impl Cluster {
                 ));
             }
             if let Effect::Restart { log, start: 1.., .. } = &effect
-                && let Some(place) = process.store.place(*log)
+                && let Some(partition_id) = process.store.partition_id(*log)
             {
-                self.invariants.begins_late(h, place);
+                self.invariants.begins_late(h, partition_id);
             }
             if let Effect::Note { message, .. } = &effect {
                 process.misses_logs |= message.contains("--accept-lost-logs");
@@ -397,7 +397,7 @@ impl Cluster {
                     self.send(h, node, lane, frame);
                 }
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
-                Some(Effect::Ensemble(ask)) => self.send_zk_request(h, ask),
+                Some(Effect::Ensemble(request)) => self.send_zk_request(h, request),
                 Some(Effect::Stopped) => stopped = true,
                 Some(Effect::Fatal { .. }) if self.hosts[h].has_bad_disk => return self.end(h, StopKind::Kill, 20),
                 Some(Effect::Fatal { reason }) => {
@@ -428,8 +428,8 @@ impl Cluster {
     fn after_step(&mut self, h: usize) {
         loop {
             let is_intact = !self.hosts[h].has_lost_data && !self.hosts[h].has_bad_disk;
-            let Host { process: Some(process), incarnation: life, skew_ms, .. } = &mut self.hosts[h] else { return };
-            let (life, now) = (*life, self.now + *skew_ms);
+            let Host { process: Some(process), incarnation, skew_ms, .. } = &mut self.hosts[h] else { return };
+            let (incarnation, now) = (*incarnation, self.now + *skew_ms);
             process.store.set_ready(process.node.is_ready());
             process
                 .store
@@ -452,7 +452,7 @@ impl Cluster {
                 process.deadline = None;
             }
             for (at, event) in events {
-                self.at(at, Event::Storage { host: h, life, event });
+                self.at(at, Event::Storage { host: h, incarnation, event });
             }
             for batch in written {
                 match self.invariants.check_append(h, &batch) {
@@ -472,30 +472,31 @@ impl Cluster {
         }
     }
 
-    pub(super) fn storage_event(&mut self, h: usize, life: u64, event: StorageEvent) {
+    pub(super) fn storage_event(&mut self, h: usize, incarnation: u64, event: StorageEvent) {
         // As in the daemon, results and timers are handled between passes.
         self.flush(h);
         let host = &mut self.hosts[h];
-        if let Some(process) = host.process.as_mut().filter(|_| host.incarnation == life) {
+        if let Some(process) = host.process.as_mut().filter(|_| host.incarnation == incarnation) {
             process.store.handle(self.now + host.skew_ms, event, &mut self.rng);
             self.after_step(h);
         }
     }
 
     /// Asks a broker to move one of its replicas to another log directory.
-    pub(super) fn move_replica(&mut self, h: usize, life: u64) {
+    pub(super) fn move_replica(&mut self, h: usize, incarnation: u64) {
         let host = &self.hosts[h];
-        let Some(process) = host.process.as_ref().filter(|_| host.incarnation == life && !self.faults_ended) else {
+        let Some(process) = host.process.as_ref().filter(|_| host.incarnation == incarnation && !self.faults_ended)
+        else {
             return;
         };
         if let Some((listener, bytes)) = host.listener(DATA_PORT).zip(process.store.move_request(&mut self.rng)) {
             self.next_conn += 1;
             let (conn, peer) = (self.next_conn, Peer { listener, host: "operator".to_owned() });
             self.step(h, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes: &bytes });
-            self.at(self.now + 1, Event::Gone { host: h, life, conn });
+            self.at(self.now + 1, Event::Gone { host: h, incarnation, conn });
         }
         let next = self.now + 1 + self.rng.below(MOVE_PAUSE_MS);
-        self.at(next, Event::MoveReplica { host: h, life });
+        self.at(next, Event::MoveReplica { host: h, incarnation });
     }
 
     /// Sends a frame on a peer channel, connecting first if needed.
@@ -519,7 +520,7 @@ impl Cluster {
     /// Delivers a request frame to a node.
     pub(super) fn frame_for(&mut self, conn: u64, bytes: &[u8]) {
         let Some(known) = self.conns.get_mut(&conn) else { return };
-        let (host, slot, peer) = (known.far, known.next_slot, known.peer.clone());
+        let (host, slot, peer) = (known.server, known.next_slot, known.peer.clone());
         known.next_slot += 1;
         self.oracle.trace(|| {
             format!("{} n{} frame {slot} of {}, {conn}: key {:?}", self.now, host + 1, peer.host, &bytes[..2])
@@ -538,11 +539,11 @@ fn serves(effect: &Effect<'_>, served: LogId) -> bool {
 }
 
 /// Corrupts one batch below the recovery point in every partition's log.
-fn damage(disk: &MemoryDisk, chance: &mut Rng) {
+fn damage(disk: &MemoryDisk, rng: &mut Rng) {
     let files = disk.image();
     for ((topic, partition), point) in read_offsets(disk, RECOVERY_POINTS).expect("working disks") {
-        let folder = format!("{topic}-{partition}/");
-        let base = |path: &str| path.strip_prefix(&folder)?.strip_suffix(".log")?.parse::<Offset>().ok();
+        let dir_prefix = format!("{topic}-{partition}/");
+        let base = |path: &str| path.strip_prefix(&dir_prefix)?.strip_suffix(".log")?.parse::<Offset>().ok();
         let mut segments = files.iter().rev().filter(|(path, _)| base(path).is_some_and(|base| base < point));
         let Some((path, bytes)) = segments.next() else { continue };
         let (mut all, mut ends) = (batches(bytes), Vec::new());
@@ -552,7 +553,7 @@ fn damage(disk: &MemoryDisk, chance: &mut Rng) {
             ends.push(all.position());
         }
         if !ends.is_empty() {
-            let end = ends[chance.below(ends.len() as i64) as usize];
+            let end = ends[rng.below(ends.len() as i64) as usize];
             disk.tamper(path, |bytes| bytes[end - 1] ^= 1);
         }
     }

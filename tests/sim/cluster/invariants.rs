@@ -71,24 +71,24 @@ impl InvariantChecker {
 
     /// Checks the leaders in a client's Metadata response.
     pub fn check_metadata(&mut self, response: &MetadataResponse<'_>) -> Result<(), String> {
-        metadata_view(response, 0).partitions.iter().try_for_each(|said| self.check_leader(said))
+        metadata_view(response, 0).partitions.iter().try_for_each(|state| self.check_leader(state))
     }
 
     /// Records and checks the observer's Metadata response.
-    pub fn record_observation(&mut self, news: &MetadataView) -> Result<(), String> {
-        let broken = news.partitions.iter().find(|said| !said.is_fully_replicated());
-        self.broken = broken.map_or_else(String::new, |said| {
-            let PartitionView { topic, partition, leader, epoch, replicas, isr, .. } = said;
+    pub fn record_observation(&mut self, view: &MetadataView) -> Result<(), String> {
+        let broken = view.partitions.iter().find(|state| !state.is_fully_replicated());
+        self.broken = broken.map_or_else(String::new, |state| {
+            let PartitionView { topic, partition, leader, epoch, replicas, isr, .. } = state;
             format!("{topic}-{partition} of {replicas:?}, led by {leader} in epoch {epoch}, has only {isr:?} in sync")
         });
         // A partitioned node that missed a leader change reports stale metadata.
-        let is_old = |said: &PartitionView| {
-            let place = (said.id, said.partition);
-            self.leaders.range((place, said.epoch + 1)..=(place, Epoch::MAX)).next().is_some()
+        let is_old = |state: &PartitionView| {
+            let partition_id = (state.id, state.partition);
+            self.leaders.range((partition_id, state.epoch + 1)..=(partition_id, Epoch::MAX)).next().is_some()
         };
-        let in_sync = broken.is_none() && !news.partitions.iter().any(is_old);
-        self.last = Some(Observation { asked_at: news.asked_at, brokers: news.brokers, in_sync });
-        news.partitions.iter().try_for_each(|said| self.check_leader(said))
+        let in_sync = broken.is_none() && !view.partitions.iter().any(is_old);
+        self.last = Some(Observation { asked_at: view.asked_at, brokers: view.brokers, in_sync });
+        view.partitions.iter().try_for_each(|state| self.check_leader(state))
     }
 
     pub fn last(&self) -> Option<Observation> {
@@ -100,18 +100,18 @@ impl InvariantChecker {
         &self.broken
     }
 
-    fn check_leader(&mut self, said: &PartitionView) -> Result<(), String> {
-        if said.leader < 0 {
+    fn check_leader(&mut self, state: &PartitionView) -> Result<(), String> {
+        if state.leader < 0 {
             return Ok(());
         }
-        let key = ((said.id, said.partition), said.epoch);
+        let key = ((state.id, state.partition), state.epoch);
         if !self.leaders.contains_key(&key) {
             self.deleters.remove(&key.0);
         }
-        match self.leaders.insert(key, said.leader).filter(|before| *before != said.leader) {
+        match self.leaders.insert(key, state.leader).filter(|before| *before != state.leader) {
             Some(before) => Err(format!(
                 "{}-{} has two leaders in epoch {}: {before} and {}",
-                said.topic, said.partition, said.epoch, said.leader
+                state.topic, state.partition, state.epoch, state.leader
             )),
             None => Ok(()),
         }
@@ -124,31 +124,34 @@ impl InvariantChecker {
 
     /// Whether the partition has moved to an epoch that this node does not know. Until the node learns of it, it
     /// answers from stale state, as Apache Kafka does for requests without a leader epoch.
-    pub fn is_stale_leader(&self, host: usize, place: PartitionId) -> bool {
-        self.leader(place).is_some_and(|leader| usize::try_from(leader) != Ok(host + 1))
-            || self.led.get(&place).is_some_and(|epochs| epochs.get(&host) < epochs.values().max())
-            || self.deleters.get(&place).is_some_and(|deleter| *deleter != host)
+    pub fn is_stale_leader(&self, host: usize, partition_id: PartitionId) -> bool {
+        self.leader(partition_id).is_some_and(|leader| usize::try_from(leader) != Ok(host + 1))
+            || self.led.get(&partition_id).is_some_and(|epochs| epochs.get(&host) < epochs.values().max())
+            || self.deleters.get(&partition_id).is_some_and(|deleter| *deleter != host)
     }
 
     /// Records that a node deleted records. That proves it is the leader, even if no metadata or write shows it yet.
-    pub fn deleted(&mut self, host: usize, place: PartitionId) {
-        self.deleters.insert(place, host);
+    pub fn deleted(&mut self, host: usize, partition_id: PartitionId) {
+        self.deleters.insert(partition_id, host);
     }
 
     /// Records that a replica starts at the leader's log start offset, which is above 0.
-    pub fn begins_late(&mut self, host: usize, place: PartitionId) {
-        self.late.insert((place, host));
+    pub fn begins_late(&mut self, host: usize, partition_id: PartitionId) {
+        self.late.insert((partition_id, host));
     }
 
     /// Whether the replica started above offset 0. As in Apache Kafka, it then lacks the earlier batches and treats a
     /// retry of one as out of order.
-    pub fn began_late(&self, host: usize, place: PartitionId) -> bool {
-        self.late.contains(&(place, host))
+    pub fn began_late(&self, host: usize, partition_id: PartitionId) -> bool {
+        self.late.contains(&(partition_id, host))
     }
 
     /// The latest leader reported to clients.
-    pub fn leader(&self, place: PartitionId) -> Option<NodeId> {
-        self.leaders.range((place, Epoch::MIN)..=(place, Epoch::MAX)).next_back().map(|(_, leader)| *leader)
+    pub fn leader(&self, partition_id: PartitionId) -> Option<NodeId> {
+        self.leaders
+            .range((partition_id, Epoch::MIN)..=(partition_id, Epoch::MAX))
+            .next_back()
+            .map(|(_, leader)| *leader)
     }
 
     /// Returns the id of a partition of the offsets topic.
@@ -158,14 +161,14 @@ impl InvariantChecker {
 
     /// Checks a batch that a node appended.
     pub fn check_append(&mut self, host: usize, batch: &Written) -> Result<First, String> {
-        let place = (batch.name.topic_id, batch.name.partition);
+        let partition_id = (batch.name.topic_id, batch.name.partition);
         if batch.name.topic == OFFSETS_TOPIC {
             self.offsets = Some(batch.name.topic_id);
         }
-        let last = self.led.entry(place).or_default().entry(host).or_default();
+        let last = self.led.entry(partition_id).or_default().entry(host).or_default();
         // A different writer may be a resumed stale leader that makes its first write in an old epoch.
-        if batch.epoch > *last && self.deleters.get(&place) == Some(&host) {
-            self.deleters.remove(&place);
+        if batch.epoch > *last && self.deleters.get(&partition_id) == Some(&host) {
+            self.deleters.remove(&partition_id);
         }
         *last = batch.epoch.max(*last);
         // An empty batch stands in for records that retention removed before they were replicated.
@@ -175,7 +178,7 @@ impl InvariantChecker {
         }
         let body = batch.bytes.get(STAMPED_BYTES..).unwrap_or_default();
         let print = body.iter().fold(17u64, |print, byte| (print ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3));
-        let key = (place, batch.epoch, batch.base_offset);
+        let key = (partition_id, batch.epoch, batch.base_offset);
         match self.written.insert(key, (print, host)).filter(|before| before.0 != print) {
             Some((_, before)) => Err(format!(
                 "{} has two batches at {} in epoch {}: n{} wrote one, n{} another",
@@ -186,7 +189,7 @@ impl InvariantChecker {
                 host + 1
             )),
             None => {
-                let newer = self.epochs.insert(place, batch.epoch).is_none_or(|before| before < batch.epoch);
+                let newer = self.epochs.insert(partition_id, batch.epoch).is_none_or(|before| before < batch.epoch);
                 Ok(if newer { First::InEpoch } else { First::No })
             }
         }

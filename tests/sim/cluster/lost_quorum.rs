@@ -60,9 +60,12 @@ fn new_cluster(seed: u64) -> Cluster {
 impl Cluster {
     /// Waits until records and offsets are acknowledged, all replicas are in sync and all controllers vote.
     fn await_in_sync(&mut self) {
-        let (begun, acks, commits) = (self.now, self.oracle.acks, self.oracle.commits);
+        let (started_at, acks, commits) = (self.now, self.oracle.acks, self.oracle.commits);
         let is_whole = |cluster: &mut Cluster| {
-            let seen = cluster.invariants.last().is_some_and(|sight| sight.in_sync && sight.asked_at > begun);
+            let seen = cluster
+                .invariants
+                .last()
+                .is_some_and(|observation| observation.in_sync && observation.asked_at > started_at);
             let has_progress = cluster.oracle.acks > acks && cluster.oracle.commits > commits;
             seen && has_progress && cluster.hosts.iter().all(Host::is_settled)
         };

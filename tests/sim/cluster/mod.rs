@@ -60,25 +60,25 @@ const CONTROLLERS: usize = 3;
 const START_MS: Millis = 1_000_000_000;
 
 enum Event {
-    Arrive { conn: u64, way: Direction, parcel: Packet },
+    Arrive { conn: u64, way: Direction, packet: Packet },
     Release { conn: u64, way: Direction },
     Stuck { conn: u64, since: Millis },
-    Wake { seat: usize, conn: u64 },
-    RequestTimeout { seat: usize, conn: u64, asked: u64 },
-    Bootstrap { seat: usize },
+    Wake { client_index: usize, conn: u64 },
+    RequestTimeout { client_index: usize, conn: u64, asked: u64 },
+    Bootstrap { client_index: usize },
     LateRequest { host: usize, bytes: Vec<u8> },
-    Storage { host: usize, life: u64, event: StorageEvent },
-    MoveReplica { host: usize, life: u64 },
-    Gone { host: usize, life: u64, conn: u64 },
+    Storage { host: usize, incarnation: u64, event: StorageEvent },
+    MoveReplica { host: usize, incarnation: u64 },
+    Gone { host: usize, incarnation: u64, conn: u64 },
     Start { host: usize },
-    KillIfRunning { host: usize, life: u64 },
+    KillIfRunning { host: usize, incarnation: u64 },
     InjectFault,
-    NodeFault { host: usize, blow: NodeFault },
+    NodeFault { host: usize, fault: NodeFault },
     Heal { cut: u64 },
-    FreeDiskSpace { host: usize, life: u64 },
-    ZkPoll { host: usize, life: u64, number: u64 },
-    ZkRequest { host: usize, number: u64, ask: ZkRequest },
-    ZkDelivery { host: usize, life: u64, number: u64, heard: ZkEvent },
+    FreeDiskSpace { host: usize, incarnation: u64 },
+    ZkPoll { host: usize, incarnation: u64, number: u64 },
+    ZkRequest { host: usize, number: u64, request: ZkRequest },
+    ZkDelivery { host: usize, incarnation: u64, number: u64, event: ZkEvent },
     Expiry { session: i64 },
 }
 
@@ -130,14 +130,18 @@ pub struct Cluster {
 ///
 /// # Errors
 /// The first violated invariant.
-pub fn run(seed: u64, telling: Verbosity) -> Result<Summary, String> {
-    run_scenario(Cluster::new(seed), telling, Cluster::run_with_faults)
+pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    run_scenario(Cluster::new(seed), verbosity, Cluster::run_with_faults)
 }
 
-/// Runs `life` on the cluster, then heals all faults and runs the final checks.
-fn run_scenario(mut cluster: Cluster, telling: Verbosity, life: impl FnOnce(&mut Cluster)) -> Result<Summary, String> {
-    cluster.oracle.tracing = telling == Verbosity::Trace;
-    life(&mut cluster);
+/// Runs `scenario` on the cluster, then heals all faults and runs the final checks.
+fn run_scenario(
+    mut cluster: Cluster,
+    verbosity: Verbosity,
+    scenario: impl FnOnce(&mut Cluster),
+) -> Result<Summary, String> {
+    cluster.oracle.tracing = verbosity == Verbosity::Trace;
+    scenario(&mut cluster);
     cluster.finish();
     cluster.oracle.trace(|| format!("{} finished after {} events", cluster.now, cluster.event_count));
     match cluster.oracle.violation.take() {
@@ -155,24 +159,24 @@ fn run_scenario(mut cluster: Cluster, telling: Verbosity, life: impl FnOnce(&mut
 }
 
 /// Short timeouts, so that a short run covers many state changes.
-fn tuning(chance: &mut Rng) -> String {
+fn tuning(rng: &mut Rng) -> String {
     let mut text = String::new();
     let mut set = |name: &str, value: i64| text.push_str(&format!("{name}={value}\n"));
     set("log.retention.check.interval.ms", 50);
     set("min.insync.replicas", 2);
     set("offsets.topic.replication.factor", 3);
-    set("offsets.topic.num.partitions", 1 + chance.below(2));
-    let heartbeat_ms = 10 + chance.below(20);
+    set("offsets.topic.num.partitions", 1 + rng.below(2));
+    let heartbeat_ms = 10 + rng.below(20);
     set("broker.heartbeat.interval.ms", heartbeat_ms);
-    set("broker.session.timeout.ms", heartbeat_ms * (3 + chance.below(6)));
-    let election_ms = 40 + chance.below(80);
+    set("broker.session.timeout.ms", heartbeat_ms * (3 + rng.below(6)));
+    let election_ms = 40 + rng.below(80);
     set("controller.quorum.election.timeout.ms", election_ms);
     set("controller.quorum.fetch.timeout.ms", election_ms * 2);
     set("controller.quorum.request.timeout.ms", 100);
-    set("replica.lag.time.max.ms", 40 + chance.below(200));
-    set("replica.fetch.wait.max.ms", 1 + chance.below(30));
-    set("replica.fetch.backoff.ms", 1 + chance.below(20));
-    set("replica.high.watermark.checkpoint.interval.ms", 30 + chance.below(100));
+    set("replica.lag.time.max.ms", 40 + rng.below(200));
+    set("replica.fetch.wait.max.ms", 1 + rng.below(30));
+    set("replica.fetch.backoff.ms", 1 + rng.below(20));
+    set("replica.high.watermark.checkpoint.interval.ms", 30 + rng.below(100));
     // Clocks are hours apart.
     set("log.message.timestamp.after.max.ms", i64::MAX);
     text.push_str("auto.create.topics.enable=false\n");
@@ -186,68 +190,65 @@ fn topic(index: usize, partitions: i32, cleanup: Cleanup) -> Topic {
 
 impl Cluster {
     fn new(seed: u64) -> Cluster {
-        let mut chance = Rng::new(seed);
-        let brokers = if chance.one_in(4) { 5 } else { 3 };
+        let mut rng = Rng::new(seed);
+        let brokers = if rng.one_in(4) { 5 } else { 3 };
         let with_ensemble = seed % ENSEMBLE_ONE_IN == 2;
-        let apart = !with_ensemble && chance.one_in(DEDICATED_CONTROLLERS_ONE_IN);
+        let apart = !with_ensemble && rng.one_in(DEDICATED_CONTROLLERS_ONE_IN);
         let mut roles = vec![if apart { Role::Broker } else { Role::Both }; brokers];
         roles.extend([Role::Controller; CONTROLLERS].iter().filter(|_| apart));
         let mut topics = Vec::new();
-        let temper = FaultProfile::of(seed);
-        let admin = if temper.deletes_records { Admin::with_record_deletion() } else { Admin::of_cluster() };
-        let mut people = vec![AnyClient::Admin(admin), AnyClient::Observer(Observer::default())];
+        let profile = FaultProfile::of(seed);
+        let admin = if profile.deletes_records { Admin::with_record_deletion() } else { Admin::of_cluster() };
+        let mut clients = vec![AnyClient::Admin(admin), AnyClient::Observer(Observer::default())];
         if !with_ensemble {
-            people.push(AnyClient::QuorumAdmin(QuorumAdmin::default()));
+            clients.push(AnyClient::QuorumAdmin(QuorumAdmin::default()));
         }
-        people.extend((0..=chance.below(2)).map(|id| AnyClient::Committer(Committer::new(id))));
-        for index in 0..=chance.below(2) as usize {
-            let cleanup = if chance.one_in(6) { Cleanup::Compact } else { Cleanup::Delete };
-            let partitions = 1 + chance.below(2);
+        clients.extend((0..=rng.below(2)).map(|id| AnyClient::Committer(Committer::new(id))));
+        for index in 0..=rng.below(2) as usize {
+            let cleanup = if rng.one_in(6) { Cleanup::Compact } else { Cleanup::Delete };
+            let partitions = 1 + rng.below(2);
             topics.push(topic(index, partitions, cleanup));
             for partition in 0..partitions {
-                for _ in 0..=chance.below(2) {
-                    let id = people.len();
-                    people.push(AnyClient::Producer(match chance.below(5) {
+                for _ in 0..=rng.below(2) {
+                    let id = clients.len();
+                    clients.push(AnyClient::Producer(match rng.below(5) {
                         0 => Producer::plain(id, index, partition, 1),
                         1 => Producer::plain(id, index, partition, -1),
                         _ => Producer::idempotent(id, index, partition),
                     }));
                 }
-                people.push(AnyClient::Consumer(Consumer::for_cluster(index, partition)));
+                clients.push(AnyClient::Consumer(Consumer::for_cluster(index, partition)));
             }
         }
-        people.extend(temper.moves_ms.map(|rest_ms| AnyClient::Reassigner(Reassigner::new(brokers, rest_ms))));
-        let keeper = with_ensemble.then(|| SimZooKeeper::new(brokers, 60 + chance.below(140)));
-        let omens = chance.below(5);
-        let snapshot_bytes = chance.one_in(3).then(|| 1000 + chance.below(4000));
-        let mut cluster = Cluster {
-            profile: temper,
-            zookeeper: keeper,
-            critical_fault_one_in: omens,
-            ..Cluster::with(chance, &roles, topics, people)
-        };
+        clients.extend(profile.moves_ms.map(|rest_ms| AnyClient::Reassigner(Reassigner::new(brokers, rest_ms))));
+        let zookeeper = with_ensemble.then(|| SimZooKeeper::new(brokers, 60 + rng.below(140)));
+        let critical_fault_one_in = rng.below(5);
+        let snapshot_bytes = rng.one_in(3).then(|| 1000 + rng.below(4000));
+        let mut cluster =
+            Cluster { profile, zookeeper, critical_fault_one_in, ..Cluster::with(rng, &roles, topics, clients) };
         if let Some(bytes) = snapshot_bytes {
             cluster.tuning += &format!("metadata.log.max.record.bytes.between.snapshots={bytes}\n");
         }
-        if temper.page_cache {
+        if profile.page_cache {
             cluster.tuning += &format!("log.flush.interval.messages={}\n", i64::MAX);
         }
         cluster
     }
 
     /// Creates a fault-free quorum-mode cluster with these roles. Brokers must come first.
-    fn with(mut chance: Rng, roles: &[Role], topics: Vec<Topic>, people: Vec<AnyClient>) -> Cluster {
-        let shape = Rng::new(chance.bits());
-        let hosts: Vec<Host> = roles.iter().map(|role| Host::new(*role, &mut chance)).collect();
+    fn with(mut rng: Rng, roles: &[Role], topics: Vec<Topic>, clients: Vec<AnyClient>) -> Cluster {
+        let shape = Rng::new(rng.bits());
+        let hosts: Vec<Host> = roles.iter().map(|role| Host::new(*role, &mut rng)).collect();
         let size = hosts.len();
         let compacted = topics.iter().filter(|topic: &&Topic| topic.cleanup == Cleanup::Compact);
         let compacted = compacted.map(|topic| topic.name.clone()).collect();
-        let mut room = || size + chance.below(CLIENT_LOCATIONS as i64) as usize;
-        let seats: Vec<ClientConn> = people.into_iter().map(|someone| ClientConn::new(someone, room())).collect();
+        let mut location = || size + rng.below(CLIENT_LOCATIONS as i64) as usize;
+        let connections: Vec<ClientConn> =
+            clients.into_iter().map(|client| ClientConn::new(client, location())).collect();
         Cluster {
-            tuning: tuning(&mut chance),
+            tuning: tuning(&mut rng),
             critical_fault_one_in: 0,
-            rng: chance,
+            rng,
             shape,
             now: START_MS,
             events: BTreeMap::new(),
@@ -267,7 +268,7 @@ impl Cluster {
             is_recovering: false,
             cluster_id: None,
             lost_disk_at: 0,
-            clients: seats,
+            clients: connections,
             topics,
             oracle: Oracle::of_replicas(),
             invariants: InvariantChecker::new(compacted),
@@ -279,8 +280,8 @@ impl Cluster {
 
     /// Partition count of the offsets topic.
     fn offsets_partitions(&self) -> i32 {
-        let told = self.tuning.lines().find_map(|line| line.strip_prefix("offsets.topic.num.partitions="));
-        told.and_then(|count| count.parse().ok()).expect("offsets.topic.num.partitions is set")
+        let configured = self.tuning.lines().find_map(|line| line.strip_prefix("offsets.topic.num.partitions="));
+        configured.and_then(|count| count.parse().ok()).expect("offsets.topic.num.partitions is set")
     }
 
     /// Schedules the start of all nodes and clients.
@@ -289,9 +290,9 @@ impl Cluster {
             let at = self.now + self.rng.below(30);
             self.at(at, Event::Start { host });
         }
-        for seat in 0..self.clients.len() {
+        for client_index in 0..self.clients.len() {
             let at = self.now + self.rng.below(60);
-            self.at(at, Event::Bootstrap { seat });
+            self.at(at, Event::Bootstrap { client_index });
         }
     }
 
@@ -381,25 +382,27 @@ impl Cluster {
 
     fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Arrive { conn, way, parcel } => self.arrive(conn, way, parcel),
+            Event::Arrive { conn, way, packet } => self.arrive(conn, way, packet),
             Event::Release { conn, way } => self.release(conn, way),
             Event::Stuck { conn, since } => self.stuck(conn, since),
-            Event::Wake { seat, conn } => self.wake(seat, conn),
-            Event::RequestTimeout { seat, conn, asked } => self.request_timed_out(seat, conn, asked),
-            Event::Bootstrap { seat } => self.bootstrap(seat),
+            Event::Wake { client_index, conn } => self.wake(client_index, conn),
+            Event::RequestTimeout { client_index, conn, asked } => self.request_timed_out(client_index, conn, asked),
+            Event::Bootstrap { client_index } => self.bootstrap(client_index),
             Event::LateRequest { host, bytes } => self.deliver_late_request(host, &bytes),
-            Event::Storage { host, life, event } => self.storage_event(host, life, event),
-            Event::MoveReplica { host, life } => self.move_replica(host, life),
-            Event::Gone { host, life, conn } => self.gone(host, life, conn),
+            Event::Storage { host, incarnation, event } => self.storage_event(host, incarnation, event),
+            Event::MoveReplica { host, incarnation } => self.move_replica(host, incarnation),
+            Event::Gone { host, incarnation, conn } => self.gone(host, incarnation, conn),
             Event::Start { host } => self.start(host),
-            Event::KillIfRunning { host, life } => self.kill_if_running(host, life),
+            Event::KillIfRunning { host, incarnation } => self.kill_if_running(host, incarnation),
             Event::InjectFault => self.inject_fault(),
-            Event::NodeFault { host, blow } => self.apply_node_fault(host, blow),
-            Event::FreeDiskSpace { host, life } => self.free_disk_space(host, life),
+            Event::NodeFault { host, fault } => self.apply_node_fault(host, fault),
+            Event::FreeDiskSpace { host, incarnation } => self.free_disk_space(host, incarnation),
             Event::Heal { cut } => self.heal(cut),
-            Event::ZkPoll { host, life, number } => self.poll_zk_connection(host, life, number),
-            Event::ZkRequest { host, number, ask } => self.handle_zk_request(host, number, ask),
-            Event::ZkDelivery { host, life, number, heard } => self.deliver_zk_event(host, life, number, heard),
+            Event::ZkPoll { host, incarnation, number } => self.poll_zk_connection(host, incarnation, number),
+            Event::ZkRequest { host, number, request } => self.handle_zk_request(host, number, request),
+            Event::ZkDelivery { host, incarnation, number, event } => {
+                self.deliver_zk_event(host, incarnation, number, event)
+            }
             Event::Expiry { session } => self.expire_if_silent(session),
         }
     }

@@ -46,14 +46,14 @@ pub enum Packet {
 }
 
 pub struct Conn {
-    near: Initiator,
+    initiator: Initiator,
     /// The accepting node.
-    pub far: usize,
+    pub server: usize,
     port: u16,
     /// The initiator, as the accepting node sees it.
     pub peer: Peer,
-    near_open: bool,
-    far_open: bool,
+    initiator_open: bool,
+    server_open: bool,
     /// Sequence number of the next request.
     pub next_slot: u64,
     next_reply: u64,
@@ -71,7 +71,7 @@ pub struct Conn {
 impl Conn {
     /// The index of the client that opened the connection, unless a node did.
     pub fn client(&self) -> Option<usize> {
-        match self.near {
+        match self.initiator {
             Initiator::Client(index) => Some(index),
             Initiator::Node(..) => None,
         }
@@ -79,13 +79,13 @@ impl Conn {
 
     /// Whether the accepting node has the connection open.
     pub fn is_accepted(&self) -> bool {
-        self.far_open
+        self.server_open
     }
 
     /// The receiving host in this direction, or `None` for a client.
     pub fn host_at(&self, way: Direction) -> Option<usize> {
-        match (way, self.near) {
-            (Direction::ToServer, _) => Some(self.far),
+        match (way, self.initiator) {
+            (Direction::ToServer, _) => Some(self.server),
             (Direction::ToClient, Initiator::Node(host, _, _)) => Some(host),
             (Direction::ToClient, Initiator::Client(_)) => None,
         }
@@ -103,19 +103,23 @@ pub struct Links {
 }
 
 impl Links {
-    pub fn new(rooms: usize) -> Links {
-        Links { blocked: vec![vec![0; rooms]; rooms], slow_ms: vec![vec![0; rooms]; rooms], late: BTreeSet::new() }
+    pub fn new(locations: usize) -> Links {
+        Links {
+            blocked: vec![vec![0; locations]; locations],
+            slow_ms: vec![vec![0; locations]; locations],
+            late: BTreeSet::new(),
+        }
     }
 
-    pub fn block(&mut self, roads: &[(usize, usize)]) {
-        for (from, to) in roads {
+    pub fn block(&mut self, links: &[(usize, usize)]) {
+        for (from, to) in links {
             self.blocked[*from][*to] += 1;
         }
     }
 
     /// Unblocks links.
-    pub fn free(&mut self, roads: &[(usize, usize)]) {
-        for (from, to) in roads {
+    pub fn free(&mut self, links: &[(usize, usize)]) {
+        for (from, to) in links {
             self.blocked[*from][*to] -= 1;
         }
     }
@@ -137,20 +141,20 @@ impl Links {
 
 impl Cluster {
     /// Opens a connection no earlier than `not_before`. Frames sent on it follow in order.
-    pub(super) fn connect(&mut self, near: Initiator, far: usize, port: u16, not_before: Millis) -> u64 {
+    pub(super) fn connect(&mut self, initiator: Initiator, server: usize, port: u16, not_before: Millis) -> u64 {
         self.next_conn += 1;
         let id = self.next_conn;
-        let host = match near {
-            Initiator::Client(seat) => format!("client{seat}"),
+        let host = match initiator {
+            Initiator::Client(client_index) => format!("client{client_index}"),
             Initiator::Node(host, _, _) => format!("node{}", host + 1),
         };
         let conn = Conn {
-            near,
-            far,
+            initiator,
+            server,
             port,
             peer: Peer { listener: 0, host },
-            near_open: true,
-            far_open: false,
+            initiator_open: true,
+            server_open: false,
             next_slot: 0,
             next_reply: 0,
             ready: BTreeMap::new(),
@@ -173,11 +177,11 @@ impl Cluster {
         address: Option<(String, u16)>,
     ) -> Option<u64> {
         let (host, port) = address?;
-        let far: usize = host.strip_prefix("node")?.parse().ok()?;
+        let server: usize = host.strip_prefix("node")?.parse().ok()?;
         assert!(port == DATA_PORT || port == CONTROLLER_PORT, "no node listens on this port");
         let process = self.hosts[h].process.as_ref()?;
         let lost_at = process.lost_at.get(&(node, lane)).copied().unwrap_or(0);
-        let id = self.connect(Initiator::Node(h, node, lane), far - 1, port, lost_at + RECONNECT_MS);
+        let id = self.connect(Initiator::Node(h, node, lane), server - 1, port, lost_at + RECONNECT_MS);
         if let Some(process) = &mut self.hosts[h].process {
             process.peer_conns.insert((node, lane), id);
         }
@@ -185,57 +189,58 @@ impl Cluster {
     }
 
     fn link(&self, conn: &Conn, way: Direction) -> (usize, usize) {
-        let near = match conn.near {
-            Initiator::Client(seat) => self.clients[seat].location,
+        let initiator = match conn.initiator {
+            Initiator::Client(client_index) => self.clients[client_index].location,
             Initiator::Node(host, _, _) => host,
         };
         match way {
-            Direction::ToServer => (near, conn.far),
-            Direction::ToClient => (conn.far, near),
+            Direction::ToServer => (initiator, conn.server),
+            Direction::ToClient => (conn.server, initiator),
         }
     }
 
     /// Sends a packet.
-    pub(super) fn post(&mut self, id: u64, way: Direction, parcel: Packet) {
+    pub(super) fn post(&mut self, id: u64, way: Direction, packet: Packet) {
         let Some(conn) = self.conns.get(&id) else { return };
         let (from, to) = self.link(conn, way);
         let ms = self.rng.below(4) + self.links.slow_ms[from][to];
-        self.post_after(id, way, parcel, ms);
+        self.post_after(id, way, packet, ms);
     }
 
-    fn post_after(&mut self, id: u64, way: Direction, parcel: Packet, ms: Millis) {
+    fn post_after(&mut self, id: u64, way: Direction, packet: Packet, ms: Millis) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         let last_at = &mut conn.last_at[way as usize];
         *last_at = (*last_at).max(self.now + ms);
         let at = *last_at;
-        self.at(at, Event::Arrive { conn: id, way, parcel });
+        self.at(at, Event::Arrive { conn: id, way, packet });
     }
 
     /// Delivers a packet, or holds it back if the link is blocked.
-    pub(super) fn arrive(&mut self, id: u64, way: Direction, parcel: Packet) {
+    pub(super) fn arrive(&mut self, id: u64, way: Direction, packet: Packet) {
         let Some(conn) = self.conns.get(&id) else { return };
         // Earlier bytes were lost, so later ones must not be delivered.
-        if conn.over == Some(way) && !matches!(parcel, Packet::Fin) {
+        if conn.over == Some(way) && !matches!(packet, Packet::Fin) {
             return;
         }
-        let (forth, back) = (self.link(conn, way), self.link(conn, opposite(way)));
-        let (forth, back) = (self.links.is_blocked(forth), self.links.is_blocked(back));
-        let late = way == Direction::ToClient && matches!(parcel, Packet::Frame(_)) && self.is_late(conn);
+        let (forward, back) = (self.link(conn, way), self.link(conn, opposite(way)));
+        let (forward, back) = (self.links.is_blocked(forward), self.links.is_blocked(back));
+        let late = way == Direction::ToClient && matches!(packet, Packet::Frame(_)) && self.is_late(conn);
         // The handshake needs both directions.
-        let waits = forth || (back && matches!(parcel, Packet::Syn));
-        if forth || back {
+        let waits = forward || (back && matches!(packet, Packet::Syn));
+        if forward || back {
             self.note_stuck(id);
         }
         let Some(conn) = self.conns.get_mut(&id) else { return };
         if waits || late || !conn.held[way as usize].is_empty() {
-            conn.held[way as usize].push_back(parcel);
+            conn.held[way as usize].push_back(packet);
         } else {
-            self.deliver(id, way, parcel);
+            self.deliver(id, way, packet);
         }
     }
 
     fn is_late(&self, conn: &Conn) -> bool {
-        matches!(conn.near, Initiator::Node(to, _, PeerChannel::Fetch) if self.links.late.contains(&(conn.far, to)))
+        let late = &self.links.late;
+        matches!(conn.initiator, Initiator::Node(to, _, PeerChannel::Fetch) if late.contains(&(conn.server, to)))
     }
 
     /// Holds back one node's fetch responses to another. Other traffic is unaffected.
@@ -278,7 +283,7 @@ impl Cluster {
             (conn.stuck_since, conn.over) = (None, Some(second));
             conn.last_at[second as usize] = conn.last_at[second as usize].max(self.now + late);
             let at = conn.last_at[second as usize];
-            self.at(at, Event::Arrive { conn: id, way: second, parcel: Packet::Fin });
+            self.at(at, Event::Arrive { conn: id, way: second, packet: Packet::Fin });
         }
     }
 
@@ -310,54 +315,54 @@ impl Cluster {
     /// Delivers held packets, if the link is still unblocked.
     pub(super) fn release(&mut self, id: u64, way: Direction) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
-        for parcel in std::mem::take(&mut conn.held[way as usize]) {
-            self.arrive(id, way, parcel);
+        for packet in std::mem::take(&mut conn.held[way as usize]) {
+            self.arrive(id, way, packet);
         }
     }
 
-    fn deliver(&mut self, id: u64, way: Direction, parcel: Packet) {
+    fn deliver(&mut self, id: u64, way: Direction, packet: Packet) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
-        match (way, parcel) {
-            (Direction::ToServer, Packet::Syn) => match self.hosts[conn.far].listener(conn.port) {
-                Some(listener) if conn.near_open => {
+        match (way, packet) {
+            (Direction::ToServer, Packet::Syn) => match self.hosts[conn.server].listener(conn.port) {
+                Some(listener) if conn.initiator_open => {
                     conn.peer.listener = listener;
-                    conn.far_open = true;
+                    conn.server_open = true;
                 }
                 _ => self.post(id, Direction::ToClient, Packet::Refusal),
             },
-            (Direction::ToServer, Packet::Frame(bytes)) if conn.far_open => self.frame_for(id, &bytes),
+            (Direction::ToServer, Packet::Frame(bytes)) if conn.server_open => self.frame_for(id, &bytes),
             // The receiver does not know this connection and resets it.
-            (Direction::ToServer, Packet::Frame(_)) if conn.near_open => {
+            (Direction::ToServer, Packet::Frame(_)) if conn.initiator_open => {
                 self.post(id, Direction::ToClient, Packet::Fin)
             }
-            (Direction::ToServer, Packet::Fin) if conn.far_open => {
-                let far = conn.far;
-                conn.far_open = false;
-                self.step(far, Input::Disconnected { conn: ConnId(id) });
+            (Direction::ToServer, Packet::Fin) if conn.server_open => {
+                let server = conn.server;
+                conn.server_open = false;
+                self.step(server, Input::Disconnected { conn: ConnId(id) });
             }
-            (Direction::ToClient, Packet::Frame(bytes)) if conn.near_open => match conn.near {
-                Initiator::Client(seat) => self.answered(seat, id, &bytes),
+            (Direction::ToClient, Packet::Frame(bytes)) if conn.initiator_open => match conn.initiator {
+                Initiator::Client(client_index) => self.answered(client_index, id, &bytes),
                 Initiator::Node(host, node, lane) => {
                     self.oracle.trace(|| format!("{} n{} reply on {lane:?} of {node}: {bytes:?}", self.now, host + 1));
                     self.step(host, Input::PeerReply { node, lane, bytes: &bytes });
                 }
             },
-            (Direction::ToClient, parcel @ (Packet::Fin | Packet::Refusal)) if conn.near_open => {
-                let loss = if matches!(parcel, Packet::Refusal) {
+            (Direction::ToClient, packet @ (Packet::Fin | Packet::Refusal)) if conn.initiator_open => {
+                let loss = if matches!(packet, Packet::Refusal) {
                     DisconnectReason::Refused
                 } else {
                     DisconnectReason::Broken
                 };
-                let near = conn.near;
-                conn.near_open = false;
-                match near {
-                    Initiator::Client(seat) => self.cut_off(seat, id),
+                let initiator = conn.initiator;
+                conn.initiator_open = false;
+                match initiator {
+                    Initiator::Client(client_index) => self.cut_off(client_index, id),
                     Initiator::Node(host, node, lane) => self.peer_lost(host, node, (lane, loss)),
                 }
             }
             _ => {}
         }
-        if self.conns.get(&id).is_some_and(|conn| !conn.near_open && !conn.far_open) {
+        if self.conns.get(&id).is_some_and(|conn| !conn.initiator_open && !conn.server_open) {
             self.conns.remove(&id);
         }
     }
@@ -375,7 +380,7 @@ impl Cluster {
     /// Closes a connection from the initiator's side. Frames in flight may still arrive.
     pub(super) fn hang_up(&mut self, id: u64) {
         if let Some(conn) = self.conns.get_mut(&id) {
-            conn.near_open = false;
+            conn.initiator_open = false;
             self.post(id, Direction::ToServer, Packet::Fin);
         }
     }
@@ -383,33 +388,33 @@ impl Cluster {
     /// Closes a connection from the initiator's side and drops frames in flight.
     pub(super) fn hang_up_at_once(&mut self, id: u64) {
         let Some(conn) = self.conns.remove(&id) else { return };
-        if conn.far_open {
-            self.step(conn.far, Input::Disconnected { conn: ConnId(id) });
+        if conn.server_open {
+            self.step(conn.server, Input::Disconnected { conn: ConnId(id) });
         }
     }
 
     /// A node closes a connection.
     pub(super) fn close(&mut self, h: usize, id: u64, reason: &str) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
-        conn.far_open = false;
+        conn.server_open = false;
         // Only a forwarded request that the controller does not answer may fail by a disconnect.
-        if let Initiator::Client(seat) = conn.near
+        if let Initiator::Client(client_index) = conn.initiator
             && !matches!(
-                self.clients[seat].client,
+                self.clients[client_index].client,
                 AnyClient::Admin(_) | AnyClient::QuorumAdmin(_) | AnyClient::Reassigner(_) | AnyClient::ShareAdmin(_)
             )
         {
-            let name = self.clients[seat].client.client().name();
+            let name = self.clients[client_index].client.client().name();
             self.oracle.violated(format!("n{} closed the connection of {name}: {reason}", h + 1));
         }
         self.post(id, Direction::ToClient, Packet::Fin);
-        let life = self.hosts[h].incarnation;
-        self.at(self.now, Event::Gone { host: h, life, conn: id });
+        let incarnation = self.hosts[h].incarnation;
+        self.at(self.now, Event::Gone { host: h, incarnation, conn: id });
     }
 
     /// Notifies a node that a connection it closed is gone.
-    pub(super) fn gone(&mut self, h: usize, life: u64, id: u64) {
-        if self.hosts[h].incarnation == life {
+    pub(super) fn gone(&mut self, h: usize, incarnation: u64, id: u64) {
+        if self.hosts[h].incarnation == incarnation {
             self.step(h, Input::Disconnected { conn: ConnId(id) });
         }
     }
@@ -419,12 +424,14 @@ impl Cluster {
         let ids: Vec<u64> = self.conns.keys().copied().collect();
         for id in ids {
             let Some(conn) = self.conns.get_mut(&id) else { continue };
-            let near = matches!(conn.near, Initiator::Node(host, _, _) if host == h) && conn.near_open;
-            let far = conn.far == h && conn.far_open;
-            conn.near_open &= !near;
-            conn.far_open &= !far;
-            let (near_open, far_open) = (conn.near_open, conn.far_open);
-            for (lost, way) in [(near && far_open, Direction::ToServer), (far && near_open, Direction::ToClient)] {
+            let initiator = matches!(conn.initiator, Initiator::Node(host, _, _) if host == h) && conn.initiator_open;
+            let server = conn.server == h && conn.server_open;
+            conn.initiator_open &= !initiator;
+            conn.server_open &= !server;
+            let (initiator_open, server_open) = (conn.initiator_open, conn.server_open);
+            for (lost, way) in
+                [(initiator && server_open, Direction::ToServer), (server && initiator_open, Direction::ToClient)]
+            {
                 if lost && ending == StopKind::PowerCut {
                     let ms = self.rng.below(SILENCE_MS_MAX);
                     self.post_after(id, way, Packet::Fin, ms);
@@ -433,7 +440,7 @@ impl Cluster {
                 }
             }
             // A connection that was still being opened is refused on arrival.
-            if near && !far_open {
+            if initiator && !server_open {
                 self.conns.remove(&id);
             }
         }
@@ -450,7 +457,7 @@ impl Cluster {
                 Chunk::Range(range) => bytes.extend(process.store.read(&range)),
             }
         }
-        let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.far_open) else { return };
+        let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.server_open) else { return };
         let before = conn.ready.insert(slot, Some(bytes).filter(|bytes| !bytes.is_empty()));
         assert!(before.is_none() && slot >= conn.next_reply, "two responses to one request");
         let mut leaving = Vec::new();

@@ -39,22 +39,22 @@ pub struct MetadataView {
 #[derive(Default)]
 pub struct Observer {
     asked_at: Option<Millis>,
-    news: Option<MetadataView>,
+    view: Option<MetadataView>,
 }
 
 impl Observer {
     /// Returns the response received since the last call.
     pub fn take_view(&mut self) -> Option<MetadataView> {
-        self.news.take()
+        self.view.take()
     }
 }
 
 /// Converts a Metadata response.
 pub fn metadata_view(response: &MetadataResponse<'_>, asked_at: Millis) -> MetadataView {
-    let mut said = Vec::new();
+    let mut partitions = Vec::new();
     for topic in response.topics.iter().filter(|topic| topic.error_code == 0) {
         let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
-        said.extend(topic.partitions.iter().map(|part| PartitionView {
+        partitions.extend(topic.partitions.iter().map(|part| PartitionView {
             topic: name.clone(),
             id: topic.topic_id,
             partition: part.partition_index,
@@ -64,7 +64,7 @@ pub fn metadata_view(response: &MetadataResponse<'_>, asked_at: Millis) -> Metad
             isr: part.isr_nodes.clone(),
         }));
     }
-    MetadataView { asked_at, brokers: response.brokers.len(), partitions: said }
+    MetadataView { asked_at, brokers: response.brokers.len(), partitions }
 }
 
 impl Client for Observer {
@@ -78,7 +78,7 @@ impl Client for Observer {
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         let asked_at = self.asked_at.take().unwrap_or(cx.now);
         let response: MetadataResponse<'_> = read(bytes, METADATA_VERSION);
-        self.news = Some(metadata_view(&response, asked_at));
+        self.view = Some(metadata_view(&response, asked_at));
         cx.hang_up = Some(5 + cx.rng.below(40));
     }
 

@@ -74,10 +74,10 @@ impl Client for QuorumAdmin {
 
 impl QuorumAdmin {
     /// Requests a change. Returns false if none is possible.
-    fn change(&mut self, cx: &mut Cx<'_>, told: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) -> bool {
+    fn change(&mut self, cx: &mut Cx<'_>, response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) -> bool {
         let voters = &quorum.current_voters;
         let observer = quorum.observers.iter().find_map(|observer| {
-            let node = told.nodes.iter().find(|node| node.node_id == observer.replica_id)?;
+            let node = response.nodes.iter().find(|node| node.node_id == observer.replica_id)?;
             Some((observer, node.listeners.first()?))
         });
         // A node whose disk was replaced or damaged is briefly listed as two voters.

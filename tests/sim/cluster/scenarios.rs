@@ -39,8 +39,8 @@ struct Roles {
 
 /// A follower fetched far in an earlier leader epoch. The next leader had less of that log and has since overwritten
 /// it. The follower is unaware of this and must not rejoin the ISR based on its log end offset.
-pub fn earlier_fetch(seed: u64, telling: Verbosity) -> Result<Summary, String> {
-    run_scenario(scenario_cluster(seed), telling, |cluster| {
+pub fn earlier_fetch(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    run_scenario(scenario_cluster(seed), verbosity, |cluster| {
         let Some(Roles { first, lags, last }) = cluster.open() else { return };
         cluster.hold_fetch_responses(first, lags);
         cluster.write_for(300);
@@ -71,8 +71,8 @@ pub fn earlier_fetch(seed: u64, telling: Verbosity) -> Result<Summary, String> {
 
 /// A leader with a shorter log tells a follower to truncate, and loses leadership before the response arrives.
 /// Truncating at that point would remove committed records.
-pub fn late_answer(seed: u64, telling: Verbosity) -> Result<Summary, String> {
-    run_scenario(scenario_cluster(seed), telling, |cluster| {
+pub fn late_answer(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    run_scenario(scenario_cluster(seed), verbosity, |cluster| {
         let Some(Roles { first, lags, last }) = cluster.open() else { return };
         cluster.hold_fetch_responses(first, lags);
         cluster.write_for(100);
@@ -96,16 +96,16 @@ pub fn late_answer(seed: u64, telling: Verbosity) -> Result<Summary, String> {
 }
 
 /// Changes a config while the previous change is not durable yet, and while its topic is being deleted.
-pub fn meeting_changes(seed: u64, telling: Verbosity) -> Result<Summary, String> {
+pub fn meeting_changes(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
     let mut cluster = scenario_cluster(seed);
     cluster.clients.push(ClientConn::new(AnyClient::ConfigAdmin(ConfigAdmin::default()), NODES));
-    run_scenario(cluster, telling, |cluster| {
+    run_scenario(cluster, verbosity, |cluster| {
         if cluster.open().is_none() {
             return;
         }
         cluster.busy = true;
         let is_done =
-            |seat: &ClientConn| matches!(&seat.client, AnyClient::ConfigAdmin(tuner) if tuner.rounds >= ROUNDS);
+            |conn: &ClientConn| matches!(&conn.client, AnyClient::ConfigAdmin(tuner) if tuner.rounds >= ROUNDS);
         if !cluster.advance_until(STEP_MS_MAX, |cluster| cluster.clients.iter().any(is_done)) {
             cluster.oracle.violated("the config client makes no progress".to_owned());
         }
@@ -132,7 +132,7 @@ pub fn recreated_topic(seed: u64, verbosity: Verbosity) -> Result<Summary, Strin
             for host in (0..NODES).chain(0..NODES) {
                 let ending = if cluster.rng.one_in(2) { StopKind::PowerCut } else { StopKind::Kill };
                 let at = cluster.now + cluster.rng.below(80);
-                cluster.at(at, Event::NodeFault { host, blow: NodeFault::Crash(ending) });
+                cluster.at(at, Event::NodeFault { host, fault: NodeFault::Crash(ending) });
             }
         }
     })
@@ -140,15 +140,15 @@ pub fn recreated_topic(seed: u64, verbosity: Verbosity) -> Result<Summary, Strin
 
 /// Creates three nodes and one partition, with acks=1 and acks=all producers, a consumer and a reassignment client.
 fn scenario_cluster(seed: u64) -> Cluster {
-    let mut people = vec![
+    let mut clients = vec![
         AnyClient::Admin(Admin::of_cluster()),
         AnyClient::Observer(Observer::default()),
         AnyClient::Reassigner(Reassigner::scripted()),
         AnyClient::Consumer(Consumer::for_cluster(0, 0)),
     ];
-    people.extend((4..8).map(|id| AnyClient::Producer(Producer::plain(id, 0, 0, 1))));
-    people.extend((8..10).map(|id| AnyClient::Producer(Producer::idempotent(id, 0, 0))));
-    let mut cluster = Cluster::with(Rng::new(seed), &[Role::Both; NODES], vec![topic(0, 1, Cleanup::Delete)], people);
+    clients.extend((4..8).map(|id| AnyClient::Producer(Producer::plain(id, 0, 0, 1))));
+    clients.extend((8..10).map(|id| AnyClient::Producer(Producer::idempotent(id, 0, 0))));
+    let mut cluster = Cluster::with(Rng::new(seed), &[Role::Both; NODES], vec![topic(0, 1, Cleanup::Delete)], clients);
     cluster.tuning.push_str(TUNING);
     cluster
 }
@@ -158,8 +158,9 @@ impl Cluster {
     fn open(&mut self) -> Option<Roles> {
         self.begin();
         let whole = |cluster: &mut Cluster| {
-            let sight = cluster.invariants.last().filter(|sight| sight.in_sync && sight.brokers == NODES);
-            sight.is_some() && cluster.leader().is_some()
+            let observation =
+                cluster.invariants.last().filter(|observation| observation.in_sync && observation.brokers == NODES);
+            observation.is_some() && cluster.leader().is_some()
         };
         if !self.advance_until(STEP_MS_MAX, whole) {
             let what = format!("the cluster is not ready for the scenario: {}", self.invariants.broken());
@@ -187,7 +188,8 @@ impl Cluster {
 
     /// Waits until the metadata lists this many brokers.
     fn wait_for(&mut self, nodes: usize) {
-        let known = |cluster: &mut Cluster| cluster.invariants.last().is_some_and(|sight| sight.brokers == nodes);
+        let known =
+            |cluster: &mut Cluster| cluster.invariants.last().is_some_and(|observation| observation.brokers == nodes);
         if !self.advance_until(STEP_MS_MAX, known) {
             self.oracle.violated(format!("the metadata does not list {nodes} brokers"));
         }
@@ -203,18 +205,18 @@ impl Cluster {
     /// Reorders the partition's replicas and elects the first as leader.
     fn elect(&mut self, order: [usize; NODES]) {
         let order = order.map(|host| host as NodeId + 1);
-        let is_mover = |seat: &ClientConn| matches!(seat.client, AnyClient::Reassigner(_));
-        let mover = self.clients.iter().position(is_mover).expect("a reassignment client");
+        let is_reassigner = |conn: &ClientConn| matches!(conn.client, AnyClient::Reassigner(_));
+        let reassigner_index = self.clients.iter().position(is_reassigner).expect("a reassignment client");
         // The node it was connected to may be paused.
-        self.leave(mover);
-        self.connect_client(mover, order[0] as usize - 1, Stage::Connected);
-        let AnyClient::Reassigner(known) = &mut self.clients[mover].client else { return };
+        self.leave(reassigner_index);
+        self.connect_client(reassigner_index, order[0] as usize - 1, Stage::Connected);
+        let AnyClient::Reassigner(known) = &mut self.clients[reassigner_index].client else { return };
         known.command(order.to_vec());
-        let obeyed = |cluster: &mut Cluster| match &cluster.clients[mover].client {
+        let is_reassigned = |cluster: &mut Cluster| match &cluster.clients[reassigner_index].client {
             AnyClient::Reassigner(known) => known.is_command_done(),
             _ => false,
         };
-        if !self.advance_until(STEP_MS_MAX, obeyed) {
+        if !self.advance_until(STEP_MS_MAX, is_reassigned) {
             self.oracle.violated(format!("the replica order did not change to {order:?}"));
         }
     }

@@ -31,7 +31,7 @@ impl Tree {
     }
 
     /// Whether a session is open.
-    pub fn lives(&self, session: i64) -> bool {
+    pub fn is_alive(&self, session: i64) -> bool {
         self.sessions.contains(&session)
     }
 
@@ -50,9 +50,9 @@ impl Tree {
     }
 
     /// Handles a request of an open session.
-    pub fn ask(&mut self, session: i64, ask: &ZkRequest) -> Option<ZkEvent> {
-        assert!(self.lives(session), "request on an expired session");
-        let (id, result) = match ask {
+    pub fn ask(&mut self, session: i64, request: &ZkRequest) -> Option<ZkEvent> {
+        assert!(self.is_alive(session), "request on an expired session");
+        let (id, result) = match request {
             ZkRequest::Begin => return None,
             ZkRequest::Read { id, path } => (*id, Ok(self.found(path))),
             ZkRequest::Watch { id, path } => {

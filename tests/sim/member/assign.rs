@@ -16,7 +16,7 @@ pub struct JoinedMember {
 /// Returns the partitions of each member id. `counts` has the partition count of each topic.
 pub fn assign(
     style: Style,
-    roster: &[JoinedMember],
+    joined_members: &[JoinedMember],
     counts: &BTreeMap<String, i32>,
 ) -> BTreeMap<String, BTreeSet<TopicPartition>> {
     let read = |known: &'_ JoinedMember| {
@@ -26,7 +26,7 @@ pub fn assign(
         let owned = owned.flat_map(|of| of.partitions.iter().map(|p| (of.topic.to_string(), *p)));
         (known.member_id.clone(), topics, owned.collect::<BTreeSet<TopicPartition>>(), subscription.generation_id)
     };
-    let members: Vec<_> = roster.iter().map(read).collect();
+    let members: Vec<_> = joined_members.iter().map(read).collect();
     let mut shares: BTreeMap<String, BTreeSet<TopicPartition>> =
         members.iter().map(|(id, ..)| (id.clone(), BTreeSet::new())).collect();
     for (number, (topic, &count)) in counts.iter().enumerate() {

@@ -46,9 +46,9 @@ impl Member {
     }
 
     /// The group's subscribed topics, as known to its leader.
-    pub(super) fn roster_topics(&self) -> BTreeSet<String> {
+    pub(super) fn joined_topics(&self) -> BTreeSet<String> {
         let mut topics = self.subscription.clone();
-        for known in &self.roster {
+        for known in &self.joined_members {
             let (_, subscription) = ConsumerProtocolSubscription::from_bytes(&known.metadata).expect("a subscription");
             topics.extend(subscription.topics.iter().map(ToString::to_string));
         }
@@ -86,11 +86,11 @@ impl Member {
             protocols: vec![JoinGroupRequestProtocol { name: name.into(), metadata: metadata.into() }],
             ..Default::default()
         };
-        cx.oracle.trace(|| format!("{} {} joins, owning {owned:?} of {}", cx.now, self.who(), self.epoch));
+        cx.oracle.trace(|| format!("{} {} joins, owning {owned:?} of {}", cx.now, self.label(), self.epoch));
         self.reported_owned = owned;
         (self.leads, self.is_rejected) = (false, false);
         self.assigning = None;
-        self.roster.clear();
+        self.joined_members.clear();
         cx.send(self.versions.join, &request);
         self.asked.push_back(MemberRequest::Join);
     }
@@ -102,7 +102,7 @@ impl Member {
             ErrorCode::MemberIdRequired => return self.member_id = response.member_id.into_owned(),
             code => return self.refused(cx, "JoinGroup", code),
         }
-        let name = self.who();
+        let name = self.label();
         if !self.member_id.is_empty() && self.member_id != response.member_id {
             cx.oracle.violated(format!("{name}: received a different member id, {}", response.member_id));
         }
@@ -114,9 +114,9 @@ impl Member {
             .members
             .into_iter()
             .map(|m| JoinedMember { member_id: m.member_id.into_owned(), metadata: m.metadata.into_owned() });
-        self.roster = known.collect();
+        self.joined_members = known.collect();
         if self.leads && !response.skip_assignment {
-            if !self.roster.iter().any(|known| known.member_id == self.member_id) {
+            if !self.joined_members.iter().any(|known| known.member_id == self.member_id) {
                 cx.oracle.violated(format!("{name}: leads a group that it is not in"));
             }
             self.stage = Stage::Leading;
@@ -131,7 +131,7 @@ impl Member {
         let Protocol::Classic(style) = self.protocol else { return };
         match self.stage {
             Stage::Leading => {
-                let shares = assign(style, &self.roster, &counts);
+                let shares = assign(style, &self.joined_members, &counts);
                 // A member may never report a revocation: a static member that dies before it learns of one returns
                 // without a rebalance. The leader therefore forces another round, as if the topics had changed.
                 let given: usize = shares.values().map(BTreeSet::len).sum();
@@ -139,7 +139,7 @@ impl Member {
                 self.counts = None;
                 self.assigning = (given == all as usize).then_some(counts);
                 let named: Assignments = shares.iter().map(|(id, parts)| (owner_of(id), parts.clone())).collect();
-                cx.oracle.trace(|| format!("{} {} assigns {named:?} for {}", cx.now, self.who(), self.epoch));
+                cx.oracle.trace(|| format!("{} {} assigns {named:?} for {}", cx.now, self.label(), self.epoch));
                 cx.oracle.group(&self.group).assigning(self.epoch, named);
                 self.sync(cx, shares);
             }
@@ -181,15 +181,15 @@ impl Member {
         if self.assigning.is_some() {
             self.counts = self.assigning.take();
         }
-        let name = self.who();
+        let name = self.label();
         let Ok((_, assignment)) = ConsumerProtocolAssignment::from_bytes(&response.assignment) else {
             return cx.oracle.violated(format!("{name}: cannot decode the assignment"));
         };
         let of = assignment.assigned_partitions.iter();
         let parts = of.flat_map(|of| of.partitions.iter().map(|p| (of.topic.to_string(), *p)));
         let parts: BTreeSet<TopicPartition> = parts.collect();
-        let is_sure = |name: &str| ids.contains_key(name) && ids.get(name) == self.ids.get(name);
-        if self.is_mixed && parts.iter().any(|(name, _)| !is_sure(name)) {
+        let is_same_topic = |name: &str| ids.contains_key(name) && ids.get(name) == self.ids.get(name);
+        if self.is_mixed && parts.iter().any(|(name, _)| !is_same_topic(name)) {
             // The name may refer to the old or the recreated topic. Retry at the next heartbeat.
             self.waits = true;
             return;
@@ -210,13 +210,13 @@ impl Member {
         };
         cx.oracle.check_result(&name, result);
         self.stage = Stage::In;
-        let said = std::mem::take(&mut self.reported_owned);
-        self.revocation_acked(&said);
+        let reported = std::mem::take(&mut self.reported_owned);
+        self.revocation_acked(&reported);
         if self.is_mixed {
             self.remember(&parts);
         }
         self.owned.retain(|part, _| parts.contains(part));
-        if !said.is_subset(&parts) {
+        if !reported.is_subset(&parts) {
             // Cooperative: rejoin to report the revocation, so that the partitions can be reassigned.
             self.stage = Stage::Out;
         }
@@ -248,7 +248,7 @@ impl Member {
     }
 
     pub(super) fn leave(&mut self, cx: &mut Cx<'_>) {
-        cx.oracle.trace(|| format!("{} {} leaves", cx.now, self.who()));
+        cx.oracle.trace(|| format!("{} {} leaves", cx.now, self.label()));
         let identity = MemberIdentity {
             member_id: self.member_id.as_str().into(),
             group_instance_id: self.instance.clone().map(Into::into),

@@ -28,8 +28,8 @@ pub enum Pattern {
 
 impl Pattern {
     /// Returns a random pattern.
-    pub fn any(chance: &mut Rng) -> Pattern {
-        [Pattern::All, Pattern::Even, Pattern::Second][chance.below(3) as usize]
+    pub fn any(rng: &mut Rng) -> Pattern {
+        [Pattern::All, Pattern::Even, Pattern::Second][rng.below(3) as usize]
     }
 
     /// The regular expression sent to the coordinator.
@@ -58,7 +58,7 @@ pub struct ConsumerProtocolState {
     /// The next heartbeat includes all fields.
     send_full: bool,
     /// Send time of the oldest heartbeat whose response was not received.
-    unheard_since: Option<Millis>,
+    unanswered_since: Option<Millis>,
     /// Deadline of the pending revocation.
     revoke_by: Option<Millis>,
 }
@@ -121,7 +121,7 @@ impl Member {
         }
         let owned: BTreeSet<TopicPartition> =
             if joins { BTreeSet::new() } else { self.owned.keys().cloned().collect() };
-        let says = whole || self.modern.owned_unreported;
+        let reports_owned = whole || self.modern.owned_unreported;
         let request = ConsumerGroupHeartbeatRequest {
             group_id: self.group.as_str().into(),
             member_id: self.member_id.as_str().into(),
@@ -131,25 +131,25 @@ impl Member {
             subscribed_topic_names: (whole && self.pattern.is_none())
                 .then(|| self.subscription.iter().map(|name| name.clone().into()).collect()),
             subscribed_topic_regex: self.pattern.filter(|_| whole).map(|pattern| pattern.text().into()),
-            topic_partitions: says.then(|| self.topic_partitions(cx, &owned)),
+            topic_partitions: reports_owned.then(|| self.topic_partitions(cx, &owned)),
             ..Default::default()
         };
         let owner = self.owner();
-        if says {
+        if reports_owned {
             cx.oracle.group(&self.group).reports_owned(&owner, &owned);
         }
         (self.modern.send_full, self.modern.owned_unreported, self.is_rejected) = (false, false, false);
-        self.modern.unheard_since.get_or_insert(cx.now);
+        self.modern.unanswered_since.get_or_insert(cx.now);
         cx.send(1, &request);
         self.asked.push_back(MemberRequest::ConsumerHeartbeat(SentHeartbeat {
             at: cx.now,
-            owned: says,
+            owned: reports_owned,
             leaves: false,
         }));
     }
 
     pub(super) fn leave_consumer_group(&mut self, cx: &mut Cx<'_>) {
-        cx.oracle.trace(|| format!("{} {} leaves", cx.now, self.who()));
+        cx.oracle.trace(|| format!("{} {} leaves", cx.now, self.label()));
         let request = ConsumerGroupHeartbeatRequest {
             group_id: self.group.as_str().into(),
             member_id: self.member_id.as_str().into(),
@@ -169,8 +169,8 @@ impl Member {
 
     pub(super) fn on_consumer_heartbeat_response(&mut self, cx: &mut Cx<'_>, sent: SentHeartbeat, bytes: &[u8]) {
         let response: ConsumerGroupHeartbeatResponse<'_> = read(bytes, 1);
-        let name = self.who();
-        let unheard_since = self.modern.unheard_since.take().unwrap_or(sent.at);
+        let name = self.label();
+        let unanswered_since = self.modern.unanswered_since.take().unwrap_or(sent.at);
         if sent.leaves {
             self.reset();
             return match ErrorCode::from_code(response.error_code) {
@@ -223,7 +223,7 @@ impl Member {
             cx.oracle.trace(|| format!("{} {name} owns {parts:?} at {}", cx.now, self.epoch));
             cx.oracle.assignments += 1;
             if held.iter().any(|part| !parts.contains(part)) {
-                self.modern.revoke_by.get_or_insert(unheard_since + Millis::from(self.rebalance_timeout_ms));
+                self.modern.revoke_by.get_or_insert(unanswered_since + Millis::from(self.rebalance_timeout_ms));
             }
             // Acknowledge every assignment, even an unchanged one, because a topic may have been deleted.
             self.modern.owned_unreported = true;

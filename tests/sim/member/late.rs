@@ -35,10 +35,10 @@ impl Member {
         }
     }
 
-    /// Notes that the coordinator has acknowledged the owned partitions in `said`.
-    pub(super) fn revocation_acked(&mut self, said: &BTreeSet<TopicPartition>) {
+    /// Notes that the coordinator has acknowledged the owned partitions in `reported`.
+    pub(super) fn revocation_acked(&mut self, reported: &BTreeSet<TopicPartition>) {
         if let Some(earlier) = &mut self.earlier {
-            earlier.is_over |= !said.contains(&earlier.part);
+            earlier.is_over |= !reported.contains(&earlier.part);
         }
     }
 
@@ -87,7 +87,7 @@ impl Member {
             response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| ErrorCode::from_code(p.error_code));
         if codes.into_iter().any(|code| code == ErrorCode::None) {
             let now = self.epoch;
-            cx.oracle.violated(format!("{}: a stale commit was accepted in epoch {now}: {earlier:?}", self.who()));
+            cx.oracle.violated(format!("{}: a stale commit was accepted in epoch {now}: {earlier:?}", self.label()));
         }
     }
 }

@@ -133,7 +133,7 @@ pub struct Member {
     stage: Stage,
     knows_coordinator: bool,
     leads: bool,
-    roster: Vec<JoinedMember>,
+    joined_members: Vec<JoinedMember>,
     protocol_name: String,
     /// Partition counts at the time of its last assignment as leader.
     counts: Option<BTreeMap<String, i32>>,
@@ -187,7 +187,7 @@ impl Member {
             stage: Stage::Out,
             knows_coordinator: false,
             leads: false,
-            roster: Vec::new(),
+            joined_members: Vec::new(),
             protocol_name: String::new(),
             counts: None,
             assigning: None,
@@ -241,8 +241,8 @@ impl Member {
     /// Returns the epoch and owned partitions, once the member has joined and knows all its positions.
     pub fn settled(&self) -> Option<(i32, Vec<&TopicPartition>)> {
         let knows = self.owned.values().all(Option::is_some);
-        let owes = self.protocol == Protocol::Consumer && self.modern.has_unreported();
-        (self.stage == Stage::In && knows && !owes).then(|| (self.epoch, self.owned.keys().collect()))
+        let has_unreported = self.protocol == Protocol::Consumer && self.modern.has_unreported();
+        (self.stage == Stage::In && knows && !has_unreported).then(|| (self.epoch, self.owned.keys().collect()))
     }
 
     /// Whether the member is fenced, retired or rejected by the group.
@@ -269,7 +269,7 @@ impl Member {
     }
 
     /// Name for use in messages.
-    pub fn who(&self) -> String {
+    pub fn label(&self) -> String {
         let instance = self.instance.as_deref().unwrap_or("-");
         format!("member {} of {} ({:?}, {instance}, {})", self.id, self.group, self.protocol, self.member_id)
     }
@@ -297,7 +297,7 @@ impl Member {
         self.earlier = None;
         self.member_id.clear();
         (self.epoch, self.stage, self.knows_coordinator, self.leads) = (-1, Stage::Out, false, false);
-        self.roster.clear();
+        self.joined_members.clear();
         self.assigning = None;
         self.asked.clear();
         self.inbox.clear();
@@ -312,13 +312,13 @@ impl Member {
         match cx.rng.below(6) {
             0 => self.silent_until = cx.now + for_ms,
             1 | 2 => {
-                cx.oracle.trace(|| format!("{} {} crashes for {for_ms} ms", cx.now, self.who()));
+                cx.oracle.trace(|| format!("{} {} crashes for {for_ms} ms", cx.now, self.label()));
                 self.die(cx);
                 self.silent_until = cx.now + for_ms;
                 cx.hang_up = Some(for_ms);
             }
             3 => {
-                cx.oracle.trace(|| format!("{} {} loses its connection", cx.now, self.who()));
+                cx.oracle.trace(|| format!("{} {} loses its connection", cx.now, self.label()));
                 self.disconnected();
                 cx.hang_up = Some(1 + for_ms / 8);
             }
@@ -395,7 +395,7 @@ impl Member {
     }
 
     fn ask_metadata(&mut self, cx: &mut Cx<'_>) {
-        let of = self.roster_topics();
+        let of = self.joined_topics();
         let topic = |name: &String| MetadataRequestTopic { name: Some(name.clone().into()), ..Default::default() };
         let topics = Some(of.iter().map(topic).collect());
         let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
@@ -441,7 +441,7 @@ impl Member {
 
     /// Handles an error code.
     fn refused(&mut self, cx: &mut Cx<'_>, what: &str, code: ErrorCode) {
-        cx.oracle.trace(|| format!("{} {}: {what} gets {code}", cx.now, self.who()));
+        cx.oracle.trace(|| format!("{} {}: {what} gets {code}", cx.now, self.label()));
         match code {
             ErrorCode::UnknownMemberId => {
                 self.lose_all(cx);
@@ -474,7 +474,7 @@ impl Member {
             | ErrorCode::RequestTimedOut => {
                 (self.knows_coordinator, self.waits) = (false, self.pace > 1);
             }
-            code => cx.oracle.violated(format!("{}: {what} failed with {code}", self.who())),
+            code => cx.oracle.violated(format!("{}: {what} failed with {code}", self.label())),
         }
     }
 }
@@ -543,7 +543,7 @@ impl Client for Member {
     }
 
     fn name(&self) -> String {
-        self.who()
+        self.label()
     }
 }
 

@@ -80,8 +80,8 @@ impl Member {
         asked: Vec<(TopicPartition, Floor)>,
         bytes: &[u8],
     ) {
-        let (code, told) = decode_offsets(cx, version, bytes);
-        let name = self.who();
+        let (code, fetched) = decode_offsets(cx, version, bytes);
+        let name = self.label();
         match code {
             ErrorCode::None => {}
             // The member has received its new epoch, or is about to.
@@ -97,7 +97,7 @@ impl Member {
                 self.waits = self.pace > 1;
                 continue;
             }
-            let Some(at) = told.get(&part) else {
+            let Some(at) = fetched.get(&part) else {
                 return cx.oracle.violated(format!("{name}: the response omits {part:?}"));
             };
             match at {
@@ -179,7 +179,7 @@ impl Member {
         let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.error_code);
         let codes: Vec<i16> = codes.collect();
         if codes.len() != offsets.len() {
-            return cx.oracle.violated(format!("{}: {} codes for {offsets:?}", self.who(), codes.len()));
+            return cx.oracle.violated(format!("{}: {} codes for {offsets:?}", self.label(), codes.len()));
         }
         for ((part, offset), code) in offsets.iter().zip(codes) {
             match ErrorCode::from_code(code) {
@@ -188,7 +188,7 @@ impl Member {
                     let known = cx.oracle.group(&self.group);
                     known.committed(part, *offset, age);
                     let result = bar.as_ref().map_or(Ok(()), |bar| known.check_accepted_commit(cx.now, bar));
-                    let name = self.who();
+                    let name = self.label();
                     cx.oracle.check_result(&name, result);
                 }
                 ErrorCode::StaleMemberEpoch | ErrorCode::UnknownMemberId if self.protocol == Protocol::Consumer => {}
@@ -218,26 +218,26 @@ pub fn decode_offsets(cx: &Cx<'_>, version: i16, bytes: &[u8]) -> (ErrorCode, BT
         (0, offset) => Err(format!("offset {offset} has the wrong metadata {text:?}")),
         (code, _) => Err(format!("code {code}")),
     };
-    let mut told = BTreeMap::new();
+    let mut fetched = BTreeMap::new();
     if version < 8 {
         for topic in &response.topics {
             for p in &topic.partitions {
                 let part = (topic.name.to_string(), p.partition_index);
-                told.insert(part, one(p.committed_offset, p.metadata.as_deref(), p.error_code));
+                fetched.insert(part, one(p.committed_offset, p.metadata.as_deref(), p.error_code));
             }
         }
-        return (ErrorCode::from_code(response.error_code), told);
+        return (ErrorCode::from_code(response.error_code), fetched);
     }
-    let Some(group) = response.groups.first() else { return (ErrorCode::UnknownServerError, told) };
+    let Some(group) = response.groups.first() else { return (ErrorCode::UnknownServerError, fetched) };
     for topic in &group.topics {
         let by_id = cx.topics.iter().find(|known| version >= 10 && known.id == Some(topic.topic_id));
         let name = by_id.map_or(&*topic.name, |known| &known.name);
         for p in &topic.partitions {
             let part = (name.to_owned(), p.partition_index);
-            told.insert(part, one(p.committed_offset, p.metadata.as_deref(), p.error_code));
+            fetched.insert(part, one(p.committed_offset, p.metadata.as_deref(), p.error_code));
         }
     }
-    (ErrorCode::from_code(group.error_code), told)
+    (ErrorCode::from_code(group.error_code), fetched)
 }
 
 fn ids_of(cx: &Cx<'_>) -> BTreeMap<String, TopicId> {

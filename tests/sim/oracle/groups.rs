@@ -77,9 +77,9 @@ impl Group {
         if !sent.is_some_and(|sent| sent.iter().any(is_sent)) {
             return Err(format!("{owner} received {parts:?} in generation {generation}, but its leader sent {sent:?}"));
         }
-        let told = self.check_assignment.entry(generation).or_default();
+        let owners = self.check_assignment.entry(generation).or_default();
         for part in parts {
-            let other = told.insert(part.clone(), owner.to_owned()).filter(|other| other != owner);
+            let other = owners.insert(part.clone(), owner.to_owned()).filter(|other| other != owner);
             if let Some(other) = other {
                 return Err(format!("{part:?} belongs to {other} and to {owner} in generation {generation}"));
             }

@@ -40,7 +40,7 @@ pub struct Floor {
 #[derive(Default)]
 pub struct Offsets {
     known: BTreeMap<TopicPartition, Committed>,
-    doubts: Vec<PendingDeletion>,
+    pending_deletions: Vec<PendingDeletion>,
     age: u64,
     /// Topics that were deleted at least once.
     deleted: BTreeSet<String>,
@@ -131,24 +131,26 @@ impl Offsets {
     /// Records that the offsets of a topic, or all offsets, may be deleted from now on.
     pub fn begin_deletion(&mut self, topic: Option<&str>) {
         self.age += 1;
-        let mut doubt = PendingDeletion { topic: topic.map(str::to_owned), floors: BTreeMap::new() };
+        let mut deletion = PendingDeletion { topic: topic.map(str::to_owned), floors: BTreeMap::new() };
         for (part, known) in self.known.iter_mut().filter(|(part, _)| topic.is_none_or(|topic| part.0 == topic)) {
-            doubt.floors.extend(known.floor.take().map(|floor| (part.clone(), floor)));
+            deletion.floors.extend(known.floor.take().map(|floor| (part.clone(), floor)));
         }
-        self.doubts.push(doubt);
+        self.pending_deletions.push(deletion);
     }
 
     /// Records that the deletion was, or may have been, applied.
     pub fn deletion_applied(&mut self, topic: Option<&str>) {
         self.age += 1;
-        self.doubts.retain(|doubt| doubt.topic.as_deref() != topic);
+        self.pending_deletions.retain(|deletion| deletion.topic.as_deref() != topic);
     }
 
     /// Records that the deletion was rejected.
     pub fn deletion_rejected(&mut self, topic: Option<&str>) {
         self.age += 1;
-        let Some(at) = self.doubts.iter().position(|doubt| doubt.topic.as_deref() == topic) else { return };
-        for (part, floor) in self.doubts.remove(at).floors {
+        let Some(at) = self.pending_deletions.iter().position(|deletion| deletion.topic.as_deref() == topic) else {
+            return;
+        };
+        for (part, floor) in self.pending_deletions.remove(at).floors {
             if !self.is_in_doubt(&part) {
                 let known = self.known.entry(part).or_default();
                 known.floor = known.floor.max(Some(floor));
@@ -158,10 +160,10 @@ impl Offsets {
 
     /// Whether the whole group may have been deleted.
     pub fn may_be_gone(&self) -> bool {
-        self.doubts.iter().any(|doubt| doubt.topic.is_none())
+        self.pending_deletions.iter().any(|deletion| deletion.topic.is_none())
     }
 
     fn is_in_doubt(&self, part: &TopicPartition) -> bool {
-        self.doubts.iter().any(|doubt| doubt.covers(part))
+        self.pending_deletions.iter().any(|deletion| deletion.covers(part))
     }
 }

@@ -45,7 +45,7 @@ const GROUPS: [(&str, Protocol, bool); 5] = [
     ("mixed", Protocol::Consumer, true),
 ];
 
-fn settings(chance: &mut Rng, pace: Millis) -> String {
+fn settings(rng: &mut Rng, pace: Millis) -> String {
     let mut text = SETTINGS.to_owned();
     if pace > 1 {
         text = text.replace("log.retention.check.interval.ms=50\n", "log.retention.check.interval.ms=5000\n");
@@ -54,34 +54,33 @@ fn settings(chance: &mut Rng, pace: Millis) -> String {
     set("offsets.retention.minutes", RETENTION_MS / 60_000);
     set("offsets.retention.check.interval.ms", EXPIRY_INTERVAL_MS);
     set("group.consumer.regex.refresh.interval.ms", 10_000);
-    set("offsets.topic.num.partitions", 1 + chance.below(3));
+    set("offsets.topic.num.partitions", 1 + rng.below(3));
     set("group.min.session.timeout.ms", 10);
-    set("group.initial.rebalance.delay.ms", chance.below(40) * pace);
-    if chance.one_in(8) {
-        set("group.max.size", 3 + chance.below(5));
+    set("group.initial.rebalance.delay.ms", rng.below(40) * pace);
+    if rng.one_in(8) {
+        set("group.max.size", 3 + rng.below(5));
     }
     set("group.consumer.min.session.timeout.ms", CONSUMER_SESSION_TIMEOUT_MS * pace);
     set("group.consumer.session.timeout.ms", CONSUMER_SESSION_TIMEOUT_MS * pace);
     set("group.consumer.min.heartbeat.interval.ms", 20 * pace);
     set("group.consumer.heartbeat.interval.ms", 20 * pace);
     set("group.consumer.min.assignment.interval.ms", 0);
-    set("group.consumer.assignment.interval.ms", if chance.one_in(2) { 0 } else { chance.below(60) * pace });
+    set("group.consumer.assignment.interval.ms", if rng.one_in(2) { 0 } else { rng.below(60) * pace });
     text
 }
 
 impl World {
     /// Creates the group simulation for a seed.
     pub(super) fn of_groups(seed: u64) -> World {
-        let mut chance = Rng::new(seed);
-        let shape = Rng::new(chance.bits());
-        let disks: Vec<MemoryDisk> = (0..=chance.below(2)).map(|_| MemoryDisk::new()).collect();
-        let topics: Vec<Topic> =
-            (0..=chance.below(2)).map(|index| topic(index as usize, 1 + chance.below(4))).collect();
-        let pace = if chance.one_in(8) { SLOW } else { 1 };
-        let groups = pick_groups(&mut chance);
+        let mut rng = Rng::new(seed);
+        let shape = Rng::new(rng.bits());
+        let disks: Vec<MemoryDisk> = (0..=rng.below(2)).map(|_| MemoryDisk::new()).collect();
+        let topics: Vec<Topic> = (0..=rng.below(2)).map(|index| topic(index as usize, 1 + rng.below(4))).collect();
+        let pace = if rng.one_in(8) { SLOW } else { 1 };
+        let groups = pick_groups(&mut rng);
         let names: Vec<String> = groups.iter().map(|(name, ..)| (*name).to_owned()).collect();
         // Classic members of one group must have a protocol in common.
-        let style = if chance.one_in(2) { Style::Eager } else { Style::Cooperative };
+        let style = if rng.one_in(2) { Style::Eager } else { Style::Cooperative };
         let mut clients = vec![(AnyClient::Admin(Admin::of_groups(names.clone())), None)];
         let all = |topics: &[Topic]| topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>();
         for id in 0..MEMBERS {
@@ -89,26 +88,26 @@ impl World {
             let (name, protocol, mixed) = match id {
                 0 => GROUPS[2],
                 _ => loop {
-                    let group = groups[chance.below(groups.len() as i64) as usize];
+                    let group = groups[rng.below(groups.len() as i64) as usize];
                     if group.1 != Protocol::None {
                         break group;
                     }
                 },
             };
-            let protocol = match chance.below(4) {
+            let protocol = match rng.below(4) {
                 0 | 1 if mixed => Protocol::Classic(style),
                 _ => protocol,
             };
-            let mut member = Member::new(id, name, protocol, chance.bits());
-            if protocol != Protocol::None && chance.one_in(4) {
+            let mut member = Member::new(id, name, protocol, rng.bits());
+            if protocol != Protocol::None && rng.one_in(4) {
                 // Sometimes two processes share an instance id.
-                let of = if chance.one_in(4) { id / 2 * 2 } else { id };
+                let of = if rng.one_in(4) { id / 2 * 2 } else { id };
                 member = member.with_instance(format!("{name}-i{of}"));
             }
-            let some = if chance.one_in(4) { vec![topics[0].name.clone()] } else { all(&topics) };
+            let some = if rng.one_in(4) { vec![topics[0].name.clone()] } else { all(&topics) };
             member = match protocol {
-                Protocol::Consumer if pace > 1 && chance.one_in(3) => {
-                    member.matches(Pattern::any(&mut chance), all(&topics).into_iter())
+                Protocol::Consumer if pace > 1 && rng.one_in(3) => {
+                    member.matches(Pattern::any(&mut rng), all(&topics).into_iter())
                 }
                 _ => member.reads(some),
             };
@@ -117,9 +116,9 @@ impl World {
         }
         let speaks = groups.iter().map(|(name, protocol, _)| ((*name).to_owned(), *protocol)).collect();
         clients.push((AnyClient::Auditor(Auditor::of(speaks)), None));
-        let settings = settings(&mut chance, pace);
-        let life_ms = 500 * pace;
-        let mut world = World { life_ms, pace, ..World::of(chance, shape, disks, topics, clients, settings) };
+        let settings = settings(&mut rng, pace);
+        let uptime_ms_max = 500 * pace;
+        let mut world = World { uptime_ms_max, pace, ..World::of(rng, shape, disks, topics, clients, settings) };
         for name in names {
             world.oracle.group(&name);
         }
@@ -197,8 +196,8 @@ impl World {
     /// Creates one more topic. Pattern subscribers must pick it up without any other trigger.
     fn add_topic(&mut self) {
         let name = format!("topic-{}", self.topics.len());
-        for (someone, _) in &mut self.clients {
-            if let AnyClient::Member(member) = someone {
+        for (client, _) in &mut self.clients {
+            if let AnyClient::Member(member) = client {
                 member.expect(&name);
             }
         }
@@ -210,14 +209,14 @@ impl World {
     /// Removes the consumer protocol members from the mixed group and crashes the node, possibly before the downgraded
     /// group has reassigned their partitions.
     fn downgrade_mixed_group(&mut self) {
-        let mut goes = false;
-        for (someone, _) in &mut self.clients {
-            if let AnyClient::Member(member) = someone {
-                goes |= member.retire();
+        let mut any_retired = false;
+        for (client, _) in &mut self.clients {
+            if let AnyClient::Member(member) = client {
+                any_retired |= member.retire();
             }
         }
         let soon = self.now + (20 + self.rng.below(80)) * self.pace;
-        if !goes || !self.advance(soon) {
+        if !any_retired || !self.advance(soon) {
             return;
         }
         let ending = if self.rng.one_in(2) { StopKind::Kill } else { StopKind::PowerCut };
@@ -232,8 +231,8 @@ impl World {
     /// offsets.
     fn idle_without_commits(&mut self) -> bool {
         self.commits_paused = true;
-        for (someone, _) in &self.clients {
-            let AnyClient::Member(member) = someone else { continue };
+        for (client, _) in &self.clients {
+            let AnyClient::Member(member) = client else { continue };
             if member.protocol != Protocol::None && member.settled().is_some() {
                 self.oracle.group(&member.group).in_use.extend(member.subscription.iter().cloned());
             }
@@ -258,12 +257,12 @@ impl World {
         let kept = self.node.coordinator_stats();
         let Some((AnyClient::Auditor(auditor), _)) = self.clients.last() else { return };
         let counted = auditor.counted();
-        let told =
+        let reported =
             CoordinatorStats { groups: counted.groups, members: counted.members, offsets: counted.offsets, alarms: 0 };
         // Allow for each member's current and superseded timers, and for each group's own.
         let alarms_max = 4 * kept.members + 2 * kept.groups;
-        if (CoordinatorStats { alarms: 0, ..kept }) != told || kept.alarms > alarms_max {
-            self.oracle.violated(format!("the coordinator reports {told:?}, but holds {kept:?}"));
+        if (CoordinatorStats { alarms: 0, ..kept }) != reported || kept.alarms > alarms_max {
+            self.oracle.violated(format!("the coordinator reports {reported:?}, but holds {kept:?}"));
         }
     }
 
@@ -271,8 +270,8 @@ impl World {
     fn await_stable(&mut self) {
         let within = if self.pace > 1 { STABLE_WITHIN_MS * self.pace + NOTICED_WITHIN_MS } else { STABLE_WITHIN_MS };
         let limit = self.now + within;
-        let mut restless = self.unstable_reason();
-        while let Some(why) = &restless {
+        let mut unstable = self.unstable_reason();
+        while let Some(why) = &unstable {
             if self.now >= limit {
                 let why = why.clone();
                 return self.oracle.violated(format!("groups are not stable after {within} ms: {why}"));
@@ -280,7 +279,7 @@ impl World {
             if !self.advance(self.now + 20 * self.pace) {
                 return;
             }
-            restless = self.unstable_reason();
+            unstable = self.unstable_reason();
         }
     }
 
@@ -290,13 +289,13 @@ impl World {
         let mut owners: BTreeMap<(&str, &TopicPartition), &Member> = BTreeMap::new();
         let mut wanted: BTreeSet<(&str, &str)> = BTreeSet::new();
         let mut generations: BTreeMap<&str, i32> = BTreeMap::new();
-        for (someone, _) in &self.clients {
-            let AnyClient::Member(member) = someone else { continue };
+        for (client, _) in &self.clients {
+            let AnyClient::Member(member) = client else { continue };
             if member.protocol == Protocol::None || member.is_out_for_good() {
                 continue;
             }
             let Some((epoch, owned)) = member.settled() else {
-                return Some(format!("{} has not finished joining", member.who()));
+                return Some(format!("{} has not finished joining", member.label()));
             };
             wanted.extend(member.subscription.iter().map(|topic| (member.group.as_str(), topic.as_str())));
             if !member.is_mixed() && matches!(member.protocol, Protocol::Classic(_)) {
@@ -304,13 +303,13 @@ impl World {
                 if known != epoch {
                     return Some(format!(
                         "{} is in generation {epoch}, but another member is in {known}",
-                        member.who()
+                        member.label()
                     ));
                 }
             }
             for part in owned {
                 if let Some(other) = owners.insert((&member.group, part), member) {
-                    return Some(format!("{part:?} is owned by {} and by {}", other.who(), member.who()));
+                    return Some(format!("{part:?} is owned by {} and by {}", other.label(), member.label()));
                 }
             }
         }
@@ -361,10 +360,10 @@ fn topic(index: usize, partitions: i64) -> Topic {
 }
 
 /// Picks the commit-only group and two to four others. Fewer groups means larger ones.
-fn pick_groups(chance: &mut Rng) -> Vec<(&'static str, Protocol, bool)> {
+fn pick_groups(rng: &mut Rng) -> Vec<(&'static str, Protocol, bool)> {
     let mut groups = GROUPS.to_vec();
-    for _ in 0..chance.below(3) {
-        let index = chance.below(groups.len() as i64) as usize;
+    for _ in 0..rng.below(3) {
+        let index = rng.below(groups.len() as i64) as usize;
         if groups[index].1 != Protocol::None {
             groups.remove(index);
         }

@@ -22,27 +22,27 @@ pub(super) enum StopKind {
 ///
 /// # Errors
 /// The first violated invariant.
-pub fn run(seed: u64, telling: Verbosity) -> Result<Summary, String> {
-    World::new(seed).run_incarnations(telling, World::finish)
+pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    World::new(seed).run_incarnations(verbosity, World::finish)
 }
 
 /// Runs the group simulation for one seed.
 ///
 /// # Errors
 /// The first violated invariant.
-pub fn run_groups(seed: u64, telling: Verbosity) -> Result<Summary, String> {
-    World::of_groups(seed).run_incarnations(telling, World::finish_groups)
+pub fn run_groups(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    World::of_groups(seed).run_incarnations(verbosity, World::finish_groups)
 }
 
 impl World {
-    fn run_incarnations(mut self, telling: Verbosity, finish: fn(&mut World)) -> Result<Summary, String> {
-        self.oracle.tracing = telling == Verbosity::Trace;
-        let lives = 1 + self.rng.below(4);
+    fn run_incarnations(mut self, verbosity: Verbosity, finish: fn(&mut World)) -> Result<Summary, String> {
+        self.oracle.tracing = verbosity == Verbosity::Trace;
+        let incarnations = 1 + self.rng.below(4);
         let mut was_unmounted = false;
-        for life in 0..lives {
-            self.unmounted = life > 0 && !self.unmounted && self.disks.len() > 1 && self.rng.one_in(8);
+        for incarnation in 0..incarnations {
+            self.unmounted = incarnation > 0 && !self.unmounted && self.disks.len() > 1 && self.rng.one_in(8);
             was_unmounted |= self.unmounted;
-            self.run_incarnation(life + 1 == lives);
+            self.run_incarnation(incarnation + 1 == incarnations);
             if let Some(what) = self.oracle.violation.take() {
                 return Err(what);
             }
@@ -78,14 +78,14 @@ impl World {
             4 => disk.fail_change(5 + self.rng.below(200) as u64, DiskErrorKind::Io),
             5 => {
                 let used: usize = disk.image().values().map(Vec::len).sum();
-                let room = used as u64 + self.rng.below(6000) as u64;
-                self.at(self.now + 30, Event::Capacity(Some(room)));
+                let capacity = used as u64 + self.rng.below(6000) as u64;
+                self.at(self.now + 30, Event::Capacity(Some(capacity)));
                 let later = self.now + 30 + self.rng.below(60);
                 self.at(later, Event::Capacity(None));
             }
             _ => {}
         }
-        let until = self.now + 30 + self.rng.below(self.life_ms);
+        let until = self.now + 30 + self.rng.below(self.uptime_ms_max);
         let mut ending = match self.rng.below(5) {
             0 => StopKind::Clean,
             1 | 2 => StopKind::Kill,
@@ -110,28 +110,28 @@ impl World {
             return self.oracle.violated("the node does not start on healthy disks".to_owned());
         }
         self.settle();
-        for (someone, _) in &mut self.clients {
-            if let AnyClient::Consumer(consumer) = someone {
+        for (client, _) in &mut self.clients {
+            if let AnyClient::Consumer(consumer) = client {
                 consumer.audit();
             }
         }
         let limit = self.now + SETTLE_MS_MAX;
-        let audited = |someone: &AnyClient| match someone {
+        let audited = |client: &AnyClient| match client {
             AnyClient::Consumer(consumer) => consumer.audited().is_some(),
             _ => true,
         };
         while self.now < limit && self.oracle.violation.is_none() {
-            if self.clients.iter().all(|(someone, _)| audited(someone)) {
+            if self.clients.iter().all(|(client, _)| audited(client)) {
                 break;
             }
             self.advance(self.now + 20);
         }
-        for (someone, _) in &mut self.clients {
-            let AnyClient::Consumer(consumer) = someone else { continue };
+        for (client, _) in &mut self.clients {
+            let AnyClient::Consumer(consumer) = client else { continue };
             match consumer.audited() {
-                Some((place, audit)) => {
+                Some((partition_id, audit)) => {
                     let end = audit.end.unwrap_or_default();
-                    self.oracle.check(place, audit.start, end, &audit.content);
+                    self.oracle.check(partition_id, audit.start, end, &audit.content);
                 }
                 None => self.oracle.violated(format!("partition {:?} cannot be read to its end", consumer.of())),
             }
@@ -215,7 +215,7 @@ impl World {
             && !self.is_offline_or_frozen()
             && !self.needs_restart()
         {
-            if self.clients.iter_mut().all(|(someone, _)| someone.client().is_idle()) {
+            if self.clients.iter_mut().all(|(client, _)| client.client().is_idle()) {
                 return;
             }
             if !self.advance(self.now + 20) {
@@ -224,9 +224,9 @@ impl World {
         }
         if !self.is_offline_or_frozen() && !self.needs_restart() && self.oracle.violation.is_none() {
             let waiting =
-                self.clients.iter_mut().find_map(|(someone, _)| (!someone.client().is_idle()).then_some(someone));
-            if let Some(someone) = waiting {
-                let name = someone.client().name();
+                self.clients.iter_mut().find_map(|(client, _)| (!client.client().is_idle()).then_some(client));
+            if let Some(client) = waiting {
+                let name = client.client().name();
                 self.oracle.violated(format!("{name} never finishes"));
             }
         }
@@ -234,14 +234,14 @@ impl World {
 
     /// Stops or crashes the node.
     pub(super) fn end(&mut self, ending: StopKind) {
-        let mut hurt = self.store.as_ref().is_some_and(Storage::has_offline_dir);
+        let mut has_failed_dir = self.store.as_ref().is_some_and(Storage::has_offline_dir);
         if ending == StopKind::Clean {
-            hurt |= self.stop();
+            has_failed_dir |= self.stop();
         }
         self.summary.crashes += 1;
         self.oracle.trace(|| format!("{} the node stops: {ending:?}, disks frozen: {}", self.now, self.is_frozen()));
         // After a failed sync, data in the page cache may be lost.
-        let lossy = ending == StopKind::PowerCut || hurt;
+        let lossy = ending == StopKind::PowerCut || has_failed_dir;
         self.events.clear();
         self.store = None;
         for i in 0..self.disks.len() {
@@ -255,11 +255,11 @@ impl World {
         if lossy {
             self.oracle.power_cut();
         }
-        for (someone, conn) in &mut self.clients {
+        for (client, conn) in &mut self.clients {
             *conn = None;
-            someone.client().disconnected();
+            client.client().disconnected();
             let lossy = |topic: usize| lossy && self.topics[topic].durability == Durability::PageCache;
-            match someone {
+            match client {
                 AnyClient::Consumer(consumer) if lossy(consumer.of().0) => consumer.power_cut(),
                 AnyClient::Producer(producer) if lossy(producer.topic()) => producer.power_cut(),
                 _ => {}

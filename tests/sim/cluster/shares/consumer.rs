@@ -192,7 +192,7 @@ impl ShareConsumer {
             for record in &decode(batch, usize::MAX).expect("decodable batches") {
                 let record = record.expect("decodable records");
                 if missing.remove(&record.offset) {
-                    cx.oracle.saw(id, record.offset, &String::from_utf8_lossy(record.value.unwrap_or_default()));
+                    cx.oracle.observed(id, record.offset, &String::from_utf8_lossy(record.value.unwrap_or_default()));
                 }
             }
         }

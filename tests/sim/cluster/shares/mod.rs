@@ -140,14 +140,14 @@ impl Cluster {
         }
         let mut leaders = BTreeMap::new();
         for (id, conn) in &self.conns {
-            let host = &self.hosts[conn.far];
+            let host = &self.hosts[conn.server];
             if let Some(index) = conn.client()
                 && let AnyClient::ShareConsumer(consumer) = &self.clients[index].client
                 && let Some(process) = &host.process
                 && let Some((leader_epoch, log_generation)) = process.node.leadership(topic_id, consumer.partition)
             {
                 let (incarnation, unloads) = (host.incarnation, process.share_unloads);
-                let tenure = Tenure { host: conn.far, incarnation, leader_epoch, log_generation, unloads };
+                let tenure = Tenure { host: conn.server, incarnation, leader_epoch, log_generation, unloads };
                 leaders.insert(*id, LeaderView { tenure, clock: self.now + host.skew_ms, is_open: conn.is_accepted() });
             }
         }
@@ -159,10 +159,10 @@ impl Cluster {
         if !self.clients.iter().any(|connection| matches!(connection.client, AnyClient::ShareAdmin(_))) {
             return;
         }
-        let begun = self.now;
+        let started_at = self.now;
         let is_drained = |cluster: &mut Cluster| {
             let mut clients = cluster.clients.iter().map(|connection| &connection.client);
-            clients.any(|client| matches!(client, AnyClient::ShareAdmin(admin) if admin.drained_at > begun))
+            clients.any(|client| matches!(client, AnyClient::ShareAdmin(admin) if admin.drained_at > started_at))
         };
         if !self.advance_until(DRAIN_MS_MAX, is_drained) {
             let last = self.last_share_responses();

@@ -108,11 +108,11 @@ impl Cluster {
         // The final checks need logs that no longer change.
         let Some(listener) = self.hosts[host].listener(DATA_PORT).filter(|_| self.busy) else { return };
         self.next_conn += 1;
-        let (conn, life) = (self.next_conn, self.hosts[host].incarnation);
+        let (conn, incarnation) = (self.next_conn, self.hosts[host].incarnation);
         self.oracle.trace(|| format!("{} n{} late request on {conn}: key {:?}", self.now, host + 1, &bytes[..2]));
         let peer = Peer { listener, host: "late".to_owned() };
         self.step(host, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes });
-        self.at(self.now + LATE_MS_MAX, Event::Gone { host, life, conn });
+        self.at(self.now + LATE_MS_MAX, Event::Gone { host, incarnation, conn });
     }
 
     /// Waits until every transaction has a marker on every replica, also in the offsets topic.
@@ -149,7 +149,7 @@ impl Cluster {
 
     /// Reads every replica of every partition to its end, and every group's stable offset.
     pub(super) fn audit_transactions(&mut self) {
-        let begun = self.now;
+        let started_at = self.now;
         for index in 0..self.clients.len() {
             let AnyClient::TxnReader(reader) = &mut self.clients[index].client else { continue };
             let Some(topic_id) = self.topics[reader.partition.0].id else { continue };
@@ -161,14 +161,14 @@ impl Cluster {
                 }
             }
             self.leave(index);
-            self.at(self.now, Event::Bootstrap { seat: index });
+            self.at(self.now, Event::Bootstrap { client_index: index });
         }
         let is_done = |cluster: &mut Cluster| {
             cluster.follow_log_starts();
-            cluster.unfinished_audit(begun).is_none()
+            cluster.unfinished_audit(started_at).is_none()
         };
         if !self.advance_until(SETTLE_MS_MAX, is_done)
-            && let Some(unfinished) = self.unfinished_audit(begun)
+            && let Some(unfinished) = self.unfinished_audit(started_at)
         {
             self.oracle.violated(unfinished);
         }
@@ -188,10 +188,10 @@ impl Cluster {
         }
     }
 
-    fn unfinished_audit(&self, begun: Millis) -> Option<String> {
+    fn unfinished_audit(&self, started_at: Millis) -> Option<String> {
         self.clients.iter().find_map(|connection| match &connection.client {
             AnyClient::TxnReader(reader) => reader.unfinished_audit(),
-            AnyClient::OffsetReader(reader) if reader.checked_at <= begun => {
+            AnyClient::OffsetReader(reader) if reader.checked_at <= started_at => {
                 Some(format!("group {} has no stable offset after all transactions have ended", reader.group))
             }
             _ => None,
