@@ -77,13 +77,13 @@ pub struct VerbosityArgs {
 impl VerbosityArgs {
     /// The UI settings for these flags and the given output format.
     pub fn settings(&self, format: Format) -> Settings {
-        let loudness = match (self.quiet, self.verbose) {
+        let verbosity = match (self.quiet, self.verbose) {
             (true, _) => Verbosity::Quiet,
             (_, 0) => Verbosity::Normal,
             (_, 1) => Verbosity::Verbose,
             _ => Verbosity::Trace,
         };
-        Settings { format, color: self.color, verbosity: loudness }
+        Settings { format, color: self.color, verbosity }
     }
 }
 

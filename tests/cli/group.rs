@@ -435,8 +435,8 @@ fn consumers_share_a_topic() {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             // The group does not exist until the first member has joined.
-            let said = command(broker, "group describe sharers --members -o tsv").output().expect("run kq");
-            let rows = String::from_utf8_lossy(&said.stdout).into_owned();
+            let output = command(broker, "group describe sharers --members -o tsv").output().expect("run kq");
+            let rows = String::from_utf8_lossy(&output.stdout).into_owned();
             let shares: Vec<&str> = rows.lines().filter_map(|row| row.split('\t').nth(5)).collect();
             if shares == ["2", "2"] {
                 break;
@@ -485,8 +485,8 @@ pub fn command(broker: &Broker, line: &str) -> Command {
 /// Runs a command that must succeed and returns its stdout.
 pub fn run(broker: &Broker, line: &str) -> String {
     let output = command(broker, line).output().expect("run kq");
-    let story = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{}: kq {line}: {:?}\n{story}", broker.name, output.status);
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{}: kq {line}: {:?}\n{stderr}", broker.name, output.status);
     String::from_utf8(output.stdout).expect("text")
 }
 

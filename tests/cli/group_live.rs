@@ -54,13 +54,13 @@ impl Member {
             topic_partitions: Some(self.owned.clone()),
             ..Default::default()
         };
-        let (epoch, told) = self.call::<ConsumerGroupHeartbeat, _>(1, &request, |response| {
+        let (epoch, assignment) = self.call::<ConsumerGroupHeartbeat, _>(1, &request, |response| {
             assert_eq!(response.error_code, 0, "{:?}", response.error_message);
-            (response.member_epoch, response.assignment.as_ref().map(|told| told.topic_partitions.clone()))
+            (response.member_epoch, response.assignment.as_ref().map(|assignment| assignment.topic_partitions.clone()))
         });
         self.epoch = epoch;
-        if let Some(told) = told {
-            self.owned = told;
+        if let Some(assignment) = assignment {
+            self.owned = assignment;
         }
     }
 
@@ -155,20 +155,20 @@ fn an_active_group_of_the_consumer_protocol_is_shown() {
 fn members_and_state(broker: &Broker, one: &mut Member) {
     let row = format!("lively-group\tm-one\t\t/127.0.0.1\tcli-test\t2\t{}\tlively=0,1\t\tlively\n", one.epoch);
     assert_eq!(run(broker, "group describe lively-group --members -o tsv"), row, "{}", broker.name);
-    let said = run(broker, "group describe lively-group --state -o tsv");
-    let words: Vec<&str> = said.trim_end().split('\t').collect();
+    let output = run(broker, "group describe lively-group --state -o tsv");
+    let words: Vec<&str> = output.trim_end().split('\t').collect();
     let epoch = one.epoch.to_string();
     assert_eq!(words[2..], ["Consumer", "uniform", "Stable", "1", &epoch, &epoch], "{}", broker.name);
-    let said = run(broker, "group describe lively-group -o tsv");
-    let rows: Vec<&str> = said.lines().collect();
+    let output = run(broker, "group describe lively-group -o tsv");
+    let rows: Vec<&str> = output.lines().collect();
     assert!(
         rows[0].starts_with("lively-group\tlively\t0\t1\t3\t2\tm-one\t/127.0.0.1\tcli-test"),
-        "{}: {said}",
+        "{}: {output}",
         broker.name
     );
-    assert!(rows[1].starts_with("lively-group\tlively\t1\t\t1\t1\tm-one\t"), "{}: {said}", broker.name);
-    let said = run(broker, "group list --type consumer -o tsv");
-    assert!(said.lines().any(|line| line.starts_with("lively-group\tConsumer\t")), "{}: {said}", broker.name);
+    assert!(rows[1].starts_with("lively-group\tlively\t1\t\t1\t1\tm-one\t"), "{}: {output}", broker.name);
+    let output = run(broker, "group list --type consumer -o tsv");
+    assert!(output.lines().any(|line| line.starts_with("lively-group\tConsumer\t")), "{}: {output}", broker.name);
 }
 
 /// `--watch` prints the lag as it changes, until it is interrupted or the lag exceeds `--max-lag`.
@@ -205,19 +205,19 @@ fn second_member_joins(broker: &Broker, mut one: Member) {
     let waits = loop {
         // The new target assignment may be delayed by a second (KIP-1263).
         two.heartbeat();
-        let said = run(broker, "group describe lively-group --members -o tsv");
-        if said.contains("lively=0,1") && said.lines().filter(|row| row.contains("lively=")).count() == 2 {
-            break said;
+        let output = run(broker, "group describe lively-group --members -o tsv");
+        if output.contains("lively=0,1") && output.lines().filter(|row| row.contains("lively=")).count() == 2 {
+            break output;
         }
-        assert!(Instant::now() < deadline, "{}: {said}", broker.name);
+        assert!(Instant::now() < deadline, "{}: {output}", broker.name);
         std::thread::sleep(HEARTBEAT_INTERVAL);
     };
     let shares: Vec<&str> = waits.lines().filter_map(|row| row.split('\t').nth(5)).collect();
     assert_eq!(shares, ["2", "0"], "{}: {waits}", broker.name);
     wait_for_assignment(&mut [&mut one, &mut two], 1);
-    let said = run(broker, "group describe lively-group --members -o tsv");
-    let shares: Vec<&str> = said.lines().filter_map(|row| row.split('\t').nth(5)).collect();
-    assert_eq!(shares, ["1", "1"], "{}: {said}", broker.name);
+    let output = run(broker, "group describe lively-group --members -o tsv");
+    let shares: Vec<&str> = output.lines().filter_map(|row| row.split('\t').nth(5)).collect();
+    assert_eq!(shares, ["1", "1"], "{}: {output}", broker.name);
     one.leave();
     two.leave();
     assert_eq!(run(broker, "group describe lively-group --members -o tsv -q"), "", "{}", broker.name);

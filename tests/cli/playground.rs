@@ -41,9 +41,9 @@ pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 
 pub fn interrupt(mut child: Child) -> (Option<i32>, String) {
     assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
-    let mut story = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut story).unwrap();
-    (child.wait().unwrap().code(), story)
+    let mut stderr = String::new();
+    child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
+    (child.wait().unwrap().code(), stderr)
 }
 
 fn is_empty(dir: &Path) -> bool {
@@ -92,10 +92,10 @@ fn a_broker_that_cannot_start_says_why() {
     let home = "playground-bad";
     let mut command = kq(home);
     let output = command.args(["playground", "--override", "log.retention.hours=soon"]).output().unwrap();
-    let story = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1));
-    assert!(story.starts_with("error: the broker did not start: exit status: 2\n"), "{story}");
-    assert!(story.contains("log.retention.hours"), "{story}");
+    assert!(stderr.starts_with("error: the broker did not start: exit status: 2\n"), "{stderr}");
+    assert!(stderr.contains("log.retention.hours"), "{stderr}");
 }
 
 #[test]
@@ -107,10 +107,10 @@ fn a_broker_crash_is_reported() {
     let id = child.id();
     let daemon = std::fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap();
     assert!(Command::new("kill").args(["-KILL", daemon.trim()]).status().unwrap().success());
-    let mut story = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut story).unwrap();
+    let mut stderr = String::new();
+    child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(1));
-    assert!(story.starts_with("error: the broker exited: signal: 9 (SIGKILL)\n"), "{story}");
+    assert!(stderr.starts_with("error: the broker exited: signal: 9 (SIGKILL)\n"), "{stderr}");
     assert!(is_empty(&scratch(home).join("tmp")), "the data was not removed");
 }
 
@@ -187,14 +187,14 @@ fn one_of_three_brokers_is_killed_and_restarted() {
     // Two of three replicas are in sync, and min.insync.replicas is 2.
     let count = |filter: &str| run(home, &format!("topic describe orders {filter} -o tsv")).lines().count();
     assert_eq!(["--under-replicated", "--at-min-isr", "--under-min-isr", "--unavailable"].map(count), [6, 6, 0, 0]);
-    let (code, health, story) = run_unchecked(home, "cluster health -o json");
+    let (code, health, stderr) = run_unchecked(home, "cluster health -o json");
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
-    assert_eq!(code, Some(10), "{story}");
+    assert_eq!(code, Some(10), "{stderr}");
     assert_eq!(health["data"]["summary"][0]["fenced"], serde_json::json!([2]), "{health}");
     assert_eq!(health["data"]["summary"][0]["under_replicated"], 9, "{health}");
     assert_eq!(health["error"]["code"], "UNHEALTHY", "{health}");
-    let (code, _, story) = run_unchecked(home, "cluster health --exit-when-healthy --timeout 1s");
-    assert_eq!(code, Some(124), "{story}");
+    let (code, _, stderr) = run_unchecked(home, "cluster health --exit-when-healthy --timeout 1s");
+    assert_eq!(code, Some(124), "{stderr}");
     let output = kq(home).args(["playground", "kill", "2"]).output().unwrap();
     assert_eq!(
         String::from_utf8_lossy(&output.stderr),
@@ -209,18 +209,23 @@ fn one_of_three_brokers_is_killed_and_restarted() {
     for row in partitions(home, "orders") {
         assert_eq!(row["leader"], row["replicas"][0], "{row}");
     }
-    let (code, _, story) = run_unchecked(home, "broker decommission 2 -y");
+    let (code, _, stderr) = run_unchecked(home, "broker decommission 2 -y");
     assert_eq!(code, Some(1));
-    assert!(story.starts_with("error: no other broker is available for demo-0, demo-1, demo-2, orders-0, "), "{story}");
+    assert!(
+        stderr.starts_with("error: no other broker is available for demo-0, demo-1, demo-2, orders-0, "),
+        "{stderr}"
+    );
     let read = run(home, "console-consumer --topic orders --from-beginning --max-messages 200 -q");
     let mut read: Vec<u32> = read.lines().map(|line| line.parse().unwrap()).collect();
     read.sort_unstable();
     assert_eq!(read, (0..200).collect::<Vec<_>>());
 
-    let (code, story) = interrupt(child);
-    assert_eq!(code, Some(0), "{story}");
-    assert!(story.starts_with("broker 2 exited: signal: 9 (SIGKILL); start it again with `kq playground restart 2`\n"));
-    assert!(story.ends_with("stopping\n"), "{story}");
+    let (code, stderr) = interrupt(child);
+    assert_eq!(code, Some(0), "{stderr}");
+    assert!(
+        stderr.starts_with("broker 2 exited: signal: 9 (SIGKILL); start it again with `kq playground restart 2`\n")
+    );
+    assert!(stderr.ends_with("stopping\n"), "{stderr}");
     assert!(is_empty(&scratch(home).join("tmp")), "the data was not removed");
     let output = kq(home).args(["playground", "restart", "2"]).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
@@ -235,10 +240,10 @@ fn partitions_move_and_a_broker_leaves() {
     produce(home, "orders", 0..100);
     // A dry run changes nothing, and the exported plan restores the original assignment.
     let before = scratch(home).join("before.json").display().to_string();
-    let (code, plan, story) =
+    let (code, plan, stderr) =
         run_unchecked(home, &format!("topic move orders --brokers 1,2,3 --export {before} -o tsv"));
     assert_eq!(
-        (code, story.as_str()),
+        (code, stderr.as_str()),
         (Some(0), "dry run: nothing was changed; add -y (or --execute) to run the plan\n")
     );
     assert!(plan.contains("\tplanned\n") && !plan.contains("moved"), "{plan}");
@@ -250,27 +255,27 @@ fn partitions_move_and_a_broker_leaves() {
     assert_eq!(replicas(home, "orders"), [(1, 3), (2, 3), (3, 3), (4, 3)]);
     assert_eq!(run(home, "topic move --status -o tsv"), "");
 
-    let (code, plan, story) = run_unchecked(home, "broker decommission 4 -o tsv");
+    let (code, plan, stderr) = run_unchecked(home, "broker decommission 4 -o tsv");
     assert_eq!(code, Some(0));
-    assert!(story.starts_with("dry run: nothing was changed; add -y to run the plan"), "{story}");
+    assert!(stderr.starts_with("dry run: nothing was changed; add -y to run the plan"), "{stderr}");
     assert!(plan.lines().count() >= 3 && plan.lines().all(|line| line.ends_with("\tplanned")), "{plan}");
-    let (code, _, story) = run_unchecked(home, "broker decommission 4 -y --timeout 60s");
+    let (code, _, stderr) = run_unchecked(home, "broker decommission 4 -y --timeout 60s");
     assert_eq!(
-        (code, story.as_str()),
+        (code, stderr.as_str()),
         (Some(0), "broker 4 has no replicas left: stop it, and run `kq broker decommission 4 -y` again\n")
     );
     assert!(!replicas(home, "orders").iter().any(|(id, _)| *id == 4));
     run(home, "playground kill 4");
     eventually("broker 4 is fenced", || run(home, "broker list -o tsv").contains("\tfenced\t"));
-    let (code, _, story) = run_unchecked(home, "broker decommission 4 -y");
-    assert_eq!(code, Some(0), "{story}");
+    let (code, _, stderr) = run_unchecked(home, "broker decommission 4 -y");
+    assert_eq!(code, Some(0), "{stderr}");
     assert!(
-        story.starts_with("broker 4 was unregistered from the cluster\nwarning: node 4 is down but still a voter"),
-        "{story}"
+        stderr.starts_with("broker 4 was unregistered from the cluster\nwarning: node 4 is down but still a voter"),
+        "{stderr}"
     );
     eventually("the dead voter makes the cluster unhealthy", || {
-        let (code, _, story) = run_unchecked(home, "cluster health");
-        code == Some(10) && story.contains("quorum voter 4 is down")
+        let (code, _, stderr) = run_unchecked(home, "cluster health");
+        code == Some(10) && stderr.contains("quorum voter 4 is down")
     });
     let quorum: serde_json::Value = serde_json::from_str(&run(home, "quorum status -o json")).unwrap();
     let members = quorum["data"]["members"].as_array().unwrap();
@@ -293,14 +298,14 @@ fn the_cluster_recovers_after_all_brokers_are_killed() {
     run(home, "playground kill 1");
     run(home, "playground kill 2");
     // One voter of three is not a majority, and kq reports this promptly.
-    let (code, health, story) = run_unchecked(home, "cluster health -o json");
+    let (code, health, stderr) = run_unchecked(home, "cluster health -o json");
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
-    assert_eq!(code, Some(10), "{story}");
+    assert_eq!(code, Some(10), "{stderr}");
     assert!(health["data"]["summary"][0]["controller"].is_null(), "{health}");
     assert_eq!(health["data"]["reasons"][0]["reason"], "the metadata quorum has no leader", "{health}");
-    let (code, _, story) = run_unchecked(home, "quorum status");
+    let (code, _, stderr) = run_unchecked(home, "quorum status");
     assert_eq!(code, Some(1));
-    assert!(story.starts_with("error: the metadata quorum has no leader"), "{story}");
+    assert!(stderr.starts_with("error: the metadata quorum has no leader"), "{stderr}");
     run(home, "playground kill 3");
     assert!(run(home, "playground restart 1").starts_with("broker 1 is running and waiting for a quorum"));
     assert!(run(home, "playground restart 2").starts_with("broker 2 is ready on 127.0.0.1:"));
@@ -328,9 +333,9 @@ fn voters_are_added_and_removed_and_reassignments_are_cancelled() {
     assert_eq!(run(home, "quorum remove 3 -o tsv"), "3\tsame\n");
     assert_eq!(run(home, "quorum add 3 -o tsv"), "3\tadded\n");
     eventually("node 3 is a voter", || role("3") == "follower");
-    let (code, _, story) = run_unchecked(home, "quorum transfer 9");
+    let (code, _, stderr) = run_unchecked(home, "quorum transfer 9");
     assert_eq!(code, Some(1));
-    assert!(story.starts_with("error: node 9: There is no such voter; the voters are 1, 2, 3."), "{story}");
+    assert!(stderr.starts_with("error: node 9: There is no such voter; the voters are 1, 2, 3."), "{stderr}");
 
     run(home, "topic create slow --replica-assignment 1:2 --wait");
     produce(home, "slow", 0..100_000);
@@ -344,8 +349,8 @@ fn voters_are_added_and_removed_and_reassignments_are_cancelled() {
     assert_eq!(replicas(home, "slow"), [(1, 1), (2, 1)]);
     // A command that waits for the cancelled reassignment does not report success.
     let output = mover.wait_with_output().unwrap();
-    let (told, story) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(told.ends_with("\tcalled-off\n"), "{told}{story}");
-    assert_eq!(output.status.code(), Some(1), "{story}");
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(stdout.ends_with("\tcalled-off\n"), "{stdout}{stderr}");
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert_eq!(interrupt(child).0, Some(0));
 }

@@ -21,8 +21,8 @@ struct Installation {
 impl Installation {
     fn new(name: &str) -> Installation {
         let dir = scratch(name);
-        for folder in ["bin", "config"] {
-            fs::create_dir_all(dir.join(folder)).unwrap();
+        for directory in ["bin", "config"] {
+            fs::create_dir_all(dir.join(directory)).unwrap();
         }
         for program in ["kq", "kqd"] {
             let built = Path::new(env!("CARGO_BIN_EXE_kq")).with_file_name(program);

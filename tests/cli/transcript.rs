@@ -69,8 +69,8 @@ fn normalize(text: &str, broker: Option<&Broker>) -> String {
 pub fn transcript(line: &str, output: &Output, broker: Option<&Broker>) -> String {
     let mut text = format!("$ kq {line}\n");
     text.push_str(&String::from_utf8_lossy(&output.stdout));
-    for story in String::from_utf8_lossy(&output.stderr).lines() {
-        text.push_str(&format!("! {story}\n"));
+    for stderr_line in String::from_utf8_lossy(&output.stderr).lines() {
+        text.push_str(&format!("! {stderr_line}\n"));
     }
     let code = output.status.code().map_or("killed".to_string(), |code| code.to_string());
     text.push_str(&format!("exit {code}\n"));
@@ -138,8 +138,8 @@ pub fn check_without_broker(home: &str, lines: &str, expected: Expect) {
     let mut text = String::new();
     for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let output = kq(home).args(words(line)).output().expect("run kq");
-        let place = scratch(home).display().to_string();
-        text.push_str(&transcript(line, &output, None).replace(&place, "HOME"));
+        let scratch_dir = scratch(home).display().to_string();
+        text.push_str(&transcript(line, &output, None).replace(&scratch_dir, "HOME"));
     }
     expected.assert_eq(&text);
 }

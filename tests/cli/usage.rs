@@ -144,12 +144,12 @@ fn a_silent_port_times_out() {
     let address = listener.local_addr().unwrap().to_string();
     let output = kq("none").args(["topic", "list", "--timeout", "300ms", "-b", &address]).output().unwrap();
     assert_eq!(output.status.code(), Some(124));
-    let story = String::from_utf8_lossy(&output.stderr).replace(&address, "BROKER");
+    let stderr_text = String::from_utf8_lossy(&output.stderr).replace(&address, "BROKER");
     expect![[r#"
         error: BROKER did not respond to ApiVersions in time
           hint:  raise --timeout to wait longer
     "#]]
-    .assert_eq(&story);
+    .assert_eq(&stderr_text);
     for command in ["produce", "consume"] {
         let output = kq("none").args([command, "t", "-X", "default.api.timeout.ms=300", "-b", &address]).output();
         let stderr = String::from_utf8(output.unwrap().stderr).unwrap();
@@ -170,12 +170,12 @@ fn a_port_with_another_protocol_is_reported() {
     });
     let output = kq("none").args(["topic", "list", "-b", &address]).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    let story = String::from_utf8_lossy(&output.stderr).replace(&address, "BROKER");
+    let stderr_text = String::from_utf8_lossy(&output.stderr).replace(&address, "BROKER");
     expect![[r#"
         error: BROKER: invalid frame length 1213486160: the port does not appear to be a Kafka listener
           hint:  check the address and that the broker is running; `kq doctor` tests the connection
     "#]]
-    .assert_eq(&story);
+    .assert_eq(&stderr_text);
     assert!(kq("wrong-port").args(["profile", "create", "prod", "-b", &address]).output().unwrap().status.success());
     let output = kq("wrong-port").args(["topic", "list"]).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);

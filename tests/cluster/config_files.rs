@@ -22,9 +22,9 @@ fn a_legacy_encoding_and_unknown_keys_do_not_prevent_a_start() {
     assert_eq!(client.create("t", -1, &[]), 0);
     assert!(dir.path().join("data/t-6").exists() && !dir.path().join("data/t-7").exists());
     assert_eq!(broker.stop(), Some(0));
-    let notes = read_server_log(dir.path());
-    let warned = |text: &str| notes.lines().any(|line| line.contains("WARN") && line.contains(text));
-    assert!(warned("confluent.support.metrics.enable") && warned("delete.topic.enable?"), "{notes}");
+    let log = read_server_log(dir.path());
+    let warned = |text: &str| log.lines().any(|line| line.contains("WARN") && line.contains(text));
+    assert!(warned("confluent.support.metrics.enable") && warned("delete.topic.enable?"), "{log}");
 }
 
 #[test]

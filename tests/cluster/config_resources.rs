@@ -38,9 +38,9 @@ fn the_root_logger_sets_what_is_logged() {
     assert_eq!(set(&mut client, BROKER_LOGGER, "1", "root", "WARN"), ErrorCode::None);
     assert_eq!(get(&mut client, BROKER_LOGGER, "1", "root").0.unwrap(), "WARN");
     assert_eq!(broker.stop(), Some(0));
-    let notes = crate::broker::read_server_log(dir.path());
-    assert!(notes.contains("serving clients") && !notes.contains("stopped cleanly"), "{notes}");
-    assert!(notes.contains("log level changed to WARN"), "{notes}");
+    let log = crate::broker::read_server_log(dir.path());
+    assert!(log.contains("serving clients") && !log.contains("stopped cleanly"), "{log}");
+    assert!(log.contains("log level changed to WARN"), "{log}");
 }
 
 #[test]

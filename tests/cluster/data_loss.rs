@@ -23,9 +23,9 @@ fn leader(client: &mut Client) -> (i32, usize) {
 fn wait_for_full_isr(brokers: &[Broker; 3]) -> &Broker {
     let mut found = -1;
     eventually("all replicas are in sync", || {
-        let told = brokers.each_ref().map(|broker| leader(&mut broker.client()));
-        found = told[0].0;
-        found > 0 && told.iter().all(|one| *one == (found, 3))
+        let leaders = brokers.each_ref().map(|broker| leader(&mut broker.client()));
+        found = leaders[0].0;
+        found > 0 && leaders.iter().all(|one| *one == (found, 3))
     });
     &brokers[found as usize - 1]
 }
@@ -48,9 +48,9 @@ fn a_single_node_does_not_drop_topics_because_of_corrupt_metadata() {
     bytes[second] ^= 1;
     std::fs::write(&log, bytes).unwrap();
     for _ in 0..2 {
-        let (code, said) = run_to_exit(command(dir.path(), &[]));
-        assert_eq!(code, Some(1), "{said}");
-        assert!(said.contains("kqd --accept-damaged-metadata"), "{said}");
+        let (code, stderr) = run_to_exit(command(dir.path(), &[]));
+        assert_eq!(code, Some(1), "{stderr}");
+        assert!(stderr.contains("kqd --accept-damaged-metadata"), "{stderr}");
     }
     let mut accepting = command(dir.path(), &[]);
     accepting.arg("--accept-damaged-metadata");
@@ -59,8 +59,8 @@ fn a_single_node_does_not_drop_topics_because_of_corrupt_metadata() {
     assert_eq!(client.read_all("first", 0).len(), 1);
     assert_eq!(client.create("second", 1, &[]), 0, "the topic should be unknown");
     assert!(client.read_all("second", 0).is_empty());
-    let mut folders = std::fs::read_dir(dir.path().join("data")).unwrap().map(|entry| entry.unwrap().path());
-    let aside = folders
+    let mut directories = std::fs::read_dir(dir.path().join("data")).unwrap().map(|entry| entry.unwrap().path());
+    let aside = directories
         .find(|path| path.to_string_lossy().ends_with("-stray"))
         .expect("the old partition directory should be renamed to *-stray");
     assert!(std::fs::metadata(aside.join(format!("{:020}.log", 0))).unwrap().len() > 0);

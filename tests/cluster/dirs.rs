@@ -30,8 +30,8 @@ impl Dirs {
         Broker::start(self.temp_dir.path(), &[&self.setting()])
     }
 
-    fn holds(&self, dir: usize, folder: &str) -> bool {
-        self.all[dir].join(folder).exists()
+    fn holds(&self, dir: usize, directory: &str) -> bool {
+        self.all[dir].join(directory).exists()
     }
 }
 
@@ -174,9 +174,9 @@ fn startup_is_refused_if_the_metadata_of_existing_logs_is_missing_or_foreign() {
     }
     assert_eq!(broker.stop(), Some(0));
     let refused_with = |what: &str| {
-        let (code, said) = run_to_exit(command(dirs.temp_dir.path(), &[&dirs.setting()]));
-        assert_eq!(code, Some(1), "{said}");
-        assert!(said.contains(what), "{said}");
+        let (code, stderr) = run_to_exit(command(dirs.temp_dir.path(), &[&dirs.setting()]));
+        assert_eq!(code, Some(1), "{stderr}");
+        assert!(stderr.contains(what), "{stderr}");
     };
     let metadata = dirs.all.iter().map(|dir| dir.join("__cluster_metadata-0")).find(|path| path.exists()).unwrap();
     let aside = dirs.temp_dir.path().join("aside");

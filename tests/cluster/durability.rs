@@ -75,8 +75,11 @@ fn every_acknowledged_record_survives_kill_9() {
             assert_eq!(offsets, (0..offsets.len() as i64).collect::<Vec<_>>(), "offsets should have no gaps");
             found.extend(records.into_iter().map(|(offset, value)| ((partition, offset), value)));
         }
-        for (place, value) in acked.lock().unwrap().iter() {
-            assert!(found.get(place) == Some(value), "round {round}: the acknowledged record at {place:?} is lost");
+        for (position, value) in acked.lock().unwrap().iter() {
+            assert!(
+                found.get(position) == Some(value),
+                "round {round}: the acknowledged record at {position:?} is lost"
+            );
         }
         broker.kill();
     }
@@ -176,9 +179,9 @@ fn a_lagging_consumer_does_not_wait_for_min_bytes() {
     }
     let ask = |client: &mut Client, offset: i64, wait_ms: i32| {
         let request = FetchRequest { min_bytes: 1_000_000, ..fetch("t", 0, offset, 2500, wait_ms) };
-        let began = Instant::now();
+        let started = Instant::now();
         client.call::<Fetch, _>(6, &request, |response| assert_eq!(response.responses[0].partitions[0].error_code, 0));
-        began.elapsed()
+        started.elapsed()
     };
     assert!(
         ask(&mut client, 0, 15_000) < Duration::from_secs(10),
@@ -272,8 +275,8 @@ fn the_end_offset_of_an_epoch_is_known_after_its_records_are_deleted() {
         let topics = vec![OffsetForLeaderTopic { topic: "t".into(), partitions }];
         let request = OffsetForLeaderEpochRequest { topics, ..Default::default() };
         client.call::<OffsetForLeaderEpoch, _>(4, &request, |response| {
-            let told = &response.topics[0].partitions[0];
-            (told.error_code, told.leader_epoch, told.end_offset)
+            let result = &response.topics[0].partitions[0];
+            (result.error_code, result.leader_epoch, result.end_offset)
         })
     };
     assert_eq!(end_of(0), (0, 0, 2));

@@ -14,8 +14,8 @@ const NO_REBALANCE_DELAY: &str = "group.initial.rebalance.delay.ms=0";
 
 /// A well-formed subscription to `t`.
 fn subscription() -> Vec<u8> {
-    let said = ConsumerProtocolSubscription { topics: vec!["t".into()], ..Default::default() };
-    said.to_bytes(1)
+    let subscription = ConsumerProtocolSubscription { topics: vec!["t".into()], ..Default::default() };
+    subscription.to_bytes(1)
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn invalid_consumer_group_heartbeats_get_their_error_codes() {
 fn ten_thousand_members_join_at_once() {
     const CONNECTIONS: usize = 200;
     const JOINS: usize = 50;
-    for (limit, room) in [("group.max.size=2147483647", CONNECTIONS * JOINS), ("group.max.size=100", 100)] {
+    for (limit, capacity) in [("group.max.size=2147483647", CONNECTIONS * JOINS), ("group.max.size=100", 100)] {
         let dir = tempfile::tempdir().unwrap();
         let broker = Broker::start(dir.path(), &[limit]);
         let mut other = coordinator(&broker);
@@ -181,8 +181,8 @@ fn ten_thousand_members_join_at_once() {
         let before = broker.status("VmRSS");
 
         let metadata = [7; 100];
-        let mut crowd: Vec<Client> = (0..CONNECTIONS).map(|_| broker.client()).collect();
-        for client in &mut crowd {
+        let mut clients: Vec<Client> = (0..CONNECTIONS).map(|_| broker.client()).collect();
+        for client in &mut clients {
             for _ in 0..JOINS {
                 client.send::<JoinGroup>(3, &join("crowd", "", &metadata)).unwrap();
             }
@@ -190,22 +190,26 @@ fn ten_thousand_members_join_at_once() {
             assert_eq!(other.consumer_heartbeat(&keepalive_heartbeat("new", "m", epoch)).0, ErrorCode::None);
         }
         let (mut led, mut refused) = (0, 0);
-        for client in &mut crowd {
+        for client in &mut clients {
             for correlation in 1..=JOINS {
                 client.read_response::<JoinGroup, _>(3, correlation as i32, |response| {
                     match ErrorCode::from_code(response.error_code) {
-                        ErrorCode::None => led += usize::from(response.members.len() == room),
+                        ErrorCode::None => led += usize::from(response.members.len() == capacity),
                         ErrorCode::GroupMaxSizeReached => refused += 1,
                         code => panic!("{code:?}"),
                     }
                 });
             }
         }
-        assert_eq!((led, refused), (1, CONNECTIONS * JOINS - room), "exactly one leader should receive all members");
+        assert_eq!(
+            (led, refused),
+            (1, CONNECTIONS * JOINS - capacity),
+            "exactly one leader should receive all members"
+        );
         assert_eq!(other.heartbeat("other", &member, generation), ErrorCode::None);
         // Connections have buffers of 64 KiB; a member costs a few KiB at most.
-        let bound = (CONNECTIONS * 64 + room * 4 + 16 * 1024) as u64;
+        let bound = (CONNECTIONS * 64 + capacity * 4 + 16 * 1024) as u64;
         let grown = broker.status("VmRSS").saturating_sub(before);
-        assert!(grown < bound, "{grown} KiB for {room} members");
+        assert!(grown < bound, "{grown} KiB for {capacity} members");
     }
 }

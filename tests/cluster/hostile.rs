@@ -142,13 +142,13 @@ fn a_partial_request_does_not_reset_the_idle_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &["connections.max.idle.ms=1500"]);
     let mut stream = broker.connect();
-    let began = Instant::now();
+    let started = Instant::now();
     stream.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
     stream.write_all(&1000i32.to_be_bytes()).unwrap();
     let ended = loop {
-        assert!(began.elapsed() < Duration::from_secs(15), "the connection is still open");
+        assert!(started.elapsed() < Duration::from_secs(15), "the connection is still open");
         if stream.write_all(&[0]).is_err() || matches!(stream.read(&mut [0]), Ok(0)) {
-            break began.elapsed();
+            break started.elapsed();
         }
     };
     assert!(ended >= Duration::from_millis(1400), "{ended:?}");
@@ -193,11 +193,11 @@ fn a_client_that_never_reads_uses_bounded_memory() {
         assert_eq!(client.produce_values("t", &[&value]).0, 0);
     }
     let before = broker.status("VmRSS");
-    let mut deaf = broker.connect();
-    deaf.set_write_timeout(Some(Duration::from_secs(2))).unwrap();
+    let mut non_reading = broker.connect();
+    non_reading.set_write_timeout(Some(Duration::from_secs(2))).unwrap();
     let request = frame::<Fetch>(6, &fetch("t", 0, 0, 60_000, 0), 1);
     // The broker stops reading requests once enough responses are queued.
-    let sent = (0..100_000).take_while(|_| deaf.write_all(&request).is_ok()).count();
+    let sent = (0..100_000).take_while(|_| non_reading.write_all(&request).is_ok()).count();
     assert!(sent < 100_000, "every request was read");
     let grown = broker.status("VmRSS").saturating_sub(before);
     assert!(grown < 32 * 1024, "{grown} KiB for a client that does not read");

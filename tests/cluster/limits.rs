@@ -49,11 +49,11 @@ fn idle_connections_are_closed_and_busy_ones_are_not() {
     let mut waiting = broker.client();
     assert_eq!(waiting.create("t", 1, &[]), 0);
     let mut idle = broker.client();
-    let began = Instant::now();
+    let started = Instant::now();
     // A connection with a delayed fetch is not idle, even if the fetch outlasts the idle timeout.
     let waiting = std::thread::spawn(move || waiting.fetch("t", 0, 0, 1000, 3000).error);
     assert!(idle.is_closed());
-    let lived = began.elapsed();
+    let lived = started.elapsed();
     assert!(lived > Duration::from_millis(900) && lived < Duration::from_secs(10), "{lived:?}");
     assert_eq!(waiting.join().unwrap(), 0);
 }

@@ -278,8 +278,8 @@ fn configured_socket_buffer_sizes_are_applied() {
                 assert_eq!(client.produce_values("t", &[&value]).0, 0);
             }
             let before = broker.metric("kqd_bytes_out_total").unwrap();
-            let mut deaf = broker.client();
-            deaf.send::<Fetch>(6, &fetch("t", 0, 0, 9_000_000, 0)).unwrap();
+            let mut non_reading = broker.client();
+            non_reading.send::<Fetch>(6, &fetch("t", 0, 0, 9_000_000, 0)).unwrap();
             std::thread::sleep(std::time::Duration::from_millis(500));
             bytes = (broker.metric("kqd_bytes_out_total").unwrap() - before) as u64;
         });

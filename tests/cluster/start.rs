@@ -28,7 +28,7 @@ fn a_clean_stop_and_a_start_keep_everything() {
     assert_eq!(client.read_all("t", 0), [(0, "a".into()), (1, "b".into()), (2, "c".into())]);
     assert_eq!(client.produce_values("t", &["d"]), (0, 3));
     assert_eq!(broker.stop(), Some(0));
-    let notes = read_server_log(dir.path());
+    let log = read_server_log(dir.path());
     for text in [
         concat!("kqd ", env!("CARGO_PKG_VERSION"), " is starting: node 1, cluster "),
         &format!("data is in {}: no logs yet", data.display()),
@@ -37,7 +37,7 @@ fn a_clean_stop_and_a_start_keep_everything() {
         "serving clients at PLAINTEXT://127.0.0.1:",
         "stopped cleanly",
     ] {
-        assert!(notes.contains(text), "'{text}' is missing in\n{notes}");
+        assert!(log.contains(text), "'{text}' is missing in\n{log}");
     }
 }
 
@@ -59,9 +59,9 @@ fn shutdown_does_not_wait_for_clients_that_keep_sending() {
         })
         .collect();
     std::thread::sleep(Duration::from_millis(600));
-    let began = Instant::now();
+    let started = Instant::now();
     assert_eq!(broker.stop(), Some(0));
-    assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
     readers.into_iter().for_each(|reader| reader.join().unwrap());
 }
 

@@ -96,12 +96,12 @@ impl Cluster {
     fn start(&mut self, id: usize) {
         let dir = self.dir.join(format!("node-{id}"));
         let (id_line, session) = (format!("node.id={id}"), format!("zookeeper.session.timeout.ms={}", self.session_ms));
-        let patience = "zookeeper.connection.timeout.ms=20000";
+        let timeout = "zookeeper.connection.timeout.ms=20000";
         let replicas = "min.insync.replicas=2";
         // Makes a starting broker load a snapshot and the records after it.
         let snapshots = "metadata.log.max.record.bytes.between.snapshots=1000";
         let settings =
-            [&id_line, &self.connect, &session, patience, replicas, snapshots, "broker.session.timeout.ms=4000"];
+            [&id_line, &self.connect, &session, timeout, replicas, snapshots, "broker.session.timeout.ms=4000"];
         let broker = Broker::run(command(&dir, &settings), &dir);
         self.brokers[id - 1] = Some(broker);
     }
@@ -324,8 +324,8 @@ fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
     cluster.check();
 
     // A clean shutdown hands over the controller role, and all records survive a restart of the whole cluster.
-    let notes_of = |cluster: &Cluster, id: usize| read_server_log(&cluster.dir.join(format!("node-{id}")));
-    assert!(notes_of(&cluster, fourth).contains("elected controller in ZooKeeper with epoch"));
+    let log_of = |cluster: &Cluster, id: usize| read_server_log(&cluster.dir.join(format!("node-{id}")));
+    assert!(log_of(&cluster, fourth).contains("elected controller in ZooKeeper with epoch"));
     assert_eq!(cluster.brokers[fourth - 1].take().unwrap().stop(), Some(0));
     cluster.wait_for_controller(Some(fourth));
     for id in (1..=3).filter(|id| *id != fourth) {
@@ -379,8 +379,8 @@ fn the_controller_keeps_its_session_after_an_outage() {
     zookeeper.restart(Duration::from_millis(LONG_MS * 7 / 5 + 1_500));
     cluster.create(controller % 3 + 1, "made-after-the-outage");
     assert_eq!(cluster.wait_for_controller(None), controller);
-    let notes = read_server_log(&dir.path().join(format!("node-{controller}")));
-    assert!(!notes.contains("in ZooKeeper with epoch 2"), "the controller epoch should not change: {notes}");
+    let log = read_server_log(&dir.path().join(format!("node-{controller}")));
+    assert!(!log.contains("in ZooKeeper with epoch 2"), "the controller epoch should not change: {log}");
     cluster.produce(5);
     cluster.check();
 }

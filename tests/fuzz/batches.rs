@@ -28,14 +28,14 @@ fn golden() -> Vec<Vec<u8>> {
 #[test]
 fn damaged_batches() {
     let golden = golden();
-    let mut dice = Rng(0x6b71_0002);
+    let mut rng = Rng(0x6b71_0002);
     let mut readable = 0;
     for round in 0..ROUNDS {
-        let mut bytes = golden[dice.below(golden.len())].clone();
-        let other = &golden[dice.below(golden.len())];
-        damage(&mut dice, &mut bytes, other);
+        let mut bytes = golden[rng.below(golden.len())].clone();
+        let other = &golden[rng.below(golden.len())];
+        damage(&mut rng, &mut bytes, other);
         // Usually repair the length and checksum, so that the mutation gets past header validation.
-        if dice.below(4) > 0 && bytes.len() > 61 {
+        if rng.below(4) > 0 && bytes.len() > 61 {
             seal(&mut bytes);
         }
         let (read, peak) = counting::peak(|| {

@@ -8,18 +8,18 @@ const BOUNDARY_BYTES: [u8; 8] = [0x00, 0x01, 0x02, 0x7f, 0x80, 0x81, 0xfe, 0xff]
 const BOUNDARY_LENGTHS: [i32; 8] = [-2, -1, 0, 1, 0xffff, 0x00ff_ffff, i32::MAX - 1, i32::MAX];
 
 /// Applies one to four mutations to `bytes`. Some splice in parts of `other`.
-pub fn damage(dice: &mut Rng, bytes: &mut Vec<u8>, other: &[u8]) {
-    for _ in 0..=dice.below(4) {
-        let at = dice.below(bytes.len());
-        let to = at + dice.below(bytes.len() - at);
-        match dice.below(9) {
-            0 if !bytes.is_empty() => bytes[at] ^= 1 << dice.below(8),
-            1 if !bytes.is_empty() => bytes[at] = BOUNDARY_BYTES[dice.below(BOUNDARY_BYTES.len())],
+pub fn damage(rng: &mut Rng, bytes: &mut Vec<u8>, other: &[u8]) {
+    for _ in 0..=rng.below(4) {
+        let at = rng.below(bytes.len());
+        let to = at + rng.below(bytes.len() - at);
+        match rng.below(9) {
+            0 if !bytes.is_empty() => bytes[at] ^= 1 << rng.below(8),
+            1 if !bytes.is_empty() => bytes[at] = BOUNDARY_BYTES[rng.below(BOUNDARY_BYTES.len())],
             2 if bytes.len() >= at + 4 => {
-                bytes[at..at + 4].copy_from_slice(&BOUNDARY_LENGTHS[dice.below(BOUNDARY_LENGTHS.len())].to_be_bytes())
+                bytes[at..at + 4].copy_from_slice(&BOUNDARY_LENGTHS[rng.below(BOUNDARY_LENGTHS.len())].to_be_bytes())
             }
             3 if bytes.len() >= at + 5 => {
-                bytes[at..at + 5].copy_from_slice(&[0xff, 0xff, 0xff, 0xff, BOUNDARY_BYTES[dice.below(8)]])
+                bytes[at..at + 5].copy_from_slice(&[0xff, 0xff, 0xff, 0xff, BOUNDARY_BYTES[rng.below(8)]])
             }
             4 => bytes.truncate(to),
             5 => drop(bytes.drain(at..to)),
@@ -28,10 +28,10 @@ pub fn damage(dice: &mut Rng, bytes: &mut Vec<u8>, other: &[u8]) {
                 bytes.splice(at..at, piece);
             }
             7 => {
-                let from = dice.below(other.len());
+                let from = rng.below(other.len());
                 bytes.splice(at..to, other[from..].iter().copied().take(32));
             }
-            _ => bytes.insert(at, BOUNDARY_BYTES[dice.below(BOUNDARY_BYTES.len())]),
+            _ => bytes.insert(at, BOUNDARY_BYTES[rng.below(BOUNDARY_BYTES.len())]),
         }
     }
 }

@@ -120,15 +120,15 @@ fn code_of(replies: &[(u64, Reply)]) -> ErrorCode {
 #[test]
 #[allow(clippy::disallowed_methods, reason = "the test checks the elapsed time")]
 fn ten_thousand_members_join_one_group() {
-    for (settings, room) in [("", 10_000), ("group.max.size=100", 100)] {
-        let mut told = Harness::with(settings);
-        let other = told.create_single_member_group("other");
-        let began = Instant::now();
+    for (settings, capacity) in [("", 10_000), ("group.max.size=100", 100)] {
+        let mut harness = Harness::with(settings);
+        let other = harness.create_single_member_group("other");
+        let started = Instant::now();
         let metadata = [0; 100];
         let (refused, peak) = counting::peak(|| {
             let mut refused = 0;
             for _ in 0..10_000 {
-                let replies = told.submit("crowd", join("", &metadata));
+                let replies = harness.submit("crowd", join("", &metadata));
                 if !replies.is_empty() {
                     assert_eq!(code_of(&replies), ErrorCode::GroupMaxSizeReached);
                     refused += 1;
@@ -136,78 +136,82 @@ fn ten_thousand_members_join_one_group() {
             }
             refused
         });
-        assert_eq!(refused, 10_000 - room);
-        assert!(peak <= room * (metadata.len() + MEMBER_BYTES_MAX) + (1 << 20), "{peak} bytes for {room} members");
+        assert_eq!(refused, 10_000 - capacity);
+        assert!(
+            peak <= capacity * (metadata.len() + MEMBER_BYTES_MAX) + (1 << 20),
+            "{peak} bytes for {capacity} members"
+        );
         // Other groups are unaffected.
-        assert_eq!(code_of(&told.submit("other", Command::Heartbeat(identity(&other, 1)))), ErrorCode::None);
+        assert_eq!(code_of(&harness.submit("other", Command::Heartbeat(identity(&other, 1)))), ErrorCode::None);
         // The join phase is extended while members arrive. When it ends, every member gets a response and exactly one
         // is the leader.
         let mut joined = Vec::new();
-        while let Some(at) = told.shard.deadline().filter(|_| joined.len() < room) {
-            let now = at.max(told.now);
-            joined.extend(told.wake(now));
+        while let Some(at) = harness.shard.deadline().filter(|_| joined.len() < capacity) {
+            let now = at.max(harness.now);
+            joined.extend(harness.wake(now));
         }
-        assert_eq!(joined.len(), room);
-        let leads = |(_, reply): &(u64, Reply)| matches!(reply, Reply::Join(joined) if joined.members.len() == room);
+        assert_eq!(joined.len(), capacity);
+        let leads =
+            |(_, reply): &(u64, Reply)| matches!(reply, Reply::Join(joined) if joined.members.len() == capacity);
         assert_eq!(joined.iter().filter(|reply| leads(reply)).count(), 1);
-        assert!(began.elapsed() < Duration::from_secs(120), "{:?} for {room} of 10,000", began.elapsed());
+        assert!(started.elapsed() < Duration::from_secs(120), "{:?} for {capacity} of 10,000", started.elapsed());
     }
 }
 
 #[test]
 fn unused_pending_member_ids_expire() {
-    let mut told = Harness::with("");
-    let asks = |told: &mut Harness| {
+    let mut harness = Harness::with("");
+    let asks = |harness: &mut Harness| {
         let Command::Join(request) = join("", b"") else { unreachable!("a join") };
-        code_of(&told.submit("g", Command::Join(Join { needs_member_id: true, ..request })))
+        code_of(&harness.submit("g", Command::Join(Join { needs_member_id: true, ..request })))
     };
     for _ in 0..10_000 {
-        assert_eq!(asks(&mut told), ErrorCode::MemberIdRequired);
+        assert_eq!(asks(&mut harness), ErrorCode::MemberIdRequired);
     }
-    while let Some(at) = told.shard.deadline() {
-        told.wake(at);
+    while let Some(at) = harness.shard.deadline() {
+        harness.wake(at);
     }
-    assert_eq!(asks(&mut told), ErrorCode::MemberIdRequired);
-    assert_eq!(told.shard.deadline(), Some(told.now + 30_000), "one pending member id is left to expire");
+    assert_eq!(asks(&mut harness), ErrorCode::MemberIdRequired);
+    assert_eq!(harness.shard.deadline(), Some(harness.now + 30_000), "one pending member id is left to expire");
 }
 
 #[test]
 fn malformed_subscriptions_do_not_affect_other_groups() {
-    let mut told = Harness::with("");
-    let other = told.create_single_member_group("other");
-    let mut dice = Rng(0x6b71_0003);
+    let mut harness = Harness::with("");
+    let other = harness.create_single_member_group("other");
+    let mut rng = Rng(0x6b71_0003);
     let good = [0, 3, 0, 0, 0, 1, 0, 1, b't', 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
     for round in 0..ROUNDS {
         let mut metadata = good.to_vec();
-        damage(&mut dice, &mut metadata, &good);
+        damage(&mut rng, &mut metadata, &good);
         let group = format!("g{round}");
-        told.records.clear();
+        harness.records.clear();
         let (_, peak) = counting::peak(|| {
             let Command::Join(mut request) = join("", &metadata) else { unreachable!("a join") };
             request.protocols.push(("range".to_owned(), metadata.clone()));
-            told.submit(&group, Command::Join(request));
-            let replies = told.wake(told.now + 10_000);
+            harness.submit(&group, Command::Join(request));
+            let replies = harness.wake(harness.now + 10_000);
             let Some((_, Reply::Join(joined))) = replies.first() else { panic!("no JoinGroup response") };
             // The leader sends malformed assignments, one of them for an unknown member.
             let assignments =
                 vec![(joined.member_id.clone(), metadata.clone()), ("nobody".to_owned(), metadata.clone())];
             let sync = Sync { who: identity(&joined.member_id, 1), assignments, ..Sync::default() };
-            let replies = told.submit(&group, Command::Sync(sync));
+            let replies = harness.submit(&group, Command::Sync(sync));
             let [(_, Reply::Sync(synced))] = &replies[..] else { panic!("{replies:?}") };
             assert_eq!(synced.assignment, metadata, "the assignment is passed through unchanged");
-            told.submit(&group, Command::Describe);
-            told.with_shard(|shard, cx, _| shard.expire(cx));
-            told.submit("other", Command::Heartbeat(identity(&other, 1)));
+            harness.submit(&group, Command::Describe);
+            harness.with_shard(|shard, cx, _| shard.expire(cx));
+            harness.submit("other", Command::Heartbeat(identity(&other, 1)));
         });
         assert!(peak < 1 << 20, "{peak} bytes for {metadata:02x?}");
     }
-    assert_eq!(code_of(&told.submit("other", Command::Heartbeat(identity(&other, 1)))), ErrorCode::None);
+    assert_eq!(code_of(&harness.submit("other", Command::Heartbeat(identity(&other, 1)))), ErrorCode::None);
 }
 
 #[test]
 fn invalid_requests_get_their_error_codes() {
-    let mut told = Harness::with("offset.metadata.max.bytes=10");
-    let id = told.create_single_member_group("g");
+    let mut harness = Harness::with("offset.metadata.max.bytes=10");
+    let id = harness.create_single_member_group("g");
     let cases = [
         ("metadata too large for a record", join("", &vec![0; 2 << 20]), ErrorCode::UnknownServerError),
         ("an unknown member joins", join("who?", b""), ErrorCode::UnknownMemberId),
@@ -225,15 +229,15 @@ fn invalid_requests_get_their_error_codes() {
         ("offset metadata at the limit", commit(identity(&id, 1), 5, "1234567890"), ErrorCode::None),
     ];
     for (what, command, code) in cases {
-        assert_eq!(code_of(&told.submit("g", command)), code, "{what}");
+        assert_eq!(code_of(&harness.submit("g", command)), code, "{what}");
     }
     // A second member joins. Syncs and commits are rejected until the leader has rejoined and sent an assignment.
-    told.submit("g", join("", b"\0\0"));
-    assert_eq!(code_of(&told.submit("g", sync(&id, 1))), ErrorCode::RebalanceInProgress);
-    assert_eq!(code_of(&told.submit("g", Command::Heartbeat(identity(&id, 1)))), ErrorCode::RebalanceInProgress);
-    told.submit("g", join(&id, b"\0\0"));
-    assert_eq!(code_of(&told.submit("g", commit(identity(&id, 2), 6, ""))), ErrorCode::RebalanceInProgress);
-    let absent = told.submit("nowhere", Command::Heartbeat(identity(&id, 1)));
+    harness.submit("g", join("", b"\0\0"));
+    assert_eq!(code_of(&harness.submit("g", sync(&id, 1))), ErrorCode::RebalanceInProgress);
+    assert_eq!(code_of(&harness.submit("g", Command::Heartbeat(identity(&id, 1)))), ErrorCode::RebalanceInProgress);
+    harness.submit("g", join(&id, b"\0\0"));
+    assert_eq!(code_of(&harness.submit("g", commit(identity(&id, 2), 6, ""))), ErrorCode::RebalanceInProgress);
+    let absent = harness.submit("nowhere", Command::Heartbeat(identity(&id, 1)));
     assert_eq!(code_of(&absent), ErrorCode::UnknownMemberId);
 }
 
@@ -253,24 +257,24 @@ fn log(records: &[(Vec<u8>, Option<Vec<u8>>)], apart: bool) -> Vec<u8> {
 
 #[test]
 fn corrupt_group_records_are_skipped_and_counted() {
-    let mut told = Harness::with("");
-    told.create_single_member_group("a");
-    told.submit("b", commit(identity("", -1), 7, "so far"));
-    told.create_single_member_group("c");
-    let good: Vec<_> = told.records.iter().map(Record::encode).collect();
-    let mut dice = Rng(0x6b71_0004);
+    let mut harness = Harness::with("");
+    harness.create_single_member_group("a");
+    harness.submit("b", commit(identity("", -1), 7, "so far"));
+    harness.create_single_member_group("c");
+    let good: Vec<_> = harness.records.iter().map(Record::encode).collect();
+    let mut rng = Rng(0x6b71_0004);
     let mut skipped = 0;
     for round in 0..ROUNDS {
         // Insert mutated copies among the valid records, so that the last record for each original key is still valid.
         let mut records = good.clone();
-        for _ in 0..=dice.below(3) {
-            let (mut key, mut value) = good[dice.below(good.len())].clone();
-            let other = &good[dice.below(good.len())].0;
-            match value.as_mut().filter(|_| dice.below(2) == 0) {
-                Some(value) => damage(&mut dice, value, other),
-                None => damage(&mut dice, &mut key, other),
+        for _ in 0..=rng.below(3) {
+            let (mut key, mut value) = good[rng.below(good.len())].clone();
+            let other = &good[rng.below(good.len())].0;
+            match value.as_mut().filter(|_| rng.below(2) == 0) {
+                Some(value) => damage(&mut rng, value, other),
+                None => damage(&mut rng, &mut key, other),
             }
-            records.insert(dice.below(records.len() - good.len() + 1), (key, value));
+            records.insert(rng.below(records.len() - good.len() + 1), (key, value));
         }
         let bytes = log(&records, round % 2 == 0);
         let mut shard = Shard::default();
@@ -280,17 +284,18 @@ fn corrupt_group_records_are_skipped_and_counted() {
         assert_eq!(loaded.skipped > 0, loaded.first.is_some());
         skipped += loaded.skipped;
         // The valid records are all loaded.
-        let mut told = Harness { shard, settings: told.settings.clone(), now: 2000, token: 0, records: Vec::new() };
+        let mut harness =
+            Harness { shard, settings: harness.settings.clone(), now: 2000, token: 0, records: Vec::new() };
         for group in ["a", "c"] {
-            let replies = told.submit(group, Command::Describe);
+            let replies = harness.submit(group, Command::Describe);
             let [(_, Reply::Described(described))] = &replies[..] else { panic!("round {round}: {replies:?}") };
             assert_eq!((described.state, described.members.len()), ("Stable", 1), "round {round}: {group}");
         }
-        let listed = told.shard.list().filter(|listed| ["a", "b", "c"].contains(&listed.id.as_str())).count();
+        let listed = harness.shard.list().filter(|listed| ["a", "b", "c"].contains(&listed.id.as_str())).count();
         assert_eq!(listed, 3, "round {round}");
-        told.with_shard(|shard, cx, _| shard.loaded(cx));
-        while let Some(at) = told.shard.deadline().filter(|at| *at < 1_000_000) {
-            told.wake(at);
+        harness.with_shard(|shard, cx, _| shard.loaded(cx));
+        while let Some(at) = harness.shard.deadline().filter(|at| *at < 1_000_000) {
+            harness.wake(at);
         }
     }
     assert!(skipped > ROUNDS as u64 / 4, "only {skipped} records were unreadable: the mutations are too mild");
@@ -298,10 +303,10 @@ fn corrupt_group_records_are_skipped_and_counted() {
 
 #[test]
 fn only_the_batch_that_fails_to_decompress_is_skipped() {
-    let mut told = Harness::with("");
-    told.submit("a", commit(identity("", -1), 7, ""));
-    told.submit("b", commit(identity("", -1), 8, ""));
-    let good: Vec<_> = told.records.iter().map(Record::encode).collect();
+    let mut harness = Harness::with("");
+    harness.submit("a", commit(identity("", -1), 7, ""));
+    harness.submit("b", commit(identity("", -1), 8, ""));
+    let good: Vec<_> = harness.records.iter().map(Record::encode).collect();
     let mut bytes = log(&good[..1], true);
     let at = bytes.len();
     bytes.extend(log(&good[..1], true));

@@ -63,15 +63,15 @@ fn check(origin: &str, kind: Kind, key: i16, version: i16, bytes: &[u8]) -> bool
 #[test]
 fn damaged_frames() {
     let lines = lines();
-    let mut dice = Rng(0x6b71_6b71);
+    let mut rng = Rng(0x6b71_6b71);
     let mut readable = 0;
     for _ in 0..ROUNDS {
-        let line = &lines[dice.below(lines.len())];
+        let line = &lines[rng.below(lines.len())];
         let mut bytes = line.bytes.clone();
-        let other = &lines[dice.below(lines.len())];
-        damage(&mut dice, &mut bytes, &other.bytes);
+        let other = &lines[rng.below(lines.len())];
+        damage(&mut rng, &mut bytes, &other.bytes);
         // Occasionally decode with a random version, which may be unsupported.
-        let version = if dice.below(8) == 0 { dice.below(22) as i16 - 1 } else { line.version };
+        let version = if rng.below(8) == 0 { rng.below(22) as i16 - 1 } else { line.version };
         readable += usize::from(check(line.instance, line.kind, line.key, version, &bytes));
     }
     assert!(readable > ROUNDS / 20, "only {readable} mutated frames were readable: the mutations are too destructive");

@@ -58,13 +58,13 @@ fn the_crate_reads_and_writes_the_golden_lines_as_we_do() {
 #[test]
 fn damaged_frames_that_we_accept_are_accepted_by_the_crate() {
     let lines = lines();
-    let mut dice = Rng(0x6b71);
+    let mut rng = Rng(0x6b71);
     let mut compared = 0;
     for round in 0..100_000 {
-        let line = &lines[dice.below(lines.len())];
+        let line = &lines[rng.below(lines.len())];
         let mut bytes = line.bytes.clone();
-        let other = &lines[dice.below(lines.len())];
-        damage(&mut dice, &mut bytes, &other.bytes);
+        let other = &lines[rng.below(lines.len())];
+        damage(&mut rng, &mut bytes, &other.bytes);
         let Some(Ok(ours)) = recode(line.kind, line.key, line.version, &bytes) else { continue };
         let Some(theirs) = recode_with_crate(line, &ours) else { continue };
         assert_eq!(theirs.as_ref(), Ok(&ours), "round {round}: key {} v{} {:?}", line.key, line.version, line.kind);

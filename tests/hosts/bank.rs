@@ -163,7 +163,7 @@ impl Bank {
         let thread = std::thread::spawn(move || {
             let (mut report, mut is_ready, mut number) = (Report::default(), false, 0);
             while !stop.load(Ordering::Relaxed) {
-                let began = Instant::now();
+                let started = Instant::now();
                 let result = if is_ready {
                     number += 1;
                     transact(&mut producer, should_commit(number), &mut report)
@@ -171,7 +171,7 @@ impl Bank {
                     producer.init(name, TRANSACTION_TIMEOUT).map(|()| false)
                 };
                 is_ready = result.is_ok();
-                let took = began.elapsed();
+                let took = started.elapsed();
                 match result {
                     Ok(committed) => {
                         counter.fetch_add(usize::from(committed), Ordering::Relaxed);

@@ -33,7 +33,7 @@ pub fn run(history: &History, time: Duration) {
 /// Runs one admin client and returns the number of confirmed changes.
 fn operate(id: u32, history: &History, time: Duration) -> u32 {
     let (mut made, mut deleted, mut changes) = (VecDeque::new(), VecDeque::new(), 0);
-    let began = Instant::now();
+    let started = Instant::now();
     rounds(time, |round| {
         let name = format!("churn-{id}-{round}");
         if create(round, &name) == Some(ErrorCode::None) {
@@ -59,7 +59,7 @@ fn operate(id: u32, history: &History, time: Duration) -> u32 {
         {
             history.wrong(format!("topic {name} was deleted twice"));
         }
-        std::thread::sleep((CHANGE_INTERVAL * changes).saturating_sub(began.elapsed()).max(PAUSE_MIN));
+        std::thread::sleep((CHANGE_INTERVAL * changes).saturating_sub(started.elapsed()).max(PAUSE_MIN));
     });
     if deleted.is_empty() {
         history.wrong("no topic was created and deleted");

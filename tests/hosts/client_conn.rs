@@ -20,12 +20,12 @@ pub struct ClientConn {
 
 impl ClientConn {
     /// Connects and negotiates API versions.
-    pub fn open(broker: i32, patience: Duration) -> Result<ClientConn, ConnError> {
+    pub fn open(broker: i32, timeout: Duration) -> Result<ClientConn, ConnError> {
         let to: SocketAddr = format!("{}:{PORT}", address(broker)).parse().expect("an address");
-        let stream = TcpStream::connect_timeout(&to, patience).map_err(|error| error.to_string())?;
+        let stream = TcpStream::connect_timeout(&to, timeout).map_err(|error| error.to_string())?;
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        stream.set_read_timeout(Some(patience)).map_err(|error| error.to_string())?;
-        stream.set_write_timeout(Some(patience)).map_err(|error| error.to_string())?;
+        stream.set_read_timeout(Some(timeout)).map_err(|error| error.to_string())?;
+        stream.set_write_timeout(Some(timeout)).map_err(|error| error.to_string())?;
         let mut link = ClientConn { broker, stream, connection: Connection::new("oracle", ("kq", "0")) };
         let mut hello = link.connection.negotiate();
         loop {
@@ -70,14 +70,14 @@ impl ClientConn {
 }
 
 /// Connects to the first reachable broker. `turn` selects the first one to try, so that callers can rotate.
-pub fn any(brokers: i32, turn: u32, patience: Duration) -> Result<ClientConn, ConnError> {
-    let mut trouble = String::new();
+pub fn any(brokers: i32, turn: u32, timeout: Duration) -> Result<ClientConn, ConnError> {
+    let mut last_error = String::new();
     for step in 0..brokers {
         let broker = (turn as i32).wrapping_add(step).rem_euclid(brokers) + 1;
-        match ClientConn::open(broker, patience) {
+        match ClientConn::open(broker, timeout) {
             Ok(link) => return Ok(link),
-            Err(why) => trouble = why,
+            Err(why) => last_error = why,
         }
     }
-    Err(trouble)
+    Err(last_error)
 }

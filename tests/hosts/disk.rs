@@ -37,8 +37,8 @@ pub fn compare(brokers: &[Vec<PathBuf>], topic: &str, partition: i32) -> Vec<Str
     let mut wrong = Vec::new();
     let mut first: Option<(PathBuf, Vec<u8>)> = None;
     for dirs in brokers {
-        let folders: Vec<PathBuf> = dirs.iter().map(|dir| dir.join(format!("{topic}-{partition}"))).collect();
-        let there: Vec<&PathBuf> = folders.iter().filter(|folder| folder.exists()).collect();
+        let directories: Vec<PathBuf> = dirs.iter().map(|dir| dir.join(format!("{topic}-{partition}"))).collect();
+        let there: Vec<&PathBuf> = directories.iter().filter(|directory| directory.exists()).collect();
         let &[disk] = there.as_slice() else {
             wrong.push(format!("I7: {topic}-{partition} exists {} times in {dirs:?}", there.len()));
             continue;

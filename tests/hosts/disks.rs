@@ -29,43 +29,43 @@ fn lose_power(stage: &mut Stage, ids: &[i32]) {
     }
 }
 
-pub fn power_cuts(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn power_cuts(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let first = chance.below(BROKERS);
+        let first = rng.below(BROKERS);
         let ids: Vec<i32> = (first..=first + (round % 3) as i32).map(|id| id % BROKERS + 1).collect();
         lose_power(stage, &ids);
         if ids.len() == 1 {
             stage.recover(12 * SECOND);
         }
-        stage.wait(Duration::from_millis(chance.below(2000)));
+        stage.wait(Duration::from_millis(rng.below(2000)));
         stage.heal(10 * SECOND);
-        stage.wait(Duration::from_millis(500 + chance.below(2500)));
+        stage.wait(Duration::from_millis(500 + rng.below(2500)));
     });
 }
 
-pub fn power_cuts_of_one(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn power_cuts_of_one(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        stage.wait(Duration::from_millis(1000 + chance.below(2000)));
+        stage.wait(Duration::from_millis(1000 + rng.below(2000)));
         lose_power(stage, &[stage.leader(round as i32 % PARTITIONS)]);
-        stage.wait(Duration::from_millis(chance.below(1000)));
+        stage.wait(Duration::from_millis(rng.below(1000)));
         stage.heal(10 * SECOND);
         stage.wait_for_full_isr();
     });
 }
 
-pub fn power_cuts_of_all(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn power_cuts_of_all(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |_| {
-        stage.wait(Duration::from_millis(1000 + chance.below(3000)));
+        stage.wait(Duration::from_millis(1000 + rng.below(3000)));
         lose_power(stage, &[1, 2, 3]);
         stage.heal(15 * SECOND);
     });
 }
 
 /// Cuts the power of all brokers until a client sees that offsets have gone back (I6), or `time` has passed.
-pub fn power_cuts_until_loss(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn power_cuts_until_loss(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     let end = Instant::now() + time;
     for generation in 1.. {
-        stage.wait(Duration::from_millis(1000 + chance.below(3000)));
+        stage.wait(Duration::from_millis(1000 + rng.below(3000)));
         lose_power(stage, &[1, 2, 3]);
         // A new leader delays the producers whose state was lost for 30 s. New producers can write at once.
         stage.start_writers(generation);
@@ -235,14 +235,14 @@ fn stall(stage: &mut Stage, id: i32, partition: i32) {
     let over = AtomicBool::new(false);
     let (history, hosts) = (stage.history.clone(), &stage.hosts);
     let changes = std::thread::scope(|scope| {
-        let census = scope.spawn(|| watch_isr_size(TOPIC, partition, &history, &over));
+        let isr_watcher = scope.spawn(|| watch_isr_size(TOPIC, partition, &history, &over));
         let shelf = &hosts[id as usize - 1].drives[1];
         shelf.freeze();
         std::thread::sleep(STALL);
         shelf.thaw();
         std::thread::sleep(5 * SECOND);
         over.store(true, Ordering::Relaxed);
-        census.join().unwrap_or_default()
+        isr_watcher.join().unwrap_or_default()
     });
     if changes.len() > 4 {
         stage.history.wrong(format!("the ISR flaps after one slow sync: {changes:?}"));

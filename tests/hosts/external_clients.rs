@@ -55,18 +55,18 @@ impl Kind {
 
 impl ExternalProducer {
     pub fn start(kind: Kind, dir: &Path) -> std::io::Result<ExternalProducer> {
-        let place = kind.location();
+        let location = kind.location();
         let brokers = bootstrap();
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
         let config = dir.join("java.properties");
         std::fs::write(&config, JAVA_DEFAULTS)?;
         let mut command = match kind {
-            Kind::Librdkafka => Command::new(&place),
+            Kind::Librdkafka => Command::new(&location),
             Kind::Java => Command::new("java"),
         };
         match kind {
             Kind::Librdkafka => command.args([script, &brokers, kind.topic(), RATE]),
-            Kind::Java => command.args(JAVA).args(["-cp", &format!("{place}/*")]).args([
+            Kind::Java => command.args(JAVA).args(["-cp", &format!("{location}/*")]).args([
                 "org.apache.kafka.tools.VerifiableProducer",
                 "--bootstrap-server",
                 &brokers,
@@ -80,15 +80,16 @@ impl ExternalProducer {
                 &config.display().to_string(),
             ]),
         };
-        let said = dir.join(format!("{}.out", kind.topic()));
-        command.stdin(Stdio::piped()).stdout(File::create(&said)?);
+        let output_path = dir.join(format!("{}.out", kind.topic()));
+        command.stdin(Stdio::piped()).stdout(File::create(&output_path)?);
         command.stderr(File::create(dir.join(format!("{}.log", kind.topic())))?);
-        Ok(ExternalProducer { kind, child: command.spawn()?, stdout_path: said })
+        Ok(ExternalProducer { kind, child: command.spawn()?, stdout_path: output_path })
     }
 
     /// Whether at least one record has been acknowledged.
     pub fn has_acks(&self) -> bool {
-        std::fs::read_to_string(&self.stdout_path).is_ok_and(|said| said.contains("producer_send_success"))
+        std::fs::read_to_string(&self.stdout_path)
+            .is_ok_and(|output_path| output_path.contains("producer_send_success"))
     }
 
     /// Stops the producer and waits for it to finish its in-flight records.
@@ -130,8 +131,8 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 /// Checks that every acknowledged number is at its reported offset (I1, I2), appears once (I3) and is in order (I5),
 /// that no send failed permanently, and that the producer never bumped its epoch. Returns the numbers of acknowledged
 /// and of lost records.
-pub fn check_records(kind: Kind, said: &Path, partitions: i32, history: &History) -> (usize, usize) {
-    let text = std::fs::read_to_string(said).unwrap_or_default();
+pub fn check_records(kind: Kind, output_path: &Path, partitions: i32, history: &History) -> (usize, usize) {
+    let text = std::fs::read_to_string(output_path).unwrap_or_default();
     let mut acks: Vec<(u64, i32, i64)> = Vec::new();
     let (mut failed, mut epoch) = (Vec::new(), 0);
     for line in text.lines() {
@@ -159,7 +160,7 @@ pub fn check_records(kind: Kind, said: &Path, partitions: i32, history: &History
         history.wrong(format!("{kind:?} failed to send {} records, the first: {first}", failed.len()));
     }
     let mut found: BTreeMap<(i32, i64), u64> = BTreeMap::new();
-    let mut places: BTreeMap<u64, (i32, i64)> = BTreeMap::new();
+    let mut positions: BTreeMap<u64, (i32, i64)> = BTreeMap::new();
     for partition in 0..partitions {
         let all = match read_all(kind.topic(), partition, BROKERS) {
             Ok(all) => all,
@@ -172,7 +173,7 @@ pub fn check_records(kind: Kind, said: &Path, partitions: i32, history: &History
         for (offset, value) in all {
             let Some(number) = std::str::from_utf8(&value).ok().and_then(|text| text.parse().ok()) else { continue };
             found.insert((partition, offset), number);
-            if let Some(before) = places.insert(number, (partition, offset)) {
+            if let Some(before) = positions.insert(number, (partition, offset)) {
                 history.wrong(format!("I3: {kind:?}: {number} is at {before:?} and at {:?}", (partition, offset)));
             }
             if failed.is_empty() && last.is_some_and(|last| last > number) {
@@ -185,13 +186,13 @@ pub fn check_records(kind: Kind, said: &Path, partitions: i32, history: &History
     for (number, partition, offset) in &acks {
         // For a retried batch, the broker may confirm the write without knowing its offset.
         let is_there = match offset {
-            -1 => places.get(number).is_some_and(|(there, _)| there == partition),
+            -1 => positions.get(number).is_some_and(|(there, _)| there == partition),
             _ => found.get(&(*partition, *offset)) == Some(number),
         };
         if !is_there {
             lost += 1;
             if lost == 1 {
-                let there = places.get(number);
+                let there = positions.get(number);
                 history.wrong(format!(
                     "I1: {kind:?}: {number} was acknowledged at {partition}-{offset}, but is at {there:?}"
                 ));
@@ -199,7 +200,7 @@ pub fn check_records(kind: Kind, said: &Path, partitions: i32, history: &History
         }
     }
     if acks.is_empty() {
-        history.wrong(format!("{kind:?} had no record acknowledged, see {}", said.display()));
+        history.wrong(format!("{kind:?} had no record acknowledged, see {}", output_path.display()));
     }
     (acks.len(), lost)
 }

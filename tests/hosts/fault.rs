@@ -38,10 +38,10 @@ pub enum Fault {
 }
 
 /// Picks a random fault.
-pub fn any(chance: &mut Rng) -> Fault {
-    let partition = chance.below(PARTITIONS);
-    let role = *chance.pick(&[Role::Leader(partition), Role::Follower(partition), Role::Controller]);
-    match chance.below(10) {
+pub fn any(rng: &mut Rng) -> Fault {
+    let partition = rng.below(PARTITIONS);
+    let role = *rng.pick(&[Role::Leader(partition), Role::Follower(partition), Role::Controller]);
+    match rng.below(10) {
         0 => Fault::KillAll,
         1 | 2 => Fault::Kill(role),
         3 => Fault::Pause(role),

@@ -119,7 +119,7 @@ impl History {
     pub fn wrong(&self, what: impl Into<String>) {
         let what = format!("{:.3} s: {}", self.clock(), what.into());
         let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
-        let like = |told: &&String| kind(told) == kind(&what);
+        let like = |reported: &&String| kind(reported) == kind(&what);
         if wrong.iter().filter(like).count() < VIOLATIONS_MAX {
             eprintln!("  WRONG {what}");
             wrong.push(what);

@@ -198,16 +198,16 @@ impl Host {
     ///
     /// # Errors
     /// Fails on a timeout or a non-zero exit status.
-    pub fn stop(&mut self, patience: Duration) -> Result<(), String> {
+    pub fn stop(&mut self, timeout: Duration) -> Result<(), String> {
         self.signal(Signal::TERM);
         let Some(child) = &mut self.child else { return Ok(()) };
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         let outcome = loop {
             match child.try_wait() {
                 Ok(Some(status)) if status.success() => break Ok(()),
                 Ok(Some(status)) => break Err(format!("broker {} stopped with {status}", self.id)),
                 _ if Instant::now() > deadline => {
-                    break Err(format!("broker {} did not stop in {patience:?}", self.id));
+                    break Err(format!("broker {} did not stop in {timeout:?}", self.id));
                 }
                 _ => std::thread::sleep(Duration::from_millis(10)),
             }

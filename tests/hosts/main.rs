@@ -226,9 +226,9 @@ fn run_in_namespaces(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict
 
 fn execute_run(row: &Row, dir: &Path, seed: u64, time: Duration, foreign: &[Kind]) -> Result<Verdict, String> {
     let mut stage = Stage::open(dir, row, foreign)?;
-    let mut chance = Rng::new(seed);
+    let mut rng = Rng::new(seed);
     stage.log("all brokers are ready");
-    (row.script)(&mut stage, &mut chance, time);
+    (row.script)(&mut stage, &mut rng, time);
     let errors = stage.history.clone();
     let mut verdict = stage.close();
     if LOSSY_ROWS.contains(&row.number) {

@@ -104,7 +104,7 @@ pub fn path() -> String {
 }
 
 fn find(program: &str) -> Option<()> {
-    path().split(':').any(|place| Path::new(place).join(program).exists()).then_some(())
+    path().split(':').any(|dir| Path::new(dir).join(program).exists()).then_some(())
 }
 
 /// Runs a command that must succeed.

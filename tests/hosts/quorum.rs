@@ -40,7 +40,7 @@ impl CreatedTopics {
     }
 }
 
-pub fn quorum(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn quorum(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     let mut lasting = CreatedTopics::default();
     stage.spawn_client(move |history| crate::churn::run(history, time));
     rounds(time, |round| {
@@ -54,17 +54,17 @@ pub fn quorum(stage: &mut Stage, chance: &mut Rng, time: Duration) {
                 let id = stage.other(controller);
                 replace_disk(stage, id);
                 lasting.create_more(stage);
-                if chance.below(2) == 0 {
+                if rng.below(2) == 0 {
                     // The quorum must not count on the log that the wiped node has lost.
                     stage.start(id);
-                    stage.wait(Duration::from_millis(50 + chance.below(400)));
+                    stage.wait(Duration::from_millis(50 + rng.below(400)));
                     stage.log(&format!("killing broker {controller}"));
                     stage.host(controller).kill();
-                    stage.wait(Duration::from_millis(chance.below(3000)));
+                    stage.wait(Duration::from_millis(rng.below(3000)));
                 }
             }
             2 => {
-                let id = if chance.below(2) == 0 { controller } else { stage.other(controller) };
+                let id = if rng.below(2) == 0 { controller } else { stage.other(controller) };
                 remove_and_add_voter(stage, &mut lasting, id);
             }
             _ => {
@@ -72,7 +72,7 @@ pub fn quorum(stage: &mut Stage, chance: &mut Rng, time: Duration) {
                     stage.log(&format!("killing broker {id}"));
                     stage.host(id).kill();
                 }
-                stage.wait(Duration::from_millis(500 + chance.below(3000)));
+                stage.wait(Duration::from_millis(500 + rng.below(3000)));
             }
         }
         stage.heal(15 * SECOND);

@@ -95,10 +95,10 @@ pub fn end_offset(
 /// Tails a partition until the run ends, and adds the records to the history.
 pub fn follow(partition: i32, brokers: i32, history: &History) {
     let (mut turn, mut offset) = (partition as u32, 0);
-    let patience = Duration::from_secs(2);
+    let timeout = Duration::from_secs(2);
     while !history.is_over() {
-        let outcome = leader(TOPIC, partition, brokers, &mut turn, patience)
-            .and_then(|leader| ClientConn::open(leader, patience))
+        let outcome = leader(TOPIC, partition, brokers, &mut turn, timeout)
+            .and_then(|leader| ClientConn::open(leader, timeout))
             .and_then(|mut link| follow_on(&mut link, partition, &mut offset, history));
         if let Err(why) = outcome {
             history.count_error("reader", &why);
@@ -148,11 +148,11 @@ fn follow_on(link: &mut ClientConn, partition: i32, offset: &mut i64, history: &
 /// # Errors
 /// Fails if that does not succeed within 20 s.
 pub fn read_first(topic: &str, partition: i32, brokers: i32) -> Result<(), String> {
-    let (deadline, patience) = (Instant::now() + Duration::from_secs(20), Duration::from_secs(3));
+    let (deadline, timeout) = (Instant::now() + Duration::from_secs(20), Duration::from_secs(3));
     let mut turn = 0;
     loop {
-        let link = leader(topic, partition, brokers, &mut turn, patience)
-            .and_then(|broker| ClientConn::open(broker, patience));
+        let link =
+            leader(topic, partition, brokers, &mut turn, timeout).and_then(|broker| ClientConn::open(broker, timeout));
         let fetched = link.and_then(|mut link| fetch(&mut link, topic, partition, 0, 500).map_err(|(_, why)| why));
         match fetched {
             Ok(fetched) if !fetched.records.is_empty() => return Ok(()),
@@ -183,8 +183,8 @@ pub fn read_all(topic: &str, partition: i32, brokers: i32) -> Result<Vec<(i64, V
 }
 
 fn read_once(topic: &str, partition: i32, brokers: i32, turn: &mut u32) -> Result<Vec<(i64, Vec<u8>)>, String> {
-    let patience = Duration::from_secs(3);
-    let mut link = ClientConn::open(leader(topic, partition, brokers, turn, patience)?, patience)?;
+    let timeout = Duration::from_secs(3);
+    let mut link = ClientConn::open(leader(topic, partition, brokers, turn, timeout)?, timeout)?;
     let (end, _) = latest(&mut link, topic, partition)?;
     let (mut all, mut offset) = (Vec::new(), 0);
     while offset < end {

@@ -14,12 +14,12 @@ use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-pub fn reboots(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn reboots(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     let (mut begun, mut ended) = (0, 0);
     rounds(time, |_| {
         let controller = stage.controller();
         let (leader, follower) = (stage.other(controller), stage.other(stage.other(controller)));
-        let race = Race { partition: chance.below(PARTITIONS), controller, leader, follower };
+        let race = Race { partition: rng.below(PARTITIONS), controller, leader, follower };
         begun += 1;
         match race.run(stage) {
             Ok(RaceOutcome::Refused) => ended += 1,
@@ -29,12 +29,12 @@ pub fn reboots(stage: &mut Stage, chance: &mut Rng, time: Duration) {
         race.restore_route();
         stage.heal(HEAL_TIMEOUT);
         stage.wait_for_full_isr();
-        let id = *chance.pick(&[leader, follower]);
+        let id = *rng.pick(&[leader, follower]);
         stage.log(&format!("killing and restarting broker {id} three times"));
         for _ in 0..3 {
             stage.host(id).kill();
             stage.start(id);
-            stage.wait(Duration::from_millis(20 + chance.below(400)));
+            stage.wait(Duration::from_millis(20 + rng.below(400)));
         }
         stage.recover(5 * SECOND);
         stage.wait_for_full_isr();
@@ -64,19 +64,19 @@ impl Race {
         let Race { partition, controller, leader, follower } = *self;
         stage.reassign(TOPIC, partition, &[leader, follower, controller]);
         stage.elect(TOPIC, partition);
-        let told_by = |stage: &Stage, broker: i32| {
+        let reported_by = |stage: &Stage, broker: i32| {
             let view = stage.view(broker, TOPIC).ok().filter(|view| view.brokers.len() == BROKERS as usize)?;
             view.topics.get(TOPIC)?.partitions.get(partition as usize).cloned()
         };
         wait_for("the preferred replica is the leader", || {
-            told_by(stage, leader).is_some_and(|it| it.leader == Some(leader))
+            reported_by(stage, leader).is_some_and(|it| it.leader == Some(leader))
         })?;
 
         stage.log(&format!(
             "broker {follower} restarts, cut off from broker {leader}, the leader of partition {partition}"
         ));
         self.restart_follower_isolated(stage)?;
-        let is_out = || told_by(stage, leader).is_some_and(|it| !it.isr.contains(&follower));
+        let is_out = || reported_by(stage, leader).is_some_and(|it| !it.isr.contains(&follower));
         wait_for("the leader sees the follower as live but out of the ISR", is_out)?;
 
         stage.log(&format!(

@@ -263,21 +263,21 @@ pub fn rounds(time: Duration, mut round: impl FnMut(usize)) {
     }
 }
 
-fn mixed(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+fn mixed(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |_| {
-        for _ in 0..=chance.below(3) {
-            stage.inject(fault::any(chance));
-            stage.wait(Duration::from_millis(200 + chance.below(1500)));
+        for _ in 0..=rng.below(3) {
+            stage.inject(fault::any(rng));
+            stage.wait(Duration::from_millis(200 + rng.below(1500)));
         }
-        stage.wait(Duration::from_millis(500 + chance.below(6000)));
+        stage.wait(Duration::from_millis(500 + rng.below(6000)));
         stage.heal(HEAL_TIMEOUT);
-        stage.wait(Duration::from_millis(500 + chance.below(2500)));
+        stage.wait(Duration::from_millis(500 + rng.below(2500)));
     });
 }
 
-pub fn kills(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn kills(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS);
+        let partition = rng.below(PARTITIONS);
         let (fault, limit) = match round % 4 {
             0 => (Fault::Kill(Role::Leader(partition)), 5),
             1 => (Fault::Kill(Role::Follower(partition)), 5),
@@ -289,21 +289,21 @@ pub fn kills(stage: &mut Stage, chance: &mut Rng, time: Duration) {
             // The other two brokers continue.
             stage.recover(limit * SECOND);
         }
-        stage.wait(Duration::from_millis(chance.below(2000)));
+        stage.wait(Duration::from_millis(rng.below(2000)));
         stage.heal(limit * SECOND);
-        stage.wait(Duration::from_millis(chance.below(2000)));
+        stage.wait(Duration::from_millis(rng.below(2000)));
     });
 }
 
-fn pauses(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+fn pauses(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS);
+        let partition = rng.below(PARTITIONS);
         let roles = [Role::Leader(partition), Role::Controller, Role::Coordinator];
         // Pause each role for longer than the session timeout. Then pause one for less, and one for longer than the
         // client timeouts. A 60 s run covers all five.
         let (role, pause) = match round % 5 {
-            3 => (*chance.pick(&roles), 2),
-            4 => (*chance.pick(&roles), 60),
+            3 => (*rng.pick(&roles), 2),
+            4 => (*rng.pick(&roles), 60),
             each => (roles[each], 15),
         };
         stage.inject(Fault::Pause(role));
@@ -314,36 +314,36 @@ fn pauses(stage: &mut Stage, chance: &mut Rng, time: Duration) {
 }
 
 /// The other two brokers must continue during the fault, and all three after it heals.
-fn cut(stage: &mut Stage, fault: Fault, chance: &mut Rng) {
+fn cut(stage: &mut Stage, fault: Fault, rng: &mut Rng) {
     stage.inject(fault);
     stage.recover(12 * SECOND);
-    stage.wait(Duration::from_millis(chance.below(4000)));
+    stage.wait(Duration::from_millis(rng.below(4000)));
     stage.heal(10 * SECOND);
-    stage.wait(Duration::from_millis(chance.below(2000)));
+    stage.wait(Duration::from_millis(rng.below(2000)));
 }
 
-fn isolation(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+fn isolation(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS);
+        let partition = rng.below(PARTITIONS);
         let role = [Role::Leader(partition), Role::Controller, Role::Follower(partition)][round % 3];
-        cut(stage, Fault::Isolate(role), chance);
+        cut(stage, Fault::Isolate(role), rng);
     });
 }
 
-fn one_way(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+fn one_way(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS);
+        let partition = rng.below(PARTITIONS);
         let role = if round % 4 < 2 { Role::Leader(partition) } else { Role::Controller };
         let fault = if round % 2 == 0 { Fault::DropOutbound(role) } else { Fault::DropInbound(role) };
-        cut(stage, fault, chance);
+        cut(stage, fault, rng);
     });
 }
 
-fn bridge(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+fn bridge(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS);
+        let partition = rng.below(PARTITIONS);
         let role = if round % 2 == 0 { Role::Leader(partition) } else { Role::Controller };
-        cut(stage, Fault::Bridge(role), chance);
+        cut(stage, Fault::Bridge(role), rng);
     });
 }
 
@@ -376,26 +376,26 @@ fn jepsen_2013(stage: &mut Stage, _: &mut Rng, time: Duration) {
 }
 
 /// Kills and restarts brokers that are connected by high-latency links.
-pub fn high_latency(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn high_latency(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
         stage.recover(10 * SECOND);
-        stage.wait(Duration::from_millis(2000 + chance.below(3000)));
+        stage.wait(Duration::from_millis(2000 + rng.below(3000)));
         if round % 2 == 1 {
-            stage.inject(Fault::Kill(Role::Leader(chance.below(PARTITIONS))));
-            stage.wait(Duration::from_millis(chance.below(3000)));
+            stage.inject(Fault::Kill(Role::Leader(rng.below(PARTITIONS))));
+            stage.wait(Duration::from_millis(rng.below(3000)));
             stage.heal(20 * SECOND);
         }
     });
 }
 
 /// Every few seconds, a random broker's clock jumps forward or backward.
-fn clocks(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+fn clocks(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let id = 1 + chance.below(BROKERS);
-        let offset = *chance.pick(&["+3600", "-3600", "+0", "+86400"]);
+        let id = 1 + rng.below(BROKERS);
+        let offset = *rng.pick(&["+3600", "-3600", "+0", "+86400"]);
         stage.log(&format!("the clock of broker {id} is off by {offset} s"));
         stage.host(id).set_clock(offset);
-        stage.wait(Duration::from_millis(1000 + chance.below(4000)));
+        stage.wait(Duration::from_millis(1000 + rng.below(4000)));
         stage.recover(10 * SECOND);
         if round % 4 == 3 {
             stage.inject(Fault::Kill(Role::Leader(0)));
@@ -408,14 +408,14 @@ fn clocks(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     }
 }
 
-pub fn rolling(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn rolling(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |_| {
         for id in 1..=BROKERS {
             stage.log(&format!("broker {id} restarts"));
             stage.restart(id);
             stage.recover(5 * SECOND);
             stage.wait_for_full_isr();
-            stage.wait(Duration::from_millis(chance.below(1000)));
+            stage.wait(Duration::from_millis(rng.below(1000)));
         }
     });
 }

@@ -61,15 +61,15 @@ impl Verdict {
     /// Serializes the figures on one line, followed by one line per violation.
     pub fn to_text(&self) -> String {
         let (gap, recovery) = (self.longest_gap.as_millis(), self.slowest_recovery.as_millis());
-        let figures = format!("{} {} {gap} {recovery}", self.acknowledged, self.lost);
+        let summary = format!("{} {} {gap} {recovery}", self.acknowledged, self.lost);
         let wrong = self.violations.iter().map(|what| what.replace('\n', " "));
-        std::iter::once(figures).chain(wrong).collect::<Vec<_>>().join("\n")
+        std::iter::once(summary).chain(wrong).collect::<Vec<_>>().join("\n")
     }
 
     pub fn from_text(text: &str) -> Option<Verdict> {
         let mut lines = text.lines();
-        let mut figures = lines.next()?.split(' ').map(|figure| figure.parse::<u64>().ok());
-        let mut next = || figures.next().flatten();
+        let mut summary = lines.next()?.split(' ').map(|figure| figure.parse::<u64>().ok());
+        let mut next = || summary.next().flatten();
         Some(Verdict {
             acknowledged: usize::try_from(next()?).ok()?,
             lost: usize::try_from(next()?).ok()?,
@@ -112,8 +112,8 @@ fn settings() -> Vec<String> {
 }
 
 /// Polls `holds` every 20 ms. Returns `false` on a timeout.
-pub fn until(patience: Duration, mut holds: impl FnMut() -> bool) -> bool {
-    let deadline = Instant::now() + patience;
+pub fn until(timeout: Duration, mut holds: impl FnMut() -> bool) -> bool {
+    let deadline = Instant::now() + timeout;
     while !holds() {
         if Instant::now() > deadline {
             return false;
@@ -184,14 +184,9 @@ impl Stage {
         let first = generation * WRITERS;
         for partition in 0..PARTITIONS {
             for writer in first..first + WRITERS {
-                let patience = if writer == first { Duration::from_millis(2500) } else { Duration::from_secs(20) };
-                let style = WriterConfig {
-                    writer,
-                    partition,
-                    brokers: BROKERS,
-                    timeout: patience,
-                    pace: Duration::from_millis(5),
-                };
+                let timeout = if writer == first { Duration::from_millis(2500) } else { Duration::from_secs(20) };
+                let style =
+                    WriterConfig { writer, partition, brokers: BROKERS, timeout, pace: Duration::from_millis(5) };
                 self.spawn_client(move |history| writer::write(style, history));
             }
         }
@@ -213,8 +208,8 @@ impl Stage {
     }
 
     /// Adds temporary group members.
-    pub fn add_temporary_members(&mut self, guests: usize, time: Duration) {
-        for _ in 0..guests {
+    pub fn add_temporary_members(&mut self, temporary_members: usize, time: Duration) {
+        for _ in 0..temporary_members {
             let index = self.threads.len();
             self.spawn_client(move |history| member::run_member(index, BROKERS, history, time));
         }

@@ -83,8 +83,8 @@ pub fn takeovers(stage: &mut Stage, rng: &mut Rng, time: Duration) {
         let mut older = (bank.client(Kind::Librdkafka, "librdkafka")?, "librdkafka");
         let mut newer = (bank.client(Kind::Java, "java")?, "java");
         older.0.init("shared", TRANSACTION_TIMEOUT).map_err(|why| format!("{}: {why}", older.1))?;
-        let (began, mut round) = (Instant::now(), 0);
-        while round < TAKEOVERS_MIN || began.elapsed() < time {
+        let (started, mut round) = (Instant::now(), 0);
+        while round < TAKEOVERS_MIN || started.elapsed() < time {
             let transfer = Transfer::new("fenced", round as u64);
             let result = take_over(stage, rng, round, [&mut older.0, &mut newer.0], &transfer);
             bank.transfers.push(transfer);
@@ -126,9 +126,9 @@ fn take_over(
 
 fn failovers(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        let began = Instant::now();
+        let started = Instant::now();
         fail_over(stage, rng, round);
-        stage.wait(FAILOVER_INTERVAL.saturating_sub(began.elapsed()));
+        stage.wait(FAILOVER_INTERVAL.saturating_sub(started.elapsed()));
     });
 }
 

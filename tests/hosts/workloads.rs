@@ -101,7 +101,7 @@ impl Stage {
 
 /// Rotates leadership through the ISR ten times a second (KIP-279). A second topic is written with `acks=1`: it may
 /// lose records, but its replicas must not diverge.
-pub fn leader_transfers(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn leader_transfers(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     const HASTY: &str = "hasty";
     if let Err(why) = stage.create(HASTY, PARTITIONS) {
         return stage.history.wrong(why);
@@ -116,16 +116,16 @@ pub fn leader_transfers(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     });
     let mut turn: Vec<i32> = (1..=BROKERS).collect();
     rounds(time, |round| {
-        let partition = chance.below(PARTITIONS);
+        let partition = rng.below(PARTITIONS);
         turn.rotate_left(1);
         for (topic, partition) in [(TOPIC, partition), (HASTY, 0)] {
             stage.reassign(topic, partition, &turn);
             stage.elect(topic, partition);
         }
-        stage.wait(Duration::from_millis(chance.below(120)));
+        stage.wait(Duration::from_millis(rng.below(120)));
         if round % 60 == 59 {
             stage.inject(Fault::Kill(Role::Leader(partition)));
-            stage.wait(Duration::from_millis(chance.below(1500)));
+            stage.wait(Duration::from_millis(rng.below(1500)));
             stage.heal(10 * SECOND);
         }
         if round % 20 == 0 {
@@ -135,29 +135,31 @@ pub fn leader_transfers(stage: &mut Stage, chance: &mut Rng, time: Duration) {
 }
 
 /// Repeatedly kills the group coordinator while members join and leave.
-pub fn coordinators(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn coordinators(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     let mut turn = 0;
     rounds(time, |round| {
         // Temporary members cause rebalances.
-        let guests = 1 + chance.below(20) as usize;
-        stage.add_temporary_members(guests, Duration::from_millis(2000 + chance.below(4000)));
+        let temporary_members = 1 + rng.below(20) as usize;
+        stage.add_temporary_members(temporary_members, Duration::from_millis(2000 + rng.below(4000)));
         if let Ok(link) = member::coordinator(member::GROUP, BROKERS, &mut turn) {
             let id = link.broker;
-            stage.log(&format!("round {round}: killing the coordinator, broker {id}; {guests} temporary members"));
+            stage.log(&format!(
+                "round {round}: killing the coordinator, broker {id}; {temporary_members} temporary members"
+            ));
             stage.host(id).kill();
-            stage.wait(Duration::from_millis(500 + chance.below(3000)));
+            stage.wait(Duration::from_millis(500 + rng.below(3000)));
         }
         stage.heal(5 * SECOND);
-        stage.wait(Duration::from_millis(1000 + chance.below(3000)));
+        stage.wait(Duration::from_millis(1000 + rng.below(3000)));
     });
 }
 
 /// Reassigns partitions while brokers fail. Each round also deletes and recreates a topic under the same name.
-pub fn reassignments(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+pub fn reassignments(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     let sets: [&[i32]; 4] = [&[1, 2], &[2, 3], &[3, 1], &[2, 3, 1]];
     rounds(time, |round| {
         for partition in 0..PARTITIONS {
-            stage.reassign(TOPIC, partition, sets[chance.below(4) as usize]);
+            stage.reassign(TOPIC, partition, sets[rng.below(4) as usize]);
         }
         let name = "again";
         let made = stage.create(name, 1);
@@ -165,13 +167,13 @@ pub fn reassignments(stage: &mut Stage, chance: &mut Rng, time: Duration) {
         if let Err(why) = made.and_then(|()| produce_one(name, -1, &text)) {
             stage.history.wrong(format!("topic {name}: {why}"));
         }
-        match chance.below(4) {
+        match rng.below(4) {
             0 => stage.inject(Fault::Kill(Role::Leader(0))),
             1 => stage.inject(Fault::Isolate(Role::Follower(1))),
             2 => stage.inject(Fault::Kill(Role::Controller)),
             _ => {}
         }
-        stage.wait(Duration::from_millis(chance.below(2500)));
+        stage.wait(Duration::from_millis(rng.below(2500)));
         stage.heal(15 * SECOND);
         match read_all(name, 0, BROKERS) {
             Ok(all) if all == [(0, text.clone().into_bytes())] => {}
@@ -234,7 +236,7 @@ pub fn slow_follower(stage: &mut Stage, _: &mut Rng, time: Duration) {
     let (changes, sent) = std::thread::scope(|scope| {
         // About twice the bandwidth of the throttled link.
         let bulk = scope.spawn(|| saturate(topic, Duration::from_millis(40), &writing));
-        let census = scope.spawn(|| watch_isr_size(topic, 0, &history, &over));
+        let isr_watcher = scope.spawn(|| watch_isr_size(topic, 0, &history, &over));
         std::thread::sleep(time);
         writing.store(false, Ordering::Relaxed);
         hosts[slow as usize - 1].heal();
@@ -246,7 +248,7 @@ pub fn slow_follower(stage: &mut Stage, _: &mut Rng, time: Duration) {
         });
         std::thread::sleep(SECOND);
         over.store(true, Ordering::Relaxed);
-        (census.join().unwrap_or_default(), bulk.join().unwrap_or_default())
+        (isr_watcher.join().unwrap_or_default(), bulk.join().unwrap_or_default())
     });
     stage.log(&format!("{} MB written, ISR sizes {changes:?}", sent >> 20));
     // One shrink and one expansion are expected. A second pair is tolerated; more is flapping.
@@ -308,11 +310,11 @@ pub fn saturate(topic: &str, pace: Duration, writing: &AtomicBool) -> usize {
 pub fn many_partitions(stage: &mut Stage, _: &mut Rng, time: Duration) {
     let names: Vec<String> = (0..WIDE_TOPICS).map(|index| format!("wide-{index}")).collect();
     for name in &names {
-        let began = Instant::now();
+        let started = Instant::now();
         if let Err(why) = stage.create(name, WIDE_PARTITIONS) {
             return stage.history.wrong(why);
         }
-        stage.log(&format!("{name} created in {:.1?}", began.elapsed()));
+        stage.log(&format!("{name} created in {:.1?}", started.elapsed()));
     }
     let all = |stage: &Stage, broker: i32, holds: &dyn Fn(&Partition) -> bool| {
         names.iter().all(|name| {
@@ -331,19 +333,19 @@ pub fn many_partitions(stage: &mut Stage, _: &mut Rng, time: Duration) {
         let other = stage.other(id);
         stage.log(&format!("killing broker {id}"));
         stage.host(id).kill();
-        let began = Instant::now();
+        let started = Instant::now();
         let led = until(2 * HEAL_TIMEOUT, || all(stage, other, &|part| part.leader.is_some_and(|leader| leader != id)));
-        let took = began.elapsed();
+        let took = started.elapsed();
         stage.log(&format!("all partitions have a leader after {took:.1?}"));
         if !led || took > WIDE_LIMIT {
             stage.history.wrong(format!("failover of 3,000 partitions took {took:.1?}, the limit is {WIDE_LIMIT:?}"));
         }
         stage.recover(5 * SECOND);
         stage.heal(10 * SECOND);
-        let began = Instant::now();
+        let started = Instant::now();
         if !until(2 * HEAL_TIMEOUT, || all(stage, other, &|part| part.isr.len() == 3)) {
             stage.history.wrong("the 3,000 partitions were not back in sync within a minute");
         }
-        stage.log(&format!("all in sync again after {:.1?}", began.elapsed()));
+        stage.log(&format!("all in sync again after {:.1?}", started.elapsed()));
     });
 }

@@ -75,9 +75,9 @@ pub fn write(style: WriterConfig, history: &History) {
 }
 
 /// Returns the leader of a partition.
-pub fn leader(topic: &str, partition: i32, brokers: i32, turn: &mut u32, patience: Duration) -> Result<i32, String> {
+pub fn leader(topic: &str, partition: i32, brokers: i32, turn: &mut u32, timeout: Duration) -> Result<i32, String> {
     *turn = turn.wrapping_add(1);
-    let mut link = any(brokers, *turn, patience)?;
+    let mut link = any(brokers, *turn, timeout)?;
     let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
     let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
     let answer = link.call::<Metadata>(&request, METADATA_VERSION)?;
@@ -98,10 +98,10 @@ impl Writer<'_> {
     }
 
     fn run_connection(&mut self) -> Result<(), String> {
-        let patience = Duration::from_millis(1500);
+        let timeout = Duration::from_millis(1500);
         let WriterConfig { partition, brokers, .. } = self.config;
         if self.producer.0 < 0 {
-            let mut link = any(brokers, self.turn, patience)?;
+            let mut link = any(brokers, self.turn, timeout)?;
             let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
             let answer = link.call::<InitProducerId>(&request, 5)?;
             let given = answer.read().map_err(|error| error.to_string())?;
@@ -110,7 +110,7 @@ impl Writer<'_> {
             }
             self.producer = (given.producer_id, given.producer_epoch);
         }
-        let leader = leader(TOPIC, partition, brokers, &mut self.turn, patience)?;
+        let leader = leader(TOPIC, partition, brokers, &mut self.turn, timeout)?;
         let mut link = ClientConn::open(leader, self.config.timeout)?;
         for batch in &self.window {
             send(&mut link, partition, &batch.bytes)?;

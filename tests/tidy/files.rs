@@ -72,13 +72,13 @@ fn every_rust_file_is_declared() {
     let mut wrong = Vec::new();
     for file in &all {
         let path = file.path.as_str();
-        let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+        let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
         if matches!(name, "main.rs" | "lib.rs" | "build.rs") || declared_by_path(path) {
             continue;
         }
         let (home, module) = match name {
-            "mod.rs" => folder.rsplit_once('/').unwrap_or(("", folder)),
-            _ => (folder, name.trim_end_matches(".rs")),
+            "mod.rs" => dir.rsplit_once('/').unwrap_or(("", dir)),
+            _ => (dir, name.trim_end_matches(".rs")),
         };
         let parents =
             [format!("{home}/mod.rs"), format!("{home}.rs"), format!("{home}/lib.rs"), format!("{home}/main.rs")];

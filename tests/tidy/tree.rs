@@ -54,8 +54,8 @@ pub fn rust() -> Vec<File> {
     files().into_iter().filter(|file| file.ending() == "rs").collect()
 }
 
-fn collect(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("a readable folder") {
+fn collect(dir: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(dir).expect("a readable folder") {
         let entry = entry.expect("a readable entry");
         let name = entry.file_name();
         let kind = entry.file_type().expect("a kind");

@@ -13,8 +13,8 @@ mod trio;
 use expect_test::{Expect, expect};
 use script_runner::ScriptRunner;
 
-fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&ScriptRunner::default().run(story));
+fn check(script: &str, expected: Expect) {
+    expected.assert_eq(&ScriptRunner::default().run(script));
 }
 
 #[test]
@@ -40,9 +40,9 @@ fn acks_all_waits_for_the_disk() {
 
 #[test]
 fn a_zero_timeout_still_waits_for_the_local_disk() {
-    let story = "create t; timeout 0; produce t acks=all; time 50; appended t; synced t; delete-records t below=1; \
+    let script = "create t; timeout 0; produce t acks=all; time 50; appended t; synced t; delete-records t below=1; \
                  time 100; trimmed t end=1";
-    let output = ScriptRunner::default().run(story);
+    let output = ScriptRunner::default().run(script);
     assert!(output.contains("reply 1: t-0 at 0\n") && output.contains("reply 2: begins at 1, ok\n"), "{output}");
 }
 

@@ -69,8 +69,8 @@ impl Default for ScriptRunner {
 
 impl ScriptRunner {
     /// Runs a script and returns its transcript.
-    pub fn run(mut self, story: &str) -> String {
-        for line in story.split(';').map(str::trim) {
+    pub fn run(mut self, script: &str) -> String {
+        for line in script.split(';').map(str::trim) {
             writeln!(self.out, "> {line}").unwrap();
             let mut words = line.split_whitespace();
             let verb = words.next().unwrap_or_default();

@@ -31,18 +31,18 @@ pub struct DecommissionState {
 
 /// Fetches the state, and waits up to [`LEADER_WAIT`] for leaderless partitions to get a leader.
 pub fn await_leaders(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Failure> {
-    let mut standing = fetch_state(kafka, id)?;
+    let mut state = fetch_state(kafka, id)?;
     let leader_deadline = Instant::now() + LEADER_WAIT;
-    while !standing.leaderless.is_empty() && Instant::now() < leader_deadline {
+    while !state.leaderless.is_empty() && Instant::now() < leader_deadline {
         sleep(POLL_INTERVAL);
-        standing = fetch_state(kafka, id)?;
+        state = fetch_state(kafka, id)?;
     }
-    Ok(standing)
+    Ok(state)
 }
 
 /// Plans new replicas for the partitions that are not yet being moved off the broker.
-pub fn plan_remaining(kafka: &Kafka, standing: &DecommissionState, id: i32) -> Result<Assignments, Failure> {
-    drain(&standing.targets, id, &reassignment::live_brokers(kafka)).map_err(|stuck| {
+pub fn plan_remaining(kafka: &Kafka, state: &DecommissionState, id: i32) -> Result<Assignments, Failure> {
+    drain(&state.targets, id, &reassignment::live_brokers(kafka)).map_err(|stuck| {
         Failure::new(
             "INVALID_REPLICATION_FACTOR",
             format!("no other broker is available for {}", format_partitions(&stuck)),
@@ -75,15 +75,15 @@ pub fn fetch_state(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Fail
         stranded.extend(alone.map(|p| (topic.name.clone(), p.index)));
     }
     let mut goes = all;
-    goes.extend(moves.iter().map(|(place, moving)| (place.clone(), moving.target())));
+    goes.extend(moves.iter().map(|(partition, moving)| (partition.clone(), moving.target())));
     Ok(DecommissionState { up, targets: goes, hosted: here, leaderless: stranded, moves })
 }
 
 /// The partitions still on the broker that are being moved off it, with their target replicas.
-pub fn leaving(standing: &DecommissionState, id: i32) -> Assignments {
-    let leaves = standing.hosted.keys().filter_map(|place| {
-        let target = standing.targets.get(place)?;
-        (!target.contains(&id)).then(|| (place.clone(), target.clone()))
+pub fn leaving(state: &DecommissionState, id: i32) -> Assignments {
+    let leaves = state.hosted.keys().filter_map(|partition| {
+        let target = state.targets.get(partition)?;
+        (!target.contains(&id)).then(|| (partition.clone(), target.clone()))
     });
     leaves.collect()
 }
@@ -93,62 +93,62 @@ pub fn cancel_moves(kafka: &mut Kafka, origins: &Assignments) -> Result<Results,
     Ok(match origins.is_empty() {
         true => Results::new(),
         false => kafka.reassign(
-            &origins.keys().map(|place| (place.clone(), None)).collect(),
+            &origins.keys().map(|partition| (partition.clone(), None)).collect(),
             ReplicationFactorPolicy::MayChange,
         )?,
     })
 }
 
-/// Moves all replicas off the broker, including any created meanwhile, and keeps `standing` up to date.
+/// Moves all replicas off the broker, including any created meanwhile, and keeps `state` up to date.
 pub fn move_replicas(
     reporter: &dyn Reporter,
     kafka: &mut Kafka,
     id: i32,
     timeout: Option<Duration>,
-    standing: &mut DecommissionState,
+    state: &mut DecommissionState,
 ) -> Result<(Vec<Row>, Vec<Failure>), Failure> {
     let deadline = timeout.map(|timeout| Instant::now() + timeout);
     let mut rows: BTreeMap<TopicPartition, Row> = BTreeMap::new();
     let mut failures = Vec::new();
-    while !standing.hosted.is_empty() && failures.is_empty() {
-        let plan = plan_remaining(kafka, standing, id)?;
+    while !state.hosted.is_empty() && failures.is_empty() {
+        let plan = plan_remaining(kafka, state, id)?;
         let results = match plan.is_empty() {
             true => Results::new(),
             false => {
-                let orders = plan.iter().map(|(place, to)| (place.clone(), Some(to.clone())));
+                let reassignments = plan.iter().map(|(partition, to)| (partition.clone(), Some(to.clone())));
                 // A reassignment in progress may change the replication factor, and the plan is based on its target.
-                let replans = plan.keys().any(|place| standing.moves.contains_key(place));
+                let replans = plan.keys().any(|partition| state.moves.contains_key(partition));
                 kafka.reassign(
-                    &orders.collect(),
+                    &reassignments.collect(),
                     if replans { ReplicationFactorPolicy::MayChange } else { ReplicationFactorPolicy::Fixed },
                 )?
             }
         };
-        let mut wanted = leaving(standing, id);
+        let mut wanted = leaving(state, id);
         wanted.extend(plan);
-        for (place, after) in &wanted {
-            let before = standing.hosted.get(place).cloned().unwrap_or_default();
-            let result = match results.get(place) {
+        for (partition, after) in &wanted {
+            let before = state.hosted.get(partition).cloned().unwrap_or_default();
+            let result = match results.get(partition) {
                 Some(Err(failure)) => failure.code.clone(),
                 _ => "moving".into(),
             };
-            rows.insert(place.clone(), Row { partition: place.clone(), before, after: after.clone(), result });
+            rows.insert(partition.clone(), Row { partition: partition.clone(), before, after: after.clone(), result });
         }
         failures.extend(results.into_values().filter_map(Result::err));
-        wanted.retain(|place, _| rows.get(place).is_some_and(|row| row.result == "moving"));
+        wanted.retain(|partition, _| rows.get(partition).is_some_and(|row| row.result == "moving"));
         match reassignment::wait(reporter, kafka, &wanted, deadline) {
             Ok(words) => {
-                for (place, word) in words {
-                    rows.entry(place).and_modify(|row| row.result = word.into());
+                for (partition, word) in words {
+                    rows.entry(partition).and_modify(|row| row.result = word.into());
                 }
             }
             Err(failure) => failures.push(failure),
         }
         if failures.is_empty() {
-            *standing = fetch_state(kafka, id)?;
+            *state = fetch_state(kafka, id)?;
             // Do not resubmit a reassignment that another client cancelled.
-            let is_off = |row: &&Row| row.result == "called-off" && standing.hosted.contains_key(&row.partition);
-            let off = rows.values().filter(is_off).filter(|row| !standing.moves.contains_key(&row.partition));
+            let is_off = |row: &&Row| row.result == "called-off" && state.hosted.contains_key(&row.partition);
+            let off = rows.values().filter(is_off).filter(|row| !state.moves.contains_key(&row.partition));
             let text = |row: &Row| format!("topic {}, partition {} did not move", row.partition.0, row.partition.1);
             failures.extend(off.map(|row| Failure::new("CALLED_OFF", text(row))));
         }

@@ -76,9 +76,9 @@ fn by_topic<T>(parts: impl IntoIterator<Item = (TopicPartition, T)>) -> BTreeMap
     topics
 }
 
-fn result(place: &TopicPartition, code: i16, words: Option<&str>) -> Result<(), Failure> {
+fn result(partition: &TopicPartition, code: i16, words: Option<&str>) -> Result<(), Failure> {
     let code = ErrorCode::from_code(code);
-    let what = || format!("topic {}, partition {}", place.0, place.1);
+    let what = || format!("topic {}, partition {}", partition.0, partition.1);
     if code.is_none() { Ok(()) } else { Err(Failure::from_error_code(code, what(), words)) }
 }
 
@@ -189,9 +189,9 @@ impl Kafka {
             let mut results = Results::new();
             for topic in &response.responses {
                 for part in &topic.partitions {
-                    let place = (topic.name.to_string(), part.partition_index);
-                    let result = result(&place, part.error_code, part.error_message.as_deref());
-                    results.insert(place, result);
+                    let partition = (topic.name.to_string(), part.partition_index);
+                    let result = result(&partition, part.error_code, part.error_message.as_deref());
+                    results.insert(partition, result);
                 }
             }
             return Ok(results);
@@ -202,10 +202,10 @@ impl Kafka {
     ///
     /// # Errors
     /// See [`Kafka::reassign`].
-    pub fn elect(&mut self, kind: i8, places: &[TopicPartition]) -> Result<Results, Failure> {
+    pub fn elect(&mut self, kind: i8, topic_partitions: &[TopicPartition]) -> Result<Results, Failure> {
         let mut retry = self.retry();
         loop {
-            let topics = by_topic(places.iter().map(|place| (place.clone(), ())));
+            let topics = by_topic(topic_partitions.iter().map(|topic_partition| (topic_partition.clone(), ())));
             let topics = topics.into_iter().map(|(topic, partitions)| TopicPartitions {
                 topic: topic.into(),
                 partitions: partitions.into_iter().map(|(partition, ())| partition).collect(),
@@ -223,9 +223,9 @@ impl Kafka {
             let mut results = Results::new();
             for topic in &response.replica_election_results {
                 for part in &topic.partition_result {
-                    let place = (topic.topic.to_string(), part.partition_id);
-                    let result = result(&place, part.error_code, part.error_message.as_deref());
-                    results.insert(place, result);
+                    let topic_partition = (topic.topic.to_string(), part.partition_id);
+                    let result = result(&topic_partition, part.error_code, part.error_message.as_deref());
+                    results.insert(topic_partition, result);
                 }
             }
             return Ok(results);

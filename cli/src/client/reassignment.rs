@@ -61,7 +61,7 @@ pub fn wait(
     loop {
         let poll_timeout = kafka.settings().timeout;
         kafka.set_deadline(Instant::now() + poll_timeout);
-        let left = kafka.moves()?.keys().filter(|place| wanted.contains_key(*place)).count();
+        let left = kafka.moves()?.keys().filter(|partition| wanted.contains_key(*partition)).count();
         progress((wanted.len() - left) as u64);
         if left == 0 {
             break;
@@ -83,15 +83,15 @@ pub fn wait(
 /// Returns the outcome of each finished reassignment, which another client may have cancelled.
 fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
     let until = now_ms().saturating_add(i64::try_from(METADATA_TIMEOUT.as_millis()).unwrap_or(0));
-    let mut names: Vec<String> = wanted.keys().map(|place| place.0.clone()).collect();
+    let mut names: Vec<String> = wanted.keys().map(|partition| partition.0.clone()).collect();
     names.dedup();
     loop {
         kafka.refresh(&names)?;
         let now = assignments(kafka, &names);
-        let there = |place: &TopicPartition, target: &Vec<i32>| now.get(place) == Some(target);
-        if now_ms() >= until || wanted.iter().all(|(place, target)| there(place, target)) {
-            let word = |place, target| if there(place, target) { "moved" } else { "called-off" };
-            return Ok(wanted.iter().map(|(place, target)| (place.clone(), word(place, target))).collect());
+        let there = |partition: &TopicPartition, target: &Vec<i32>| now.get(partition) == Some(target);
+        if now_ms() >= until || wanted.iter().all(|(partition, target)| there(partition, target)) {
+            let word = |partition, target| if there(partition, target) { "moved" } else { "called-off" };
+            return Ok(wanted.iter().map(|(partition, target)| (partition.clone(), word(partition, target))).collect());
         }
         std::thread::sleep(POLL_INTERVAL);
     }

@@ -75,8 +75,8 @@ fn parse_with_log_dirs(text: &str) -> Result<Plan, String> {
     check_version(document.version)?;
     let mut plan = Plan::default();
     for part in document.partitions {
-        let place = (part.topic, part.partition);
-        let what = format!("{}-{}", excerpt(&place.0), place.1);
+        let partition = (part.topic, part.partition);
+        let what = format!("{}-{}", excerpt(&partition.0), partition.1);
         if part.replicas.is_empty() {
             return Err(format!("{what} has no replicas"));
         }
@@ -87,8 +87,8 @@ fn parse_with_log_dirs(text: &str) -> Result<Plan, String> {
             return Err(format!("{what} needs one entry in log_dirs for each replica"));
         }
         let named = part.replicas.iter().zip(part.log_dirs).filter(|(_, dir)| dir != ANY_DIR);
-        plan.log_dirs.extend(named.map(|(broker, dir)| ((*broker, place.clone()), dir)));
-        if plan.replicas.insert(place, part.replicas).is_some() {
+        plan.log_dirs.extend(named.map(|(broker, dir)| ((*broker, partition.clone()), dir)));
+        if plan.replicas.insert(partition, part.replicas).is_some() {
             return Err(format!("{what} is listed twice"));
         }
     }
@@ -110,9 +110,9 @@ pub fn format(replicas: &Assignments, log_dirs: &ReplicaDirs) -> String {
 /// # Errors
 /// If the file cannot be written.
 pub fn write(path: &Path, now: &Assignments) -> Result<(), Failure> {
-    let part = |(place, replicas): (&(String, i32), &Vec<i32>)| Part {
-        topic: place.0.clone(),
-        partition: place.1,
+    let part = |(partition, replicas): (&(String, i32), &Vec<i32>)| Part {
+        topic: partition.0.clone(),
+        partition: partition.1,
         replicas: replicas.clone(),
         log_dirs: Vec::new(),
     };

@@ -149,17 +149,19 @@ impl Settings {
             });
         if let Some(path) = &args.command_config {
             for entry in file {
-                let place = format!("{}: line {}", path.display(), entry.line);
+                let location = format!("{}: line {}", path.display(), entry.line);
                 if let Some(warning) = client::warning(&entry.key).filter(|_| !client::is_known(&entry.key)) {
                     match client::suggestion(&entry.key) {
-                        Some("bootstrap.servers") => no_address = Some(Failure::usage(format!("{place}: {warning}"))),
-                        Some("security.protocol") => return Err(Failure::usage(format!("{place}: {warning}"))),
+                        Some("bootstrap.servers") => {
+                            no_address = Some(Failure::usage(format!("{location}: {warning}")))
+                        }
+                        Some("security.protocol") => return Err(Failure::usage(format!("{location}: {warning}"))),
                         _ => {}
                     }
-                    warnings.push(format!("{place}: {warning}"));
+                    warnings.push(format!("{location}: {warning}"));
                     if warnings.len() > UNKNOWN_MAX {
                         return Err(Failure::usage(format!(
-                            "{place}: too many unknown settings; is this a client configuration?"
+                            "{location}: too many unknown settings; is this a client configuration?"
                         )));
                     }
                 }
@@ -301,9 +303,9 @@ fn env(name: &str) -> Option<String> {
     std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).filter(|value| !value.trim().is_empty())
 }
 
-fn invalid(place: &str, error: ConfigError) -> Failure {
+fn invalid(location: &str, error: ConfigError) -> Failure {
     let hint = error.hint.clone();
-    Failure { hint, ..Failure::usage(format!("{place}: {}", ConfigError { hint: None, ..error })) }
+    Failure { hint, ..Failure::usage(format!("{location}: {}", ConfigError { hint: None, ..error })) }
 }
 
 /// The entries of a client's properties file, with config providers resolved.

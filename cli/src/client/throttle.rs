@@ -156,9 +156,9 @@ impl RateChange {
 /// on the follower side.
 pub fn replicas(before: &Assignments, after: &Assignments) -> Lists {
     let mut topics = Lists::new();
-    for (place, target) in after {
-        let (topic, partition) = place;
-        let holds = before.get(place).map_or(&[][..], Vec::as_slice);
+    for (topic_partition, target) in after {
+        let (topic, partition) = topic_partition;
+        let holds = before.get(topic_partition).map_or(&[][..], Vec::as_slice);
         let [senders, copiers] = topics.entry(topic.clone()).or_default();
         senders.extend(holds.iter().map(|id| format!("{partition}:{id}")));
         copiers.extend(target.iter().filter(|id| !holds.contains(id)).map(|id| format!("{partition}:{id}")));
@@ -468,10 +468,10 @@ mod tests {
 
     #[test]
     fn current_replicas_are_leader_throttled_and_new_ones_follower_throttled() {
-        let places = |all: &[(i32, &[i32])]| -> Assignments {
+        let partitions = |all: &[(i32, &[i32])]| -> Assignments {
             all.iter().map(|(partition, ids)| (("t".to_owned(), *partition), ids.to_vec())).collect()
         };
-        let found = replicas(&places(&[(0, &[1, 2]), (1, &[2])]), &places(&[(0, &[2, 3]), (1, &[1, 3])]));
+        let found = replicas(&partitions(&[(0, &[1, 2]), (1, &[2])]), &partitions(&[(0, &[2, 3]), (1, &[1, 3])]));
         assert_eq!(found["t"][0], ["0:1", "0:2", "1:2"]);
         assert_eq!(found["t"][1], ["0:3", "1:1", "1:3"]);
     }

@@ -103,14 +103,14 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
         verify_only: args.verify_index_only,
         max_message_size: args.max_message_size,
     };
-    let mut complaints: Vec<String> = Vec::new();
+    let mut problems: Vec<String> = Vec::new();
     let mut failures: Vec<Failure> = Vec::new();
     for path in &args.files {
-        failures.extend(print_file(ui, path, &depth, &index_options, &mut complaints).err());
+        failures.extend(print_file(ui, path, &depth, &index_options, &mut problems).err());
     }
     ui.flush()?;
-    complaints.iter().for_each(|complaint| eprintln!("{complaint}"));
-    if !complaints.is_empty() {
+    problems.iter().for_each(|problem| eprintln!("{problem}"));
+    if !problems.is_empty() {
         failures.push(Failure::new("MISMATCH", "the files are inconsistent (see above)"));
     }
     Failure::of_many(failures, args.files.len())

@@ -69,19 +69,19 @@ pub fn copy(
         let answers = each(targets, hosts.concurrency(), |target| {
             let began = Instant::now();
             let host = connect(&target.host, hosts.connect_options())?;
-            let (mut agent, place, _lock) = match &cargo.cluster {
+            let (mut agent, deployment, _lock) = match &cargo.cluster {
                 None => (Agent::start(&host)?, None, None),
                 Some((cluster, _)) => {
-                    let (agent, place) = start_agent(cluster, node(cluster, target), &host)?;
-                    (agent, Some(place), record.map(|record| record.lock(&host, cluster)).transpose()?)
+                    let (agent, deployment) = start_agent(cluster, node(cluster, target), &host)?;
+                    (agent, Some(deployment), record.map(|record| record.lock(&host, cluster)).transpose()?)
                 }
             };
             // A scan failure affects all hosts, so it is reported once, below.
             let Ok(source) = source.wait() else { return Ok::<_, Failure>(None) };
-            let outcome = cargo.deliver(&mut agent, source, target, place, options);
+            let outcome = cargo.deliver(&mut agent, source, target, deployment, options);
             if let Some(record) = record {
-                let came = outcome.as_ref().map(|outcome| format!("{} changed", outcome.changed));
-                record.record_step(STEP, &target.host, came, began.elapsed())?;
+                let summary = outcome.as_ref().map(|outcome| format!("{} changed", outcome.changed));
+                record.record_step(STEP, &target.host, summary, began.elapsed())?;
             }
             Ok(Some(Row { host: target.host.clone(), outcome: outcome?, took: began.elapsed() }))
         });
@@ -185,14 +185,14 @@ impl Payload {
         agent: &mut Agent,
         source: &Source,
         target: &Target,
-        place: Option<Deployment>,
+        deployment: Option<Deployment>,
         options: &Options,
     ) -> Result<Outcome, Failure> {
-        let (Some((topology, version)), Some(place)) = (&self.cluster, place) else {
+        let (Some((topology, version)), Some(deployment)) = (&self.cluster, deployment) else {
             return source.push(agent, options);
         };
         if let Some(version) = version.as_ref().filter(|_| !self.is_explicit) {
-            let running = agent.call(&State(place.clone()))?.running.and_then(|running| running.release);
+            let running = agent.call(&State(deployment.clone()))?.running.and_then(|running| running.release);
             if let Some(other) = running.filter(|other| *other != version.to_string()) {
                 let message =
                     format!("the host runs kqd {other}, which would be replaced by the local release {version}");
@@ -210,17 +210,17 @@ impl Payload {
         }
         let node = node(topology, target);
         let deploy_dir = &topology.global.deploy_dir;
-        let config = place.config();
+        let config = deployment.config();
         let text = topology.server_properties(node);
         let (changed, diff) = put_with(agent, &config, text.as_bytes(), CONFIG_MODE, options)?;
         if changed && !options.dry_run {
-            agent.call(&Chown { place: place.clone(), path: config.clone() })?;
+            agent.call(&Chown { place: deployment.clone(), path: config.clone() })?;
         }
         outcome.diffs.extend(diff.as_deref().map(hide_secrets));
         outcome.count(changed, &format!("change {}", config.display()));
         if let Some(version) = version {
             let changed = match options.dry_run {
-                true => agent.call(&State(place))?.release != Some(version.to_string()),
+                true => agent.call(&State(deployment))?.release != Some(version.to_string()),
                 false => agent.call(&Switch { dir: deploy_dir.clone(), version: version.clone() })?,
             };
             outcome.count(changed, &format!("switch {}/current to {version}", deploy_dir.display()));

@@ -32,9 +32,9 @@ fn refuse_older_build(
     }
     let nodes = hosts.nodes(topology)?;
     let results = each(&nodes, hosts.concurrency(), |node| -> Result<(), Failure> {
-        let (mut agent, place) = start_agent_read_only(topology, node, hosts.connect_options())?;
-        let is_active = agent.call(&State(place.clone()))?.release.as_deref() == Some(version.as_str());
-        let installed = || VerifyRelease { place: place.clone(), version: version.clone() };
+        let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
+        let is_active = agent.call(&State(deployment.clone()))?.release.as_deref() == Some(version.as_str());
+        let installed = || VerifyRelease { place: deployment.clone(), version: version.clone() };
         // A damaged release may be overwritten, which repairs it.
         if !is_active || agent.call(&installed()).is_err() {
             return Ok(());
@@ -58,8 +58,8 @@ fn refuse_older_build(
 pub fn check_installed_release(hosts: &HostArgs, topology: &Topology, version: &Version) -> Result<(), Failure> {
     let nodes = hosts.nodes(topology)?;
     let results = each(&nodes, hosts.concurrency(), |node| {
-        let (mut agent, place) = start_agent_read_only(topology, node, hosts.connect_options())?;
-        agent.call(&MissingFeatures(VerifyRelease { place, version: version.clone() }))
+        let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
+        agent.call(&MissingFeatures(VerifyRelease { place: deployment, version: version.clone() }))
     });
     let mut missing = results.into_iter().collect::<Result<Vec<Vec<StoredFeature>>, Failure>>()?.concat();
     missing.sort_unstable();

@@ -55,8 +55,8 @@ impl Gauges {
         interval: Duration,
         options: ConnectOptions,
     ) -> Result<(), Failure> {
-        let (mut agent, place) = start_agent_read_only(topology, node, options)?;
-        let question = ReadMetrics(place);
+        let (mut agent, deployment) = start_agent_read_only(topology, node, options)?;
+        let question = ReadMetrics(deployment);
         let mut before: (Instant, Counts) = (Instant::now(), agent.call(&question)?);
         loop {
             std::thread::sleep(interval);

@@ -50,14 +50,14 @@ pub fn previous_release(seen: &[HostState<'_>]) -> Option<Version> {
 pub fn fetch_hosts<'a>(ui: &Ui, hosts: &HostArgs, topology: &'a Topology) -> Result<Vec<HostState<'a>>, Failure> {
     let nodes = hosts.nodes(topology)?;
     let seen = each(&nodes, hosts.concurrency(), |node| {
-        let (mut agent, place) = start_agent_read_only(topology, node, hosts.connect_options())?;
-        let standing = agent.call(&State(place.clone()))?;
-        let releases = agent.call(&Releases(place.clone()))?;
-        let asked = standing.running.is_some() && node.is(Role::Broker);
+        let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
+        let service = agent.call(&State(deployment.clone()))?;
+        let releases = agent.call(&Releases(deployment.clone()))?;
+        let asked = service.running.is_some() && node.is(Role::Broker);
         // A failed probe is ignored here. It is repeated before the node restarts.
-        let probe = if asked { agent.call(&Probe::before(&place, Duration::ZERO)).ok() } else { None };
+        let probe = if asked { agent.call(&Probe::before(&deployment, Duration::ZERO)).ok() } else { None };
         let alone = probe.and_then(|probe| serde_json::from_value(probe["single_replica"]["partitions"].clone()).ok());
-        Ok(HostState { node, service: standing, releases, single_replica_partitions: alone.unwrap_or_default() })
+        Ok(HostState { node, service, releases, single_replica_partitions: alone.unwrap_or_default() })
     });
     let (mut found, mut failures) = (Vec::new(), Vec::new());
     for seen in seen {
@@ -103,9 +103,10 @@ pub fn add_restarts(
         plan = plan.all(stop).all(Switch { version }).all(Start { within });
     }
     for (number, seen) in (1..).zip(seen).filter(|_| !options.offline) {
-        let (release, place) = (Some(version.to_string()), Some(format!("{number}/{}", count)));
+        let (release, deployment) = (Some(version.to_string()), Some(format!("{number}/{}", count)));
         let (when, probes, hooks) = (RestartPolicy::OtherRelease, !options.skip_probe, options.hooks.clone());
-        plan = plan.one(seen.node.id, Restart { when, probes, release, within, force: false, position: place, hooks });
+        plan = plan
+            .one(seen.node.id, Restart { when, probes, release, within, force: false, position: deployment, hooks });
     }
     if seen.len() == topology.nodes.len() {
         plan = plan.one(seen[0].node.id, Healthy { within });

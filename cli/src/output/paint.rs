@@ -5,10 +5,10 @@
 pub struct Paint(Option<u8>);
 
 impl Paint {
-    /// The colour for the source with index `place`. Adjacent indexes get different colours.
-    pub fn of(place: usize, colored: bool) -> Paint {
+    /// The colour for the source with index `index`. Adjacent indexes get different colours.
+    pub fn of(index: usize, colored: bool) -> Paint {
         const CODES: [u8; 6] = [36, 33, 32, 35, 34, 31];
-        Paint(colored.then(|| CODES[place % CODES.len()]))
+        Paint(colored.then(|| CODES[index % CODES.len()]))
     }
 
     /// Applies the colour to `text`.

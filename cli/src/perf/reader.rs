@@ -73,12 +73,12 @@ pub struct ConsumerConnection {
 
 impl ConsumerConnection {
     /// Creates the state of a connection that reads the given partitions.
-    pub fn new(places: Vec<PartitionCursor>) -> ConsumerConnection {
-        ConsumerConnection { cursors: places, sent_at: None, correlation_id: 0, alive: true }
+    pub fn new(cursors: Vec<PartitionCursor>) -> ConsumerConnection {
+        ConsumerConnection { cursors, sent_at: None, correlation_id: 0, alive: true }
     }
 
     fn is_finished(&self) -> bool {
-        self.cursors.iter().all(|place| place.next >= place.end)
+        self.cursors.iter().all(|cursor| cursor.next >= cursor.end)
     }
 }
 
@@ -125,14 +125,14 @@ impl ConsumeLoad {
     }
 
     /// Counts the records and bytes fetched from one partition and advances its position.
-    fn count(plan: &Plan, place: &mut PartitionCursor, data: &PartitionData<'_>) -> Result<(u64, u64), Failure> {
-        let what = |offset: i64| format!("topic {}, partition {} at offset {offset}", plan.topic, place.partition);
+    fn count(plan: &Plan, cursor: &mut PartitionCursor, data: &PartitionData<'_>) -> Result<(u64, u64), Failure> {
+        let what = |offset: i64| format!("topic {}, partition {} at offset {offset}", plan.topic, cursor.partition);
         let code = ErrorCode::from_code(data.error_code);
         if !code.is_none() {
-            return Err(Failure::from_error_code(code, what(place.next), None));
+            return Err(Failure::from_error_code(code, what(cursor.next), None));
         }
         let bytes = data.records.as_ref().map_or(&[][..], |records| records.bytes());
-        let (mut records, mut size, mut next) = (0, 0, place.next);
+        let (mut records, mut size, mut next) = (0, 0, cursor.next);
         let damaged = |offset: i64, error| Failure::new("CORRUPT_MESSAGE", what(offset)).because(error);
         // The last batch may be truncated, in which case it is fetched again.
         for found in batches(bytes) {
@@ -146,14 +146,14 @@ impl ConsumeLoad {
                 next = header.next_offset();
             }
         }
-        if next == place.next && !bytes.is_empty() {
+        if next == cursor.next && !bytes.is_empty() {
             return Err(Failure::new(
                 "RECORD_TOO_LARGE",
                 format!("{}: the next batch is larger than the fetch size", what(next)),
             )
             .hint("raise --fetch-size"));
         }
-        place.next = next;
+        cursor.next = next;
         Ok((records, size))
     }
 
@@ -169,12 +169,12 @@ impl ConsumeLoad {
         let (mut records, mut bytes) = (0, 0);
         let state = &mut self.connections[connection];
         for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
-            let place = state.cursors.iter_mut().find(|place| place.partition == data.partition_index);
-            let Some(place) = place else { continue };
-            let (more_records, more_bytes) = ConsumeLoad::count(&self.plan, place, data)?;
+            let cursor = state.cursors.iter_mut().find(|cursor| cursor.partition == data.partition_index);
+            let Some(cursor) = cursor else { continue };
+            let (more_records, more_bytes) = ConsumeLoad::count(&self.plan, cursor, data)?;
             (records, bytes) = (records + more_records, bytes + more_bytes);
-            if place.next >= place.end && self.plan.at_end == AtEnd::Restart {
-                place.next = place.start;
+            if cursor.next >= cursor.end && self.plan.at_end == AtEnd::Restart {
+                cursor.next = cursor.start;
             }
         }
         // Rotate the partitions so that each one gets to be first in the request.
@@ -203,10 +203,10 @@ impl Load for ConsumeLoad {
         let state = &mut self.connections[connection];
         state.sent_at = Some(now);
         state.correlation_id = state.correlation_id.wrapping_add(1);
-        let open = state.cursors.iter().filter(|place| place.next < place.end);
-        let partitions = open.map(|place| FetchPartition {
-            partition: place.partition,
-            fetch_offset: place.next,
+        let open = state.cursors.iter().filter(|cursor| cursor.next < cursor.end);
+        let partitions = open.map(|cursor| FetchPartition {
+            partition: cursor.partition,
+            fetch_offset: cursor.next,
             partition_max_bytes: self.plan.fetch_bytes,
             ..Default::default()
         });

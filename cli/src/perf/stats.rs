@@ -204,18 +204,18 @@ mod tests {
 
     #[test]
     fn the_line_is_kafkas() {
-        let mut figures = Stats::default();
+        let mut stats = Stats::default();
         let began = Instant::now();
         for n in 1..=10u64 {
-            figures.add(began, began + Duration::from_millis(n * 100), 10, 1_048_576, 10);
+            stats.add(began, began + Duration::from_millis(n * 100), 10, 1_048_576, 10);
         }
-        let line = figures.producer_line("");
+        let line = stats.producer_line("");
         let start =
             "100 records sent, 100.000000 records/sec (10.00 MB/sec), 550.00 ms avg latency, 1000.00 ms max latency, ";
         assert!(line.starts_with(start), "{line}");
         let shape = regex::Regex::new(r"latency, \d+ ms 50th, \d+ ms 95th, \d+ ms 99th, \d+ ms 99\.9th\.\n$").unwrap();
         assert!(shape.is_match(&line), "{line}");
-        assert!(figures.producer_line(" steady state").starts_with("100 steady state records sent, "));
+        assert!(stats.producer_line(" steady state").starts_with("100 steady state records sent, "));
     }
 
     #[test]

@@ -24,14 +24,14 @@ fn assign_connections(partitions: &[(i32, NodeId)], connections: usize) -> Vec<C
     leaders.sort_unstable();
     leaders.dedup();
     let connections = connections.max(leaders.len());
-    let spot = |index: usize| {
+    let target = |index: usize| {
         let turn = index % leaders.len().max(1);
         let leader = *leaders.get(turn)?;
         let led = partitions.iter().filter(|(_, by)| *by == leader).map(|(partition, _)| *partition);
         let of = (connections - turn).div_ceil(leaders.len());
         Some(ConnectionTarget { leader, index: index / leaders.len(), count: of, partitions: led.collect() })
     };
-    (0..connections).filter_map(spot).collect()
+    (0..connections).filter_map(target).collect()
 }
 
 /// Assigns connections to the leaders of a topic, or of `only` one partition.
@@ -76,7 +76,7 @@ mod tests {
     fn connections_are_distributed_evenly() {
         let partitions = [(0, 1), (1, 2), (2, 1), (3, 2)];
         let dealt = assign_connections(&partitions, 3);
-        let short: Vec<_> = dealt.iter().map(|spot| (spot.leader, spot.index, spot.count)).collect();
+        let short: Vec<_> = dealt.iter().map(|target| (target.leader, target.index, target.count)).collect();
         assert_eq!(short, [(1, 0, 2), (2, 0, 1), (1, 1, 2)]);
         assert_eq!((dealt[0].partitions.as_slice(), dealt[1].partitions.as_slice()), (&[0, 2][..], &[1, 3][..]));
         assert_eq!(assign_connections(&partitions, 1).len(), 2);

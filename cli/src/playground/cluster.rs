@@ -59,8 +59,8 @@ impl<'a> LocalCluster<'a> {
         let mut attempt = 0;
         loop {
             let ports = ports(options, attempt)?;
-            let mut crew = LocalCluster { options, data, brokers: Vec::new() };
-            crew.brokers.extend((1..).zip(&ports).map(|(id, (port, controller_port))| LocalBroker {
+            let mut cluster = LocalCluster { options, data, brokers: Vec::new() };
+            cluster.brokers.extend((1..).zip(&ports).map(|(id, (port, controller_port))| LocalBroker {
                 id,
                 port: *port,
                 controller_port: *controller_port,
@@ -70,8 +70,8 @@ impl<'a> LocalCluster<'a> {
                 awaiting_quorum: false,
                 restart_error: None,
             }));
-            let Err(failure) = crew.start_all(stop) else { return Ok(crew) };
-            let _ = crew.stop();
+            let Err(failure) = cluster.start_all(stop) else { return Ok(cluster) };
+            let _ = cluster.stop();
             if options.port.is_some() || attempt == PORT_ATTEMPTS || !is_port_taken(&failure, &ports) {
                 return Err(failure);
             }

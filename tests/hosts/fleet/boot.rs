@@ -15,8 +15,8 @@ fn by_cron(stage: &mut Stage) {
     stage.write("cluster.toml", &text.replace("[global]\n", "[global]\nuser = \"kqd\"\n"));
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
 
-    let said = stage.kq(&["cluster", "enable"]).exits_with(5).prints("cron is installed but not running");
-    said.prints("3 of 3 hosts failed: kq1, kq2, kq3");
+    let output = stage.kq(&["cluster", "enable"]).exits_with(5).prints("cron is installed but not running");
+    output.prints("3 of 3 hosts failed: kq1, kq2, kq3");
     for machine in &stage.machines {
         let starts = machine.path("/etc/rc.local");
         write(&starts, "#!/bin/sh\ncron\n").expect("write rc.local");
@@ -31,8 +31,8 @@ fn by_cron(stage: &mut Stage) {
     stage.machines[1].reboot();
     // This command only observes. It does not start kqd.
     let healthy = ["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "30s"];
-    let said = stage.kq(&healthy).exits_with(0);
-    println!("  healthy {:.1?} after the reboot", said.took);
+    let output = stage.kq(&healthy).exits_with(0);
+    println!("  healthy {:.1?} after the reboot", output.took);
     let after = pids(stage);
     assert!(after[1] > 0 && after[0] == before[0] && after[2] == before[2], "{before:?} {after:?}");
     on(stage, "kq2", "test $(ps -o user= -C kqd) = kqd");

@@ -79,8 +79,8 @@ fn lifecycle(stage: &mut Stage) {
     let notes = stage.machines[0].path("/var/lib/kq/notes-1");
     std::fs::create_dir(&notes).expect("an unrelated directory");
     stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).exits_with(0).prints("kept /var/lib/kq");
-    let folder = notes.parent().expect("the data directory");
-    std::fs::remove_dir(&notes).and_then(|()| std::fs::remove_dir(folder)).expect("nothing else is left");
+    let dir = notes.parent().expect("the data directory");
+    std::fs::remove_dir(&notes).and_then(|()| std::fs::remove_dir(dir)).expect("nothing else is left");
     for path in ["/opt/kq", "/var/lib/kq", "/var/log/kq"] {
         assert!(stage.machines.iter().all(|machine| !machine.path(path).exists()), "{path} was not removed");
     }

@@ -153,10 +153,10 @@ fn kinds(stage: &mut Stage) {
         run("mkfifo", &[&pipe.to_string_lossy()]).expect("a pipe");
     }
     stage.kq(&["dist", "--delete", "/mnt/kinds", "/mnt/kinds/was a file", "-N", "kq1"]).exits_with(0);
-    for folder in [here, &there] {
-        let copied = fs::metadata(folder).and_then(|meta| meta.modified()).expect("the directory's mtime");
-        fs::remove_file(folder.join("pipe")).expect("the pipe is still there");
-        File::open(folder).and_then(|folder| folder.set_modified(copied)).expect("restore the mtime");
+    for dir in [here, &there] {
+        let copied = fs::metadata(dir).and_then(|meta| meta.modified()).expect("the directory's mtime");
+        fs::remove_file(dir.join("pipe")).expect("the pipe is still there");
+        File::open(dir).and_then(|dir| dir.set_modified(copied)).expect("restore the mtime");
     }
     tree::same(here, &there);
     assert!(fs::read_to_string("/etc/passwd").expect("ours").contains("root"), "links are replaced, not followed");
@@ -308,14 +308,14 @@ fn limit(stage: &mut Stage) {
     while got() < before + 0.1 {
         std::thread::sleep(Duration::from_millis(1));
     }
-    let (began, mut seconds) = (Instant::now(), Vec::new());
+    let (started, mut seconds) = (Instant::now(), Vec::new());
     while kq.try_wait().expect("the process status").is_none() {
         std::thread::sleep(Duration::from_millis(10));
-        if began.elapsed() >= Duration::from_secs(seconds.len() as u64 + 1) {
+        if started.elapsed() >= Duration::from_secs(seconds.len() as u64 + 1) {
             seconds.push(got() - before);
         }
     }
-    let rate = (got() - before) / began.elapsed().as_secs_f64();
+    let rate = (got() - before) / started.elapsed().as_secs_f64();
     println!("  limit 4 MiB/s, measured {rate:.2}; cumulative MiB after each second: {seconds:.1?}");
     assert!((2.5..=4.6).contains(&rate), "{rate}");
     assert!((1..).zip(&seconds).all(|(second, sent)| *sent <= 4.6 * f64::from(second) + 0.5), "{seconds:?}");
@@ -405,13 +405,13 @@ fn speed(stage: &mut Stage) {
     tree::make(Path::new("/mnt/tree"), 10_000, 20 << 20);
     let rsync = |path: &str, to: &str| {
         let shell = format!("ssh -F {}/ssh_config -o StrictHostKeyChecking=accept-new", stage.home.display());
-        let began = Instant::now();
+        let started = Instant::now();
         for host in ["kq1", "kq2", "kq3"] {
             let said = stage.command("rsync").args(["-a", "-e", &shell, path, &format!("{host}:{to}")]).output();
             let said = said.expect("rsync");
             assert!(said.status.success(), "{}", String::from_utf8_lossy(&said.stderr));
         }
-        began.elapsed()
+        started.elapsed()
     };
     let kq = |path: &str| stage.kq(&["dist", path, "-N", "kq[1-3]"]).exits_with(0).took;
     stage.kq(&["ps", "-N", "kq[1-3]"]).exits_with(0);

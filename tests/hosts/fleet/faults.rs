@@ -174,20 +174,20 @@ fn hangs(stage: &mut Stage) {
 
     // Pause all sshd processes on one host and the kq agent on another, before either has responded.
     let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
-    let began = Instant::now();
+    let started = Instant::now();
     let kq = command.args(upgrade).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
     while stage.machines[2].signal("--agent", Signal::STOP) == 0 {
-        assert!(began.elapsed() < HANG, "the agent did not start");
+        assert!(started.elapsed() < HANG, "the agent did not start");
     }
     stage.machines[1].signal("sshd", Signal::STOP);
     let said = kq.wait_with_output().expect("the process exits");
     let text = String::from_utf8_lossy(&said.stderr);
-    println!("  hosts that hang: {:?}\n{text}", began.elapsed());
+    println!("  hosts that hang: {:?}\n{text}", started.elapsed());
     assert_eq!(said.status.code(), Some(4), "{text}");
     // One of the two may have answered all requests just before it was paused.
     let hangs = |host: &str| text.contains(&format!("{host} stopped responding: no reply to the "));
     assert!(hangs("kq2") || hangs("kq3"), "{text}");
-    assert!(began.elapsed() < HANG, "{:?}", began.elapsed());
+    assert!(started.elapsed() < HANG, "{:?}", started.elapsed());
     stage.machines[1].signal("sshd", Signal::CONT);
     stage.machines[2].signal("--agent", Signal::CONT);
     stage.kq(&["cluster", "status"]).exits_with(0);

@@ -17,19 +17,19 @@ fn writers(stage: &Stage) -> Vec<Logger> {
     let writer = |machine: &crate::machine::Machine| {
         let dir = machine.path("/var/log/kq");
         std::fs::create_dir_all(&dir).expect("a directory");
-        let mut notes = Logger::new();
-        notes.open(&dir.join("server.log"), 2048, 40).expect("a log");
-        notes
+        let mut loggers = Logger::new();
+        loggers.open(&dir.join("server.log"), 2048, 40).expect("a log");
+        loggers
     };
     stage.machines.iter().map(writer).collect()
 }
 
 /// Logs the messages numbered `from..to`, round-robin across the hosts.
-fn write(notes: &mut [Logger], from: usize, to: usize) {
+fn write(loggers: &mut [Logger], from: usize, to: usize) {
     for n in from..to {
         let level = if n.is_multiple_of(50) { Level::Warn } else { Level::Info };
-        let host = n % notes.len();
-        notes[host].write(level, &format!("note {n} of many, with words enough to fill a file"));
+        let host = n % loggers.len();
+        loggers[host].write(level, &format!("note {n} of many, with words enough to fill a file"));
         std::thread::sleep(Duration::from_millis(2));
     }
 }
@@ -42,8 +42,8 @@ fn read(line: &str) -> (usize, usize) {
 }
 
 fn merged(stage: &mut Stage) {
-    let mut notes = writers(stage);
-    write(&mut notes, 0, 600);
+    let mut loggers = writers(stage);
+    write(&mut loggers, 0, 600);
     let numbers = |said: &str| said.lines().map(|line| read(line).1).collect::<Vec<_>>();
     let all = ["logs", "-N", "kq[1-3]"];
     let said = |more: &[&str]| stage.kq(&[&all, more].concat());
@@ -74,19 +74,19 @@ fn merged(stage: &mut Stage) {
 
 /// Follows the logs across many rotations and a broken connection.
 fn followed(stage: &mut Stage) {
-    let mut notes = writers(stage);
-    write(&mut notes, 0, 30);
+    let mut loggers = writers(stage);
+    write(&mut loggers, 0, 30);
     let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
     command.args(["logs", "-f", "-n", "1", "-N", "kq[1-3]"]);
     let mut kq = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
     let mut lines = BufReader::new(kq.stdout.take().expect("stdout is piped")).lines().map(|line| line.expect("text"));
     let mut next = |count: usize| lines.by_ref().take(count).map(|line| read(&line)).collect::<Vec<_>>();
     assert_eq!(next(3).iter().map(|line| line.1).collect::<Vec<_>>(), [27, 28, 29]);
-    write(&mut notes, 30, 330);
+    write(&mut loggers, 30, 330);
     assert_eq!(next(300).iter().map(|line| line.1).collect::<Vec<_>>(), (30..330).collect::<Vec<_>>());
 
     assert!(stage.machines[1].signal("root@notty", Signal::KILL) > 0, "no sshd session found");
-    write(&mut notes, 330, 930);
+    write(&mut loggers, 330, 930);
     let mut seen = next(600);
     // Lines from other hosts are not held back for the disconnected host, so only the order per host is checked.
     seen.sort_by_key(|line| line.0);

@@ -173,7 +173,7 @@ fn perform(dir: &Path, words: &[&str]) -> ExitCode {
     let (mut passed, mut failed) = (0, Vec::new());
     net::bridge().expect("a bridge");
     for (name, hosts, story) in STORIES.iter().flat_map(|file| file.iter()).filter(|(name, ..)| is_mine(name)) {
-        let began = Instant::now();
+        let started = Instant::now();
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             let mut stage = Stage::up(&dir.join(name), *hosts);
             if !WITHOUT_AGENT.contains(name) {
@@ -182,7 +182,7 @@ fn perform(dir: &Path, words: &[&str]) -> ExitCode {
             story(&mut stage);
         }));
         let word = if outcome.is_ok() { "ok" } else { "FAILED" };
-        println!("test {name} ... {word} ({:.1} s)", began.elapsed().as_secs_f32());
+        println!("test {name} ... {word} ({:.1} s)", started.elapsed().as_secs_f32());
         match outcome {
             Ok(()) => passed += 1,
             Err(_) => failed.push(*name),

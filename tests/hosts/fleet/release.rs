@@ -268,7 +268,10 @@ fn refused(stage: &mut Stage) {
     stage.kq(&["install", "--from-file", &changed]).exits_with(1).prints("the signature does not match this release");
     let other = altered(stage, std::env::consts::ARCH, "pdp11", true);
     stage.kq(&["install", "--from-file", &other]).exits_with(1).prints("is built for pdp11-linux, but this machine is");
-    let liar = altered(stage, OWN, &next(), true);
-    stage.kq(&["install", "--from-file", &liar]).exits_with(1).prints(&format!("its broker reports version kqd {OWN}"));
+    let mismatched = altered(stage, OWN, &next(), true);
+    stage
+        .kq(&["install", "--from-file", &mismatched])
+        .exits_with(1)
+        .prints(&format!("its broker reports version kqd {OWN}"));
     assert_eq!(fs::read_dir(stage.home.join("kq/releases")).expect("a directory").count(), 0);
 }

@@ -156,9 +156,9 @@ fn dead_host(stage: &mut Stage) {
     stage.kq(&["cluster", "scale-in", "kq4", "--dead", "-y"]).exits_with(3).prints("broker 4 on kq4 is running");
 
     drop(stage.machines.pop());
-    let began = Instant::now();
+    let started = Instant::now();
     while stage.kq(&["cluster", "health", "-C", "prod"]).code != 10 {
-        assert!(began.elapsed() < HANG, "broker 4 was not fenced");
+        assert!(started.elapsed() < HANG, "broker 4 was not fenced");
     }
     stage.kq(&["cluster", "scale-in", "kq4", "--dead", "-y"]).exits_with(0);
     assert_even(stage, 3);

@@ -34,13 +34,13 @@ pub struct CommandOutput {
 impl CommandOutput {
     /// Runs a command to completion.
     pub fn run(command: &mut Command) -> CommandOutput {
-        let began = Instant::now();
+        let started = Instant::now();
         let output = command.output().expect("a command");
         CommandOutput {
             code: output.status.code().unwrap_or(-1),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-            took: began.elapsed(),
+            took: started.elapsed(),
         }
     }
 

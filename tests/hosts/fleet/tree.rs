@@ -19,12 +19,12 @@ pub fn noise(length: usize, seed: u64) -> Vec<u8> {
 pub fn make(root: &Path, files: usize, bytes: usize) {
     let text = "log.retention.hours=168\n".repeat(1 << 16);
     for number in 0..files {
-        let folder = root.join(format!("{:03}/part {}", number / 1000, number / 100 % 10));
+        let dir = root.join(format!("{:03}/part {}", number / 1000, number / 100 % 10));
         if number % 100 == 0 {
-            fs::create_dir_all(&folder).expect("a folder");
-            symlink("../../000", folder.join("link")).expect("a link");
+            fs::create_dir_all(&dir).expect("a folder");
+            symlink("../../000", dir.join("link")).expect("a link");
         }
-        let path = folder.join(format!("file-{number}"));
+        let path = dir.join(format!("file-{number}"));
         // Sizes vary widely around the mean, and half of the content is text.
         let size = bytes / files * (number % 7) / 3;
         let mut file = File::create(&path).expect("a file");

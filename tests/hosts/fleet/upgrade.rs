@@ -233,8 +233,8 @@ fn hooks(stage: &Stage) {
     stage.kq(&[&restart[..], &["never"]].concat()).exits_with(5).prints("not on a Friday");
     stage.kq(&[&restart[..], &["nowhere"]].concat()).exits_with(1).prints("cannot run nowhere");
     assert_eq!(pids(stage), before);
-    let told = fs::read_to_string(stage.home.join("told")).expect("the hooks' output");
-    assert_eq!(told, "before kq1 1 prod\nafter kq1 1 prod\nnever kq1 1 prod\n");
+    let hook_output = fs::read_to_string(stage.home.join("told")).expect("the hooks' output");
+    assert_eq!(hook_output, "before kq1 1 prod\nafter kq1 1 prod\nnever kq1 1 prod\n");
     // `kq resume` reruns a failed post-hook without another restart.
     hook("moody", "[ -e calm ] || { touch calm; exit 1; }");
     let restart = ["cluster", "restart", "--rolling", "-N", "kq1", "--post-hook", "moody"];
@@ -242,8 +242,8 @@ fn hooks(stage: &Stage) {
     let before = pids(stage);
     stage.kq(&["resume"]).exits_with(0);
     assert_eq!(pids(stage), before);
-    let told = fs::read_to_string(stage.home.join("told")).expect("the hooks' output");
-    assert!(told.ends_with("moody kq1 1 prod\nmoody kq1 1 prod\n"), "{told}");
+    let hook_output = fs::read_to_string(stage.home.join("told")).expect("the hooks' output");
+    assert!(hook_output.ends_with("moody kq1 1 prod\nmoody kq1 1 prod\n"), "{hook_output}");
 }
 
 /// Runs kq and kills it after `lines` progress lines. Returns the last of them, or `None` if kq finished earlier.

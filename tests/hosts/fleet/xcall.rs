@@ -84,9 +84,9 @@ fn outcomes(stage: &mut Stage) {
 /// However kq exits, the remote command and its children are terminated.
 fn ends(stage: &mut Stage) {
     let gone = |stage: &Stage, what: &str| {
-        let began = Instant::now();
+        let started = Instant::now();
         while stage.machines.iter().any(|machine| !machine.processes(what).is_empty()) {
-            assert!(began.elapsed() < HANG, "{what} is still running");
+            assert!(started.elapsed() < HANG, "{what} is still running");
             std::thread::sleep(Duration::from_millis(20));
         }
     };

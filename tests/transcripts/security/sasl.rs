@@ -162,16 +162,16 @@ fn an_unknown_mechanism_gets_the_enabled_ones() {
 #[test]
 fn a_failure_is_delayed_and_nothing_behind_it_is_served() {
     let mut world = start_sasl("");
-    let (conn, began) = (world.connect(1), world.now);
+    let (conn, started) = (world.connect(1), world.now);
     for password in ["wrong-secret", "alice-secret"] {
         world.send(conn, 1, &handshake("PLAIN"));
         world.send(conn, 1, &token(&format!("\0alice\0{password}")));
     }
     world.send(conn, 7, &new_topic("t"));
     let code = world.reply(conn, 17, false, |body| SaslHandshakeResponse::read(body, 1).expect("a body").error_code);
-    assert_eq!((code, world.now), (0, began));
+    assert_eq!((code, world.now), (0, started));
     let code = world.reply(conn, 36, false, |body| SaslAuthenticateResponse::read(body, 1).expect("a body").error_code);
-    assert_eq!((code, world.now, world.next_frame(conn)), (58, began + 100, None));
+    assert_eq!((code, world.now, world.next_frame(conn)), (58, started + 100, None));
 
     let conn = connect_as_alice(&mut world);
     let all_topics = MetadataRequest { topics: None, ..Default::default() };
@@ -232,10 +232,10 @@ fn after_handshake_v0_tokens_are_bare() {
     assert!(is_served(&mut world, conn));
 
     // A failure only closes the connection.
-    let (conn, began) = (world.connect(1), world.now);
+    let (conn, started) = (world.connect(1), world.now);
     assert_eq!(call::<SaslHandshake>(&mut world, conn, 0, &handshake("PLAIN")).error_code, 0);
     world.send_frame(conn, b"\0alice\0wrong".to_vec());
-    assert_eq!((world.next_frame(conn), world.now), (None, began + 100));
+    assert_eq!((world.next_frame(conn), world.now), (None, started + 100));
 
     // PLAIN succeeds with an empty frame. The world does not deliver those, so this steps the node directly.
     let conn = world.connect(1);

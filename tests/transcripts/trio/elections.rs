@@ -42,12 +42,12 @@ fn rule_30_preferred_leaders_are_reelected_and_the_interim_coordinator_resigns()
     world.stop(preferred);
     world.restart(preferred);
     world.run(5_000, |_| false);
-    let deputy = world.coordinator(1, "g");
-    assert_ne!(deputy, preferred);
-    assert_eq!(world.commit_at(deputy, "g", "t", 6), ErrorCode::None);
+    let interim = world.coordinator(1, "g");
+    assert_ne!(interim, preferred);
+    assert_eq!(world.commit_at(interim, "g", "t", 6), ErrorCode::None);
     // leader.imbalance.check.interval.seconds
     world.run(300_000, |_| false);
     assert_eq!(world.coordinator(1, "g"), preferred);
-    assert_eq!(world.commit_at(deputy, "g", "t", 7), ErrorCode::NotCoordinator);
+    assert_eq!(world.commit_at(interim, "g", "t", 7), ErrorCode::NotCoordinator);
     assert_eq!(world.committed(1, "g", "t"), 6);
 }

@@ -309,9 +309,9 @@ fn unreplicated_offset_commits_are_limited() {
     // Too few replicas are left to commit, and too few voters to shrink the ISR.
     IDS.into_iter().filter(|id| *id != coordinator).for_each(|id| world.kill(id));
     let at_once = (0..100).find(|_| {
-        let began_at = world.now;
+        let started_at = world.now;
         assert_eq!(world.commit_all_at(coordinator, "g", "t", PARTITIONS), ErrorCode::CoordinatorNotAvailable);
-        world.now == began_at
+        world.now == started_at
     });
     assert!(at_once.is_some_and(|commits| commits > 1), "first immediate rejection: {at_once:?}");
 }
@@ -336,12 +336,12 @@ fn a_controlled_shutdown_moves_leaders_immediately() {
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.await_leader(1, "t", 3);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
-    let began_at = world.now;
+    let started_at = world.now;
     world.stop(leader);
-    assert!(world.now - began_at < 1_000, "it took {} ms", world.now - began_at);
+    assert!(world.now - started_at < 1_000, "it took {} ms", world.now - started_at);
     let left: Vec<NodeId> = IDS.into_iter().filter(|id| *id != leader).collect();
     let (next, _) = world.await_leader(left[0], "t", 2);
-    assert!(world.now - began_at < 1_500, "it took {} ms", world.now - began_at);
+    assert!(world.now - started_at < 1_500, "it took {} ms", world.now - started_at);
     assert_eq!(world.produce(next, "t", "b"), Ok(1));
     world.start(leader);
     assert!(world.run(20_000, |world| world.is_ready(leader)), "{:#?}", world.log_lines);
@@ -381,8 +381,8 @@ fn rule_31_an_offset_commit_is_acknowledged_once_it_is_replicated() {
     assert_ne!(refused, ErrorCode::None, "no follower has the commit on disk");
     others.iter().for_each(|id| world.start(*id));
     assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.log_lines);
-    let told = world.committed(others[0], "g", "t");
-    assert!([5, 6].contains(&told), "{told} was never committed");
+    let acknowledged = world.committed(others[0], "g", "t");
+    assert!([5, 6].contains(&acknowledged), "{acknowledged} was never committed");
     world.commit(others[0], "g", "t", 7);
     assert_eq!(world.committed(others[1], "g", "t"), 7);
 }
@@ -421,9 +421,9 @@ fn shutdown_does_not_wait_for_offline_replicas() {
     let request = ProduceRequest { acks: -1, timeout_ms: 60_000, topic_data: vec![topic], ..Default::default() };
     world.send(conn, 9, &request);
     world.run(100, |_| false);
-    let began_at = world.now;
+    let started_at = world.now;
     world.stop(leader);
-    assert!(world.now - began_at < 4_000, "it took {} ms", world.now - began_at);
+    assert!(world.now - started_at < 4_000, "it took {} ms", world.now - started_at);
     let code = world.reply(conn, ProduceRequest::KEY, true, |body| {
         ProduceResponse::read(body, 9).expect("a response").responses[0].partition_responses[0].error_code
     });
@@ -436,9 +436,9 @@ fn the_last_nodes_of_a_stopping_cluster_shut_down_promptly() {
     assert_eq!(world.create(1, "t", 3, 3), ErrorCode::None);
     world.await_leader(1, "t", 3);
     for id in IDS {
-        let began_at = world.now;
+        let started_at = world.now;
         world.stop(id);
-        assert!(world.now - began_at < 3_000, "{id} took {} ms", world.now - began_at);
+        assert!(world.now - started_at < 3_000, "{id} took {} ms", world.now - started_at);
     }
     IDS.into_iter().for_each(|id| world.start(id));
     assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.log_lines);

@@ -117,9 +117,10 @@ fn rule_5_a_leader_rejects_other_leader_epochs() {
     let (leader, epoch) = world.await_leader(left, "t", 2);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
     assert_eq!((world.latest(leader, "t", epoch), world.codes(leader, "t", epoch)), (Ok(1), [ErrorCode::None; 2]));
-    for (believed, code) in [(epoch - 1, ErrorCode::FencedLeaderEpoch), (epoch + 1, ErrorCode::UnknownLeaderEpoch)] {
-        assert_eq!(world.latest(leader, "t", believed), Err(code));
-        assert_eq!(world.codes(leader, "t", believed), [code; 2]);
+    for (request_epoch, code) in [(epoch - 1, ErrorCode::FencedLeaderEpoch), (epoch + 1, ErrorCode::UnknownLeaderEpoch)]
+    {
+        assert_eq!(world.latest(leader, "t", request_epoch), Err(code));
+        assert_eq!(world.codes(leader, "t", request_epoch), [code; 2]);
     }
 }
 

@@ -67,14 +67,14 @@ impl World {
             topics: vec![ReassignableTopic { name: "t".into(), partitions: vec![part] }],
         };
         let conn = self.connect(controller);
-        let began_at = self.now;
+        let started_at = self.now;
         let code = self.ask(conn, 1, &request, |body| {
             AlterPartitionReassignmentsResponse::read(body, 1).expect("a response").responses[0].partitions[0]
                 .error_code
         });
         assert_eq!(code, 0);
         self.await_leader(1, "t", 2);
-        self.now - began_at
+        self.now - started_at
     }
 }
 

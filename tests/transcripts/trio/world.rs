@@ -93,12 +93,12 @@ impl World {
     }
 
     pub fn with_properties(ids: &[NodeId], properties: &str) -> World {
-        let places = ids.iter().map(|id| (*id, NodeSlot::default())).collect();
-        let (news, replies) = (VecDeque::new(), VecDeque::new());
+        let nodes = ids.iter().map(|id| (*id, NodeSlot::default())).collect();
+        let (message, replies) = (VecDeque::new(), VecDeque::new());
         let mut world = World {
             now: 1_000,
-            nodes: places,
-            in_flight: news,
+            nodes,
+            in_flight: message,
             connections: BTreeMap::new(),
             conns: 0,
             replies,
@@ -126,29 +126,29 @@ impl World {
             self.properties
         );
         let settings = parse_settings(&text);
-        let place = self.nodes.get_mut(&id).expect("a known node");
-        place.incarnation += 1;
-        place.stopped = false;
-        place.has_authorizer = settings.security.authorizer.is_some();
-        place.disk.open(&settings);
-        let mut node = new_node(&settings, Uuid([1; 16]), [id as u64, place.incarnation]);
+        let node_slot = self.nodes.get_mut(&id).expect("a known node");
+        node_slot.incarnation += 1;
+        node_slot.stopped = false;
+        node_slot.has_authorizer = settings.security.authorizer.is_some();
+        node_slot.disk.open(&settings);
+        let mut node = new_node(&settings, Uuid([1; 16]), [id as u64, node_slot.incarnation]);
         node.set_log_dirs(vec![Uuid([id as u8; 16])]);
         let mut effects = Vec::new();
         node.start(&mut effects);
-        place.node = Some(node);
+        node_slot.node = Some(node);
         self.perform(id, effects);
     }
 
     /// Crashes a node and drops its unsynced writes.
     pub fn kill(&mut self, id: NodeId) {
-        let place = self.nodes.get_mut(&id).expect("a known node");
-        place.node = None;
-        place.disk.crash();
+        let node_slot = self.nodes.get_mut(&id).expect("a known node");
+        node_slot.node = None;
+        node_slot.disk.crash();
         self.cut_off(id);
     }
 
     fn cut_off(&mut self, id: NodeId) {
-        self.in_flight.retain(|news| match news {
+        self.in_flight.retain(|message| match message {
             InFlight::Frame { to, .. }
             | InFlight::Gone { to, .. }
             | InFlight::Reply { to, .. }
@@ -182,9 +182,9 @@ impl World {
     pub fn stop(&mut self, id: NodeId) {
         self.step(id, Input::Stop);
         assert!(self.run(10_000, |world| world.nodes[&id].stopped), "{id} does not stop: {:#?}", self.log_lines);
-        let place = self.nodes.get_mut(&id).expect("a known node");
-        place.node = None;
-        place.disk.close();
+        let node_slot = self.nodes.get_mut(&id).expect("a known node");
+        node_slot.node = None;
+        node_slot.disk.close();
         self.cut_off(id);
     }
 
@@ -232,7 +232,7 @@ impl World {
     }
 
     pub fn unclean_elections(&self) -> u64 {
-        self.nodes.values().filter_map(|place| place.node.as_ref()).map(Node::unclean_elections).sum()
+        self.nodes.values().filter_map(|node_slot| node_slot.node.as_ref()).map(Node::unclean_elections).sum()
     }
 
     pub fn parked(&self, id: NodeId) -> usize {
@@ -320,8 +320,8 @@ impl World {
     }
 
     pub fn reply<T>(&mut self, conn: ConnId, key: i16, flexible: bool, read: impl FnOnce(&[u8]) -> T) -> T {
-        let came = self.run(60_000, |world| world.has_reply(conn));
-        assert!(came, "no reply to request {key}: {:#?}", self.log_lines);
+        let has_reply = self.run(60_000, |world| world.has_reply(conn));
+        assert!(has_reply, "no reply to request {key}: {:#?}", self.log_lines);
         let at = self.replies.iter().position(|(to, _)| *to == conn).expect("a response");
         let (_, bytes) = self.replies.remove(at).expect("a response");
         let mut reader = Reader::new(&bytes);
@@ -334,8 +334,8 @@ impl World {
         let until = self.now + ms;
         loop {
             let mut steps = 0;
-            while let Some(news) = self.in_flight.pop_front() {
-                self.deliver(news);
+            while let Some(message) = self.in_flight.pop_front() {
+                self.deliver(message);
                 steps += 1;
                 assert!(steps < 200_000, "livelock: {:#?}", self.log_lines);
             }
@@ -345,7 +345,7 @@ impl World {
             if self.now >= until {
                 return false;
             }
-            let deadlines = self.nodes.values().filter_map(|place| place.node.as_ref()?.deadline());
+            let deadlines = self.nodes.values().filter_map(|node_slot| node_slot.node.as_ref()?.deadline());
             self.now = deadlines.min().unwrap_or(until).clamp(self.now + 1, until);
             let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
             for id in ids {
@@ -357,11 +357,11 @@ impl World {
         }
     }
 
-    fn deliver(&mut self, news: InFlight) {
-        if self.is_held(&news) {
-            return self.held.push(news);
+    fn deliver(&mut self, message: InFlight) {
+        if self.is_held(&message) {
+            return self.held.push(message);
         }
-        match news {
+        match message {
             InFlight::Frame { to, conn, slot, peer, bytes } => {
                 self.step(to, Input::Frame { conn, slot, peer: &peer, bytes: &bytes });
             }
@@ -373,28 +373,28 @@ impl World {
 
     fn step(&mut self, id: NodeId, input: Input<'_>) {
         let mut effects = Vec::new();
-        let Some(node) = self.nodes.get_mut(&id).and_then(|place| place.node.as_mut()) else { return };
+        let Some(node) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.node.as_mut()) else { return };
         node.step(self.now, input, &mut effects);
         self.perform(id, effects);
     }
 
     pub fn perform(&mut self, id: NodeId, effects: Vec<Effect<'_>>) {
         for effect in effects {
-            let place = self.nodes.get_mut(&id).expect("a known node");
-            let Some(effect) = place.disk.perform(self.now, effect) else { continue };
+            let node_slot = self.nodes.get_mut(&id).expect("a known node");
+            let Some(effect) = node_slot.disk.perform(self.now, effect) else { continue };
             match effect {
                 Effect::Reply { conn, slot, chunks, throttle_ms } => {
-                    let bytes = place.disk.bytes_of(&chunks);
+                    let bytes = node_slot.disk.bytes_of(&chunks);
                     self.throttle_ms.insert(conn, throttle_ms);
                     self.answer(id, conn, slot, bytes);
                 }
                 Effect::Close { conn, reason } => self.close(id, conn, &reason),
                 Effect::Peer { node, lane, address: Some((host, _)) } => {
                     assert_eq!(host, format!("n{node}"));
-                    place.peers.insert((node, lane), ());
+                    node_slot.peers.insert((node, lane), ());
                 }
                 Effect::Peer { node, lane, address: None } => {
-                    place.peers.remove(&(node, lane));
+                    node_slot.peers.remove(&(node, lane));
                     self.hang_up(id, node, lane);
                 }
                 Effect::Send { node, lane, frame } => self.send_to_node(id, node, lane, frame),
@@ -405,12 +405,12 @@ impl World {
                     self.log_lines.push(format!("{} {id} {level:?}: {message}", self.now))
                 }
                 Effect::Fatal { reason } => panic!("{id}: {reason}"),
-                Effect::Stopped => place.stopped = true,
+                Effect::Stopped => node_slot.stopped = true,
                 _ => {}
             }
         }
         // Storage completions are delivered immediately, in order.
-        while let Some(done) = self.nodes.get_mut(&id).and_then(|place| place.disk.next_completion()) {
+        while let Some(done) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.disk.next_completion()) {
             self.step(id, done);
         }
     }

@@ -51,9 +51,10 @@ mod tests {
             })
             .collect();
         let topics = topics.iter().map(|(topic, partitions)| ((*topic).to_string(), *partitions)).collect();
-        let line = |(id, places): (&String, &Vec<TopicPartition>)| {
-            let places: Vec<String> = places.iter().map(|place| format!("{}{}", place.0, place.1)).collect();
-            format!("{id}: {}", places.join(" "))
+        let line = |(id, topic_partitions): (&String, &Vec<TopicPartition>)| {
+            let topic_partitions: Vec<String> =
+                topic_partitions.iter().map(|partition| format!("{}{}", partition.0, partition.1)).collect();
+            format!("{id}: {}", topic_partitions.join(" "))
         };
         range(&members, &topics).iter().map(line).collect::<Vec<_>>().join("; ")
     }

@@ -90,9 +90,9 @@ impl Fetcher {
         range: Range,
         limits: Limits,
     ) -> Result<Fetcher, Failure> {
-        let mut places = OffsetResolver::new(kafka, limits.isolation_level);
-        let from = places.offsets(partitions, range.from)?;
-        let to = range.to.map(|to| places.offsets(partitions, to)).transpose()?;
+        let mut resolver = OffsetResolver::new(kafka, limits.isolation_level);
+        let from = resolver.offsets(partitions, range.from)?;
+        let to = range.to.map(|to| resolver.offsets(partitions, to)).transpose()?;
         let mut fetcher = Fetcher::at(from, to, limits);
         // An explicit end offset may be beyond the log end, in which case the fetcher waits for it.
         if let Some(Point::At(offset)) = range.to {
@@ -107,9 +107,9 @@ impl Fetcher {
         to: Option<BTreeMap<TopicPartition, i64>>,
         limits: Limits,
     ) -> Fetcher {
-        let end = |place: &TopicPartition| to.as_ref().map(|to| to.get(place).copied().unwrap_or(0));
-        let reading = |(place, &position): (&TopicPartition, &i64)| {
-            (place.clone(), FetchState { position, end: end(place), epoch: -1 })
+        let end = |partition: &TopicPartition| to.as_ref().map(|to| to.get(partition).copied().unwrap_or(0));
+        let reading = |(partition, &position): (&TopicPartition, &i64)| {
+            (partition.clone(), FetchState { position, end: end(partition), epoch: -1 })
         };
         Fetcher {
             limits,
@@ -131,21 +131,21 @@ impl Fetcher {
     }
 
     /// Whether this partition is being read.
-    pub fn reads(&self, place: &TopicPartition) -> bool {
-        self.states.contains_key(place)
+    pub fn reads(&self, partition: &TopicPartition) -> bool {
+        self.states.contains_key(partition)
     }
 
     /// Adds partitions, starting at `point`.
     ///
     /// # Errors
     /// Fails if a leader cannot be reached.
-    pub fn add(&mut self, kafka: &mut Kafka, places: &[TopicPartition], point: Point) -> Result<(), Failure> {
-        if places.is_empty() {
+    pub fn add(&mut self, kafka: &mut Kafka, partitions: &[TopicPartition], point: Point) -> Result<(), Failure> {
+        if resolver.is_empty() {
             return Ok(());
         }
-        let from = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(places, point)?;
-        let reading = |(place, position): (&TopicPartition, &i64)| {
-            (place.clone(), FetchState { position: *position, end: None, epoch: -1 })
+        let from = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(partitions, point)?;
+        let reading = |(partition, position): (&TopicPartition, &i64)| {
+            (partition.clone(), FetchState { position: *position, end: None, epoch: -1 })
         };
         self.states.extend(from.iter().map(reading));
         self.delivered.extend(from);
@@ -159,7 +159,7 @@ impl Fetcher {
 
     /// The offset after the last delivered record of each partition.
     pub fn delivered(&self) -> impl Iterator<Item = (&TopicPartition, i64)> {
-        self.delivered.iter().map(|(place, offset)| (place, *offset))
+        self.delivered.iter().map(|(partition, offset)| (partition, *offset))
     }
 
     /// Waits up to `max_wait_ms` for records and passes each to `show`, which returns whether to continue.
@@ -202,26 +202,26 @@ impl Fetcher {
             }
             for (t, topic) in response.responses.iter().enumerate() {
                 for (p, partition) in topic.partitions.iter().enumerate() {
-                    let place = (topic.topic.to_string(), partition.partition_index);
+                    let topic_partition = (topic.topic.to_string(), partition.partition_index);
                     let code = ErrorCode::from_code(partition.error_code);
                     let bytes = partition.records.as_ref().map_or(&[][..], |records| records.bytes());
                     if !code.is_none() {
-                        self.partition_failed(kafka, reporter, &place, code)?;
+                        self.partition_failed(kafka, reporter, &topic_partition, code)?;
                         continue;
                     }
                     // Any successful response, even an empty one, resets the retry state.
                     self.retry = None;
                     if !bytes.is_empty() {
-                        let Some(reading) = self.states.get_mut(&place) else { continue };
+                        let Some(reading) = self.states.get_mut(&topic_partition) else { continue };
                         let from = reading.position;
                         for (header, _) in batches(bytes).map_while(Result::ok) {
                             reading.position = reading.position.max(header.next_offset());
                             reading.epoch = header.leader_epoch;
                         }
                         if reading.position > from {
-                            found.push(FetchedPartition { partition: place, from, at: (a, t, p) });
+                            found.push(FetchedPartition { partition: topic_partition, from, at: (a, t, p) });
                         } else if batches(bytes).next().is_none_or(|first| first.is_err()) {
-                            return Err(self.incomplete_batch_error(&place, from, bytes));
+                            return Err(self.incomplete_batch_error(&topic_partition, from, bytes));
                         }
                         // Otherwise this repeats a response from the previous leader.
                     }
@@ -274,11 +274,11 @@ impl Fetcher {
     fn send(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         let mut by_leader: BTreeMap<i32, Vec<(&TopicPartition, &FetchState)>> = BTreeMap::new();
         let mut leaderless = None;
-        for (place, reading) in self.states.iter().filter(|(_, reading)| !reading.is_done()) {
-            match kafka.cluster.leader(&place.0, place.1) {
+        for (topic_partition, reading) in self.states.iter().filter(|(_, reading)| !reading.is_done()) {
+            match kafka.cluster.leader(&topic_partition.0, topic_partition.1) {
                 Ok(leader) if self.in_flight.contains(&leader.id) => {}
-                Ok(leader) => by_leader.entry(leader.id).or_default().push((place, reading)),
-                Err(code) => leaderless = Some((place.clone(), code)),
+                Ok(leader) => by_leader.entry(leader.id).or_default().push((topic_partition, reading)),
+                Err(code) => leaderless = Some((topic_partition.clone(), code)),
             }
         }
         let mut broken = Vec::new();
@@ -331,7 +331,7 @@ impl Fetcher {
                 }
                 Ok(())
             }
-            Some((place, code)) => self.partition_failed(kafka, reporter, &place, code),
+            Some((topic_partition, code)) => self.partition_failed(kafka, reporter, &topic_partition, code),
             None => Ok(()),
         }
     }
@@ -340,12 +340,12 @@ impl Fetcher {
         &mut self,
         kafka: &mut Kafka,
         reporter: &dyn Reporter,
-        place: &TopicPartition,
+        partition: &TopicPartition,
         code: ErrorCode,
     ) -> Result<(), Failure> {
-        let what = format!("{}-{}", place.0, place.1);
+        let what = format!("{}-{}", partition.0, partition.1);
         if code == ErrorCode::OffsetOutOfRange {
-            return self.reset(kafka, reporter, place);
+            return self.reset(kafka, reporter, partition);
         }
         let failure = Failure::from_error_code(code, what, None);
         match verdict(code) {
@@ -356,28 +356,29 @@ impl Fetcher {
     }
 
     /// Handles an out-of-range offset (after retention or DeleteRecords).
-    fn reset(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter, place: &TopicPartition) -> Result<(), Failure> {
-        let Some(reading) = self.states.get_mut(place) else { return Ok(()) };
+    fn reset(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter, partition: &TopicPartition) -> Result<(), Failure> {
+        let Some(reading) = self.states.get_mut(partition) else { return Ok(()) };
         let point = match self.limits.out_of_range {
             OutOfRange::Nearest => Point::At(reading.position),
             OutOfRange::Reset(point) => point,
             OutOfRange::Fail => {
-                let what = format!("{}-{} at offset {}", place.0, place.1, reading.position);
+                let what = format!("{}-{} at offset {}", partition.0, partition.1, reading.position);
                 return Err(Failure::from_error_code(ErrorCode::OffsetOutOfRange, what, None));
             }
         };
-        let found = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(std::slice::from_ref(place), point);
+        let found =
+            OffsetResolver::new(kafka, self.limits.isolation_level).offsets(std::slice::from_ref(partition), point);
         let offsets = match found {
             Err(failure) if self.limits.retry_forever => return self.recover(kafka, reporter, failure),
             found => found?,
         };
-        let position = offsets.get(place).copied().unwrap_or(0);
+        let position = offsets.get(partition).copied().unwrap_or(0);
         reporter.warn(&format!(
             "{}-{}: offset {} is out of range; continuing at {position}",
-            place.0, place.1, reading.position
+            partition.0, partition.1, reading.position
         ));
         reading.position = position;
-        self.delivered.insert(place.clone(), position);
+        self.delivered.insert(partition.clone(), position);
         Ok(())
     }
 
@@ -390,7 +391,7 @@ impl Fetcher {
             tracing::debug!("{}; retrying", failure.message);
         }
         let topics: Vec<String> =
-            self.states.keys().map(|place| place.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+            self.states.keys().map(|partition| partition.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
         if self.limits.retry_forever {
             if self.warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
                 self.warned_at = Some(Instant::now());
@@ -421,8 +422,8 @@ impl Fetcher {
 
     /// The error for data without a complete batch: the first batch is corrupt or, on old brokers, exceeds the fetch
     /// limits.
-    fn incomplete_batch_error(&self, place: &TopicPartition, from: i64, bytes: &[u8]) -> Failure {
-        let what = format!("{}-{} at offset {from}", place.0, place.1);
+    fn incomplete_batch_error(&self, partition: &TopicPartition, from: i64, bytes: &[u8]) -> Failure {
+        let what = format!("{}-{} at offset {from}", partition.0, partition.1);
         match batches(bytes).next() {
             Some(Err(error)) => Failure::new("CORRUPT_MESSAGE", what).because(error),
             _ => Failure::new("RECORD_TOO_LARGE", format!("{what}: the next batch is larger than the fetch size"))

@@ -86,11 +86,11 @@ impl GroupConsumer {
         topics: BTreeMap<String, usize>,
         interrupted: &Arc<AtomicBool>,
     ) -> Result<GroupConsumer, Failure> {
-        let manners = GroupSettings::from_settings(settings)?;
+        let group_settings = GroupSettings::from_settings(settings)?;
         let instance = settings.get("group.instance.id");
         Ok(GroupConsumer {
-            member: Member::new(group, instance, manners.timeouts, Arc::clone(interrupted)),
-            settings: manners,
+            member: Member::new(group, instance, group_settings.timeouts, Arc::clone(interrupted)),
+            settings: group_settings,
             limits,
             range,
             reset_disabled: settings.get("auto.offset.reset") == Some("none"),
@@ -162,7 +162,7 @@ impl GroupConsumer {
         let topics: BTreeSet<String> = self.topics.keys().cloned().collect();
         let Some(partitions) = self.member.join(kafka, &topics)? else { return Ok(Next::Done) };
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
-        let names: BTreeSet<&str> = partitions.iter().map(|place| place.0.as_str()).collect();
+        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.0.as_str()).collect();
         kafka.refresh(&names.into_iter().collect::<Vec<_>>())?;
         let known = self.member.committed(kafka, &partitions)?;
         if self.interrupted.load(Ordering::Relaxed) {
@@ -170,25 +170,27 @@ impl GroupConsumer {
             return Ok(Next::Done);
         }
         let open: Vec<TopicPartition> =
-            partitions.iter().filter(|place| !known.contains_key(*place)).cloned().collect();
-        if let (true, Some(place)) = (self.reset_disabled, open.first()) {
-            let what =
-                format!("the group has no committed offset for {}-{}, and auto.offset.reset is none", place.0, place.1);
+            partitions.iter().filter(|partition| !known.contains_key(*partition)).cloned().collect();
+        if let (true, Some(partition)) = (self.reset_disabled, open.first()) {
+            let what = format!(
+                "the group has no committed offset for {}-{}, and auto.offset.reset is none",
+                partition.0, partition.1
+            );
             return Err(Failure::new("NO_OFFSET", what).hint("set one with `kq group seek`"));
         }
-        let mut places = OffsetResolver::new(kafka, self.limits.isolation_level);
+        let mut resolver = OffsetResolver::new(kafka, self.limits.isolation_level);
         let mut from = known.clone();
         if !open.is_empty() {
-            from.extend(places.offsets(&open, self.range.from)?);
+            from.extend(resolver.offsets(&open, self.range.from)?);
         }
-        for (place, (committed, next)) in std::mem::take(&mut self.uncommitted) {
+        for (partition, (committed, next)) in std::mem::take(&mut self.uncommitted) {
             // If no other member has committed since, resume after the last printed record.
-            if partitions.contains(&place) && known.get(&place).copied() == committed {
-                from.insert(place, next);
+            if partitions.contains(&partition) && known.get(&partition).copied() == committed {
+                from.insert(partition, next);
             }
         }
         let to = match self.range.to {
-            Some(point) if !partitions.is_empty() => Some(places.offsets(&partitions, point)?),
+            Some(point) if !partitions.is_empty() => Some(resolver.offsets(&partitions, point)?),
             _ => None,
         };
         self.fetcher = Some(Fetcher::at(from, to, self.limits));
@@ -201,8 +203,9 @@ impl GroupConsumer {
     fn rejoin(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
         if self.settings.commit.is_none() || self.commit(kafka)? != MemberStatus::Stable {
             let shown = self.fetcher.iter().flat_map(Fetcher::delivered);
-            self.uncommitted =
-                shown.map(|(place, at)| (place.clone(), (self.committed.get(place).copied(), at))).collect();
+            self.uncommitted = shown
+                .map(|(partition, at)| (partition.clone(), (self.committed.get(partition).copied(), at)))
+                .collect();
         }
         self.fetcher = None;
         Ok(())
@@ -214,12 +217,12 @@ impl GroupConsumer {
         let Some(fetcher) = &self.fetcher else { return Ok(MemberStatus::Stable) };
         let new: Offsets = fetcher
             .delivered()
-            .filter(|(place, offset)| self.committed.get(*place) != Some(offset))
-            .map(|(place, offset)| (place.clone(), Committed::at(offset)))
+            .filter(|(partition, offset)| self.committed.get(*partition) != Some(offset))
+            .map(|(partition, offset)| (partition.clone(), Committed::at(offset)))
             .collect();
         let word = self.member.commit(kafka, &new)?;
         if word == MemberStatus::Stable {
-            self.committed.extend(new.into_iter().map(|(place, committed)| (place, committed.offset)));
+            self.committed.extend(new.into_iter().map(|(partition, committed)| (partition, committed.offset)));
         }
         Ok(word)
     }

@@ -48,8 +48,8 @@ impl<'k> OffsetResolver<'k> {
             _ => BTreeMap::new(),
         };
         let mut offsets = BTreeMap::new();
-        for place in partitions {
-            let at = |of: &BTreeMap<TopicPartition, i64>| of.get(place).copied().unwrap_or(-1);
+        for partition in partitions {
+            let at = |of: &BTreeMap<TopicPartition, i64>| of.get(partition).copied().unwrap_or(-1);
             let (start, end) = (at(&start), at(&end));
             let offset = match point {
                 Point::Start => start,
@@ -62,7 +62,7 @@ impl<'k> OffsetResolver<'k> {
                     offset => offset,
                 },
             };
-            offsets.insert(place.clone(), offset.clamp(start, end.max(start)));
+            offsets.insert(partition.clone(), offset.clamp(start, end.max(start)));
         }
         Ok(offsets)
     }
@@ -78,15 +78,15 @@ impl<'k> OffsetResolver<'k> {
         loop {
             let mut last_error = None;
             let mut by_leader: BTreeMap<i32, Vec<&TopicPartition>> = BTreeMap::new();
-            for place in partitions.iter().filter(|place| !found.contains_key(*place)) {
-                match self.kafka.cluster.leader(&place.0, place.1) {
-                    Ok(leader) => by_leader.entry(leader.id).or_default().push(place),
-                    Err(code) => last_error = Some((place.clone(), code)),
+            for topic_partition in partitions.iter().filter(|topic_partition| !found.contains_key(*topic_partition)) {
+                match self.kafka.cluster.leader(&topic_partition.0, topic_partition.1) {
+                    Ok(leader) => by_leader.entry(leader.id).or_default().push(topic_partition),
+                    Err(code) => last_error = Some((topic_partition.clone(), code)),
                 }
             }
-            for (leader, places) in by_leader {
+            for (leader, topic_partitions) in by_leader {
                 let mut topics: Vec<ListOffsetsTopic<'_>> = Vec::new();
-                for (topic, partition_index) in places {
+                for (topic, partition_index) in topic_partitions {
                     if topics.last().is_none_or(|last| last.name != topic.as_str()) {
                         topics.push(ListOffsetsTopic { name: topic.as_str().into(), ..Default::default() });
                     }
@@ -103,10 +103,10 @@ impl<'k> OffsetResolver<'k> {
                 let answer = self.kafka.call::<ListOffsets>(To::Broker(leader), &request)?;
                 for topic in answer.read()?.topics {
                     for partition in topic.partitions {
-                        let place = (topic.name.to_string(), partition.partition_index);
+                        let topic_partition = (topic.name.to_string(), partition.partition_index);
                         match ErrorCode::from_code(partition.error_code) {
-                            ErrorCode::None => drop(found.insert(place, partition.offset)),
-                            code => last_error = Some((place, code)),
+                            ErrorCode::None => drop(found.insert(topic_partition, partition.offset)),
+                            code => last_error = Some((topic_partition, code)),
                         }
                     }
                 }
@@ -115,7 +115,7 @@ impl<'k> OffsetResolver<'k> {
             if verdict(code) == Verdict::Fail || !self.kafka.pause(&mut retry) {
                 return Err(Failure::from_error_code(code, format!("offsets of {topic}-{partition}"), None));
             }
-            let topics: Vec<&str> = partitions.iter().map(|place| place.0.as_str()).collect();
+            let topics: Vec<&str> = partitions.iter().map(|topic_partition| topic_partition.0.as_str()).collect();
             self.kafka.refresh(&topics)?;
         }
         self.cache.insert(timestamp, found.clone());

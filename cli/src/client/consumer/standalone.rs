@@ -34,24 +34,27 @@ impl StandaloneConsumer {
     pub fn new(
         kafka: &mut Kafka,
         reporter: &dyn Reporter,
-        places: &[TopicPartition],
+        partitions: &[TopicPartition],
         range: Range,
         limits: Limits,
     ) -> Result<StandaloneConsumer, Failure> {
         let metadata_age = kafka.settings().number("metadata.max.age.ms")?.unwrap_or(300_000);
-        let topics: BTreeSet<&str> = places.iter().map(|place| place.0.as_str()).collect();
+        let topics: BTreeSet<&str> = partitions.iter().map(|topic_partition| topic_partition.0.as_str()).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
         let since = Instant::now();
-        let is_led = |kafka: &Kafka, place: &TopicPartition| kafka.cluster.leader(&place.0, place.1).is_ok();
-        while !places.iter().all(|place| is_led(kafka, place)) && since.elapsed() < LEADER_WAIT {
+        let is_led = |kafka: &Kafka, topic_partition: &TopicPartition| {
+            kafka.cluster.leader(&topic_partition.0, topic_partition.1).is_ok()
+        };
+        while !partitions.iter().all(|topic_partition| is_led(kafka, topic_partition)) && since.elapsed() < LEADER_WAIT
+        {
             std::thread::sleep(LEADER_WAIT / 10);
             kafka.refresh(&topics)?;
         }
         let (led, absent): (Vec<TopicPartition>, Vec<TopicPartition>) =
-            places.iter().cloned().partition(|place| is_led(kafka, place));
+            partitions.iter().cloned().partition(|topic_partition| is_led(kafka, topic_partition));
         // Leaderless partitions can be deferred only if the range has no end and at least one partition has a leader.
         let goes_on = range.to.is_none() && !led.is_empty();
-        let here = if goes_on { &led[..] } else { places };
+        let here = if goes_on { &led[..] } else { partitions };
         let absent: BTreeSet<TopicPartition> = absent.into_iter().filter(|_| goes_on).collect();
         for (topic, partition) in &absent {
             reporter.warn(&format!("{topic}-{partition} has no leader; it will be read once it has one"));
@@ -61,7 +64,7 @@ impl StandaloneConsumer {
         Ok(StandaloneConsumer { fetcher, range, leaderless: absent, refreshed_at: Instant::now(), metadata_age })
     }
 
-    /// Like [`Fetcher::poll`]. `places` lists all partitions that should be read.
+    /// Like [`Fetcher::poll`]. `partitions` lists all partitions that should be read.
     ///
     /// # Errors
     /// Same as [`Fetcher::poll`].
@@ -69,15 +72,15 @@ impl StandaloneConsumer {
         &mut self,
         kafka: &mut Kafka,
         reporter: &dyn Reporter,
-        places: &mut dyn FnMut(&mut Kafka) -> Result<Vec<TopicPartition>, Failure>,
+        partitions: &mut dyn FnMut(&mut Kafka) -> Result<Vec<TopicPartition>, Failure>,
         show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
     ) -> Result<Next, Failure> {
         let age = if self.leaderless.is_empty() { self.metadata_age } else { LEADERLESS_REFRESH_INTERVAL };
         if self.range.to.is_none() && self.refreshed_at.elapsed() >= age {
             self.refreshed_at = Instant::now();
             // Failures are retried at a later refresh.
-            if let Ok(places) = places(kafka)
-                && let Err(failure) = self.add_partitions(kafka, &places)
+            if let Ok(partitions) = partitions(kafka)
+                && let Err(failure) = self.add_partitions(kafka, &partitions)
             {
                 tracing::debug!("{}; retrying", failure.message);
                 self.refreshed_at = self
@@ -91,14 +94,14 @@ impl StandaloneConsumer {
 
     /// Starts reading partitions that have gained a leader. Those known from the start use the range's start position,
     /// and new ones are read from the beginning.
-    fn add_partitions(&mut self, kafka: &mut Kafka, places: &[TopicPartition]) -> Result<(), Failure> {
-        let led = |place: &&TopicPartition| kafka.cluster.leader(&place.0, place.1).is_ok();
+    fn add_partitions(&mut self, kafka: &mut Kafka, partitions: &[TopicPartition]) -> Result<(), Failure> {
+        let led = |partition: &&TopicPartition| kafka.cluster.leader(&partition.0, partition.1).is_ok();
         let come: Vec<TopicPartition> =
-            places.iter().filter(|place| !self.fetcher.reads(place)).filter(led).cloned().collect();
+            partitions.iter().filter(|partition| !self.fetcher.reads(partition)).filter(led).cloned().collect();
         let (late, new): (Vec<TopicPartition>, Vec<TopicPartition>) =
-            come.into_iter().partition(|place| self.leaderless.contains(place));
+            come.into_iter().partition(|partition| self.leaderless.contains(partition));
         self.fetcher.add(kafka, &late, self.range.from)?;
-        self.leaderless.retain(|place| !late.contains(place));
+        self.leaderless.retain(|partition| !late.contains(partition));
         self.fetcher.add(kafka, &new, Point::Start)
     }
 }

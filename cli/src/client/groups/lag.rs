@@ -44,22 +44,22 @@ impl LagSummary {
 }
 
 /// Sums the lag of a group.
-pub fn sum(standing: &GroupOffsets) -> LagSummary {
-    let described = &standing.described;
+pub fn sum(offsets: &GroupOffsets) -> LagSummary {
+    let described = &offsets.described;
     let mut summary = LagSummary { members: described.members.len(), ..LagSummary::new(described, None) };
-    standing.partitions.iter().filter(|line| line.partition.is_some()).for_each(|line| summary.add(line));
+    offsets.partitions.iter().filter(|line| line.partition.is_some()).for_each(|line| summary.add(line));
     summary
 }
 
 /// Sums the lag of each of a group's topics.
-pub fn by_topic(standing: &GroupOffsets) -> Vec<LagSummary> {
+pub fn by_topic(offsets: &GroupOffsets) -> Vec<LagSummary> {
     let mut topics: BTreeMap<&str, LagSummary> = BTreeMap::new();
-    for line in &standing.partitions {
+    for line in &offsets.partitions {
         let Some((topic, _)) = &line.partition else { continue };
         let topic = topic.as_str();
-        topics.entry(topic).or_insert_with(|| LagSummary::new(&standing.described, Some(topic))).add(line);
+        topics.entry(topic).or_insert_with(|| LagSummary::new(&offsets.described, Some(topic))).add(line);
     }
-    for topic in standing.described.members.iter().flat_map(|member| member.assigned.keys()) {
+    for topic in offsets.described.members.iter().flat_map(|member| member.assigned.keys()) {
         if let Some(summary) = topics.get_mut(topic.as_str()) {
             summary.members += 1;
         }
@@ -68,15 +68,15 @@ pub fn by_topic(standing: &GroupOffsets) -> Vec<LagSummary> {
 }
 
 /// Returns the first existing partition whose lag is unknown.
-pub fn first_unknown_lag(kafka: &Kafka, standings: &[GroupOffsets]) -> Option<TopicPartition> {
-    let is_dark = |line: &&PartitionLag| {
-        let place = line.partition.as_ref().filter(|_| line.lag().is_none());
-        place.is_some_and(|(topic, partition)| {
+pub fn first_unknown_lag(kafka: &Kafka, group_offsets: &[GroupOffsets]) -> Option<TopicPartition> {
+    let is_unknown = |line: &&PartitionLag| {
+        let topic_partition = line.partition.as_ref().filter(|_| line.lag().is_none());
+        topic_partition.is_some_and(|(topic, partition)| {
             kafka.cluster.leader(topic, *partition).err() != Some(ErrorCode::UnknownTopicOrPartition)
         })
     };
-    let dark = standings.iter().flat_map(|standing| &standing.partitions).find(is_dark);
-    dark.and_then(|line| line.partition.clone())
+    let unknown = group_offsets.iter().flat_map(|offsets| &offsets.partitions).find(is_unknown);
+    unknown.and_then(|line| line.partition.clone())
 }
 
 /// Returns a notice if some of the lag is that of partitions without a committed offset.

@@ -24,25 +24,25 @@ pub fn partitions_to_delete(
     }
     // Explicitly listed partitions are always included. A whole topic selects only its partitions with a committed
     // offset.
-    let mut places: BTreeSet<TopicPartition> = filter_selected(topics, stored.into_iter()).into_iter().collect();
+    let mut partitions: BTreeSet<TopicPartition> = filter_selected(topics, stored.into_iter()).into_iter().collect();
     for selected in topics {
-        places.extend(selected.partitions.iter().map(|partition| (selected.topic.clone(), *partition)));
-        if !places.iter().any(|place| place.0 == selected.topic) {
+        partitions.extend(selected.partitions.iter().map(|partition| (selected.topic.clone(), *partition)));
+        if !partitions.iter().any(|topic_partition| topic_partition.0 == selected.topic) {
             let what = format!("group {group} has no {} for topic {}", kind.plural(), selected.topic);
             let hint = format!("run `kq group describe` to see the {}", kind.plural());
             return Err(Failure::new("NO_OFFSET", what).hint(hint));
         }
     }
-    Ok(places.into_iter().collect())
+    Ok(partitions.into_iter().collect())
 }
 
 /// Returns the error that the coordinator would report for this partition, based on the cached metadata.
-pub fn predict_error(kafka: &Kafka, group: &GroupDescription, place: &TopicPartition) -> Option<ErrorCode> {
+pub fn predict_error(kafka: &Kafka, group: &GroupDescription, partition: &TopicPartition) -> Option<ErrorCode> {
     if group.is_share() && !group.is_inactive() {
         return Some(ErrorCode::NonEmptyGroup);
     }
-    let topic = &place.0;
-    let exists = kafka.partition(place).is_some();
+    let topic = &partition.0;
+    let exists = kafka.partition(partition).is_some();
     let is_read = group.members.iter().any(|m| m.subscribed.contains(topic) || m.assigned.contains_key(topic));
     match exists {
         false => Some(ErrorCode::UnknownTopicOrPartition),

@@ -45,7 +45,7 @@ pub fn commit_all(
         OffsetKind::Committed => kafka.commit(group, offsets)?,
         OffsetKind::ShareStart => kafka.set_start_offsets(group, offsets)?,
     };
-    for (place, result) in stored {
+    for (partition, result) in stored {
         let word = match result {
             Ok(()) => done.to_string(),
             Err(failure) => {
@@ -54,7 +54,7 @@ pub fn commit_all(
                 code
             }
         };
-        results.insert(place, word);
+        results.insert(partition, word);
     }
     Ok(results)
 }
@@ -71,7 +71,7 @@ pub fn offsets_to_copy(
     let not_found = || explain(ErrorCode::GroupIdNotFound, format!("group {group}"), None);
     let kind = kafka.find_group(group)?.ok_or_else(not_found)?.offset_kind();
     let theirs = kafka.group_offsets(group, kind)?;
-    let offsets: Offsets = theirs.into_iter().filter(|(place, _)| is_selected(topics, place)).collect();
+    let offsets: Offsets = theirs.into_iter().filter(|(partition, _)| is_selected(topics, partition)).collect();
     if offsets.is_empty() {
         return Err(Failure::new("NO_OFFSET", format!("group {group} has no {} to copy", kind.plural()))
             .hint(format!("run `kq group describe {group}` to see its offsets")));

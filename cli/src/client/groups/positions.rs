@@ -86,16 +86,16 @@ pub fn offsets_of(
     let mut groups = assigned_or_committed(kafka, described, failures)?;
     groups.iter_mut().for_each(|group| add_other_partitions(kafka, group));
     let uncommitted = groups.iter().flat_map(|group| &group.partitions).filter(|line| line.committed.is_none());
-    let places: BTreeSet<&TopicPartition> = uncommitted.filter_map(|line| line.partition.as_ref()).collect();
-    let starts = known_offsets(kafka, places.iter().copied(), EARLIEST)?;
-    let ends = known_offsets(kafka, places.iter().copied(), LATEST)?;
+    let partitions: BTreeSet<&TopicPartition> = uncommitted.filter_map(|line| line.partition.as_ref()).collect();
+    let starts = known_offsets(kafka, partitions.iter().copied(), EARLIEST)?;
+    let ends = known_offsets(kafka, partitions.iter().copied(), LATEST)?;
     for group in &mut groups {
         let assigned = owners(&group.described);
         group.partitions.retain_mut(|line| {
-            let (Some(place), None) = (&line.partition, &line.committed) else { return true };
-            (line.start, line.end) = (starts.get(place).copied(), ends.get(place).copied());
+            let (Some(partition), None) = (&line.partition, &line.committed) else { return true };
+            (line.start, line.end) = (starts.get(partition).copied(), ends.get(partition).copied());
             // An empty partition that the group has never used would only lengthen the listing.
-            assigned.contains_key(place) || line.lag() != Some(0)
+            assigned.contains_key(partition) || line.lag() != Some(0)
         });
     }
     Ok(groups)
@@ -151,9 +151,10 @@ pub fn assigned_or_committed(
             Err(failure) => failures.push(failure),
         }
     }
-    let mut places: BTreeSet<TopicPartition> = committed.values().flat_map(|offsets| offsets.keys().cloned()).collect();
-    places.extend(described.iter().flat_map(|found| owners(found).into_keys()));
-    let ends = log_end_offsets(kafka, &places)?;
+    let mut partitions: BTreeSet<TopicPartition> =
+        committed.values().flat_map(|offsets| offsets.keys().cloned()).collect();
+    partitions.extend(described.iter().flat_map(|found| owners(found).into_keys()));
+    let ends = log_end_offsets(kafka, &partitions)?;
     let standing = |found: GroupDescription| {
         let offsets = committed.remove(&found.group).unwrap_or_default();
         let lags = share_lags.remove(&found.group).unwrap_or_default();
@@ -169,23 +170,23 @@ pub fn assigned_or_committed(
 /// If a leader does not respond.
 pub fn log_end_offsets(
     kafka: &mut Kafka,
-    places: &BTreeSet<TopicPartition>,
+    partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
-    let topics: BTreeSet<String> = places.iter().map(|place| place.0.clone()).collect();
+    let topics: BTreeSet<String> = partitions.iter().map(|partition| partition.0.clone()).collect();
     kafka.refresh(&topics.into_iter().collect::<Vec<_>>())?;
-    known_offsets(kafka, places.iter(), LATEST)
+    known_offsets(kafka, partitions.iter(), LATEST)
 }
 
 fn known_offsets<'a>(
     kafka: &mut Kafka,
-    places: impl Iterator<Item = &'a TopicPartition>,
+    partitions: impl Iterator<Item = &'a TopicPartition>,
     timestamp: i64,
 ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     // Committed offsets can outlive their topic, so skip partitions without a leader.
     let there: Vec<TopicPartition> =
-        places.filter(|place| kafka.cluster.leader(&place.0, place.1).is_ok()).cloned().collect();
+        partitions.filter(|partition| kafka.cluster.leader(&partition.0, partition.1).is_ok()).cloned().collect();
     let found = kafka.list_offsets(&there, timestamp)?;
-    Ok(found.into_iter().filter_map(|(place, found)| Some((place, found.ok()?.0))).collect())
+    Ok(found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.0))).collect())
 }
 
 fn owners(described: &GroupDescription) -> BTreeMap<TopicPartition, Arc<Member>> {
@@ -206,22 +207,22 @@ fn lines(
     ends: &BTreeMap<TopicPartition, i64>,
 ) -> Vec<PartitionLag> {
     let owners = owners(described);
-    let places: BTreeSet<&TopicPartition> = offsets.keys().chain(owners.keys()).collect();
-    let line = |place: &TopicPartition| PartitionLag {
+    let partitions: BTreeSet<&TopicPartition> = offsets.keys().chain(owners.keys()).collect();
+    let line = |partition: &TopicPartition| PartitionLag {
         group: described.group.clone(),
-        partition: Some(place.clone()),
-        committed: offsets.get(place).cloned(),
-        share_lag: share_lags.get(place).copied(),
+        partition: Some(partition.clone()),
+        committed: offsets.get(partition).cloned(),
+        share_lag: share_lags.get(partition).copied(),
         start: None,
-        end: ends.get(place).copied(),
-        member: owners.get(place).filter(|_| !described.is_share()).cloned(),
+        end: ends.get(partition).copied(),
+        member: owners.get(partition).filter(|_| !described.is_share()).cloned(),
     };
     let idle = described
         .members
         .iter()
         .filter(|member| member.assigned.is_empty())
         .map(|member| PartitionLag { member: Some(Arc::new(member.clone())), ..PartitionLag::of_group(described) });
-    places.into_iter().map(line).chain(idle).collect()
+    partitions.into_iter().map(line).chain(idle).collect()
 }
 
 /// Returns the named groups or, if none are named, all classic, consumer and share groups.
@@ -270,9 +271,12 @@ mod tests {
             coordinator: 1,
             members: vec![member("m1", &[("a", &[0, 1])]), member("m2", &[])],
         };
-        let place = |topic: &str, partition| (topic.to_string(), partition);
-        let offsets = Offsets::from([(place("a", 0), Committed::at(7)), (place("gone", 3), Committed::at(9))]);
-        let ends = BTreeMap::from([(place("a", 0), 10), (place("a", 1), 5)]);
+        let topic_partition = |topic: &str, partition| (topic.to_string(), partition);
+        let offsets = Offsets::from([
+            (topic_partition("a", 0), Committed::at(7)),
+            (topic_partition("gone", 3), Committed::at(9)),
+        ]);
+        let ends = BTreeMap::from([(topic_partition("a", 0), 10), (topic_partition("a", 1), 5)]);
         let lines = lines(&described, &offsets, &BTreeMap::new(), &ends);
         let actual: Vec<_> = lines
             .iter()
@@ -281,9 +285,9 @@ mod tests {
         assert_eq!(
             actual,
             [
-                (Some(place("a", 0)), Some(3), Some("m1")),
-                (Some(place("a", 1)), None, Some("m1")),
-                (Some(place("gone", 3)), None, None),
+                (Some(topic_partition("a", 0)), Some(3), Some("m1")),
+                (Some(topic_partition("a", 1)), None, Some("m1")),
+                (Some(topic_partition("gone", 3)), None, None),
                 (None, None, Some("m2")),
             ]
         );
@@ -291,7 +295,7 @@ mod tests {
         // A share group has one line for a partition with several members, and the lag that its coordinator reports.
         let members = vec![member("m1", &[("a", &[0])]), member("m2", &[("a", &[0])])];
         let described = GroupDescription { kind: "Share", members, ..described };
-        let lines = super::lines(&described, &offsets, &BTreeMap::from([(place("a", 0), 1)]), &ends);
+        let lines = super::lines(&described, &offsets, &BTreeMap::from([(topic_partition("a", 0), 1)]), &ends);
         let actual: Vec<_> = lines.iter().map(|line| (line.lag(), line.member.is_some())).collect();
         assert_eq!(actual, [(Some(1), false), (None, false)]);
     }

@@ -37,13 +37,13 @@ pub fn plan(
     target: &Target,
     selected: &[TopicSelection],
 ) -> Result<Reset, Failure> {
-    let wished: Plan = match target {
+    let requested: Plan = match target {
         Target::File(path) => {
             let text = crate::client::read_plan(path).map_err(|error| {
                 Failure::usage(format!("--to file:{}: cannot read the file", path.display())).because(error)
             })?;
             let rows = read_csv(&text, group).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
-            rows.into_iter().filter(|(place, _)| is_selected(selected, place)).collect()
+            rows.into_iter().filter(|(partition, _)| is_selected(selected, partition)).collect()
         }
         Target::Group(other) => {
             let mut theirs = kafka.group_offsets(other, OffsetKind::Committed)?;
@@ -51,22 +51,25 @@ pub fn plan(
                 theirs = kafka.group_offsets(other, OffsetKind::ShareStart)?;
             }
             let wanted = filter_selected(selected, theirs.keys().cloned());
-            wanted.into_iter().filter_map(|place| Some((place.clone(), theirs.get(&place)?.offset))).collect()
+            wanted
+                .into_iter()
+                .filter_map(|partition| Some((partition.clone(), theirs.get(&partition)?.offset)))
+                .collect()
         }
         _ => {
-            let places =
+            let partitions =
                 if selected.is_empty() { current.keys().cloned().collect() } else { existing(kafka, selected)? };
-            places.into_iter().map(|place| (place, 0)).collect()
+            partitions.into_iter().map(|partition| (partition, 0)).collect()
         }
     };
-    let mut topics: Vec<&str> = wished.keys().map(|place| place.0.as_str()).collect();
+    let mut topics: Vec<&str> = requested.keys().map(|partition| partition.0.as_str()).collect();
     topics.dedup();
     kafka.require_topics(&topics)?;
-    resolve(kafka, group, current, target, wished)
+    resolve(kafka, group, current, target, requested)
 }
 
-/// Computes the new offset of each partition in `wished`, clamped to the range of its log. The offsets in `wished`
-/// apply if the target is a file or a group. The topics' metadata must be cached.
+/// Computes the new offset of each partition in `requested`, clamped to the range of its log. The offsets in
+/// `requested` apply if the target is a file or a group. The topics' metadata must be cached.
 ///
 /// # Errors
 /// If a partition has no committed offset to shift, or its offsets cannot be listed.
@@ -75,20 +78,20 @@ pub fn resolve(
     group: &str,
     current: &Offsets,
     target: &Target,
-    wished: Plan,
+    requested: Plan,
 ) -> Result<Reset, Failure> {
-    let places: Vec<TopicPartition> = wished.keys().cloned().collect();
-    let starts = log_offsets(kafka, &places, EARLIEST)?;
-    let ends = log_offsets(kafka, &places, LATEST)?;
+    let partitions: Vec<TopicPartition> = requested.keys().cloned().collect();
+    let starts = log_offsets(kafka, &partitions, EARLIEST)?;
+    let ends = log_offsets(kafka, &partitions, LATEST)?;
     let times = match target {
-        Target::Time(time) => log_offsets(kafka, &places, *time)?,
+        Target::Time(time) => log_offsets(kafka, &partitions, *time)?,
         _ => BTreeMap::new(),
     };
     let mut reset = Reset::default();
-    for (place, wish) in wished {
-        let of = |offsets: &BTreeMap<TopicPartition, i64>| offsets.get(&place).copied().unwrap_or(0);
+    for (partition, requested_offset) in requested {
+        let of = |offsets: &BTreeMap<TopicPartition, i64>| offsets.get(&partition).copied().unwrap_or(0);
         let (start, end) = (of(&starts), of(&ends));
-        let committed = current.get(&place).map(|committed| committed.offset);
+        let committed = current.get(&partition).map(|committed| committed.offset);
         let offset = match target {
             Target::Earliest => start,
             Target::Latest => end,
@@ -98,26 +101,26 @@ pub fn resolve(
                 let from = committed.ok_or_else(|| {
                     Failure::new(
                         "NO_OFFSET",
-                        format!("group {group} has no committed offset to shift for {}-{}", place.0, place.1),
+                        format!("group {group} has no committed offset to shift for {}-{}", partition.0, partition.1),
                     )
                     .hint("select partitions that have one with --topic T:0,1; `kq group describe` lists them")
                 })?;
                 from.saturating_add(*by)
             }
-            Target::Time(_) => times.get(&place).copied().filter(|offset| *offset >= 0).unwrap_or_else(|| {
-                reset.past_end.insert(place.clone());
+            Target::Time(_) => times.get(&partition).copied().filter(|offset| *offset >= 0).unwrap_or_else(|| {
+                reset.past_end.insert(partition.clone());
                 end
             }),
-            Target::Group(_) | Target::File(_) => wish,
+            Target::Group(_) | Target::File(_) => requested_offset,
         };
         let inside = if *target == Target::Current { offset } else { offset.clamp(start, end.max(start)) };
         if inside != offset {
             reset.warnings.push(format!(
                 "{}-{}: offset {offset} is outside the log's range of {start} to {end}; using {inside}",
-                place.0, place.1
+                partition.0, partition.1
             ));
         }
-        reset.plan.insert(place, inside);
+        reset.plan.insert(partition, inside);
     }
     Ok(reset)
 }

@@ -32,22 +32,22 @@ impl FromStr for TopicSelection {
 
 impl TopicSelection {
     /// Whether the selection includes this partition.
-    pub fn has(&self, place: &TopicPartition) -> bool {
-        self.topic == place.0 && (self.partitions.is_empty() || self.partitions.contains(&place.1))
+    pub fn has(&self, partition: &TopicPartition) -> bool {
+        self.topic == partition.0 && (self.partitions.is_empty() || self.partitions.contains(&partition.1))
     }
 }
 
 /// Whether the selection includes this partition. An empty selection matches every partition.
-pub fn is_selected(selected: &[TopicSelection], place: &TopicPartition) -> bool {
-    selected.is_empty() || selected.iter().any(|selected| selected.has(place))
+pub fn is_selected(selected: &[TopicSelection], partition: &TopicPartition) -> bool {
+    selected.is_empty() || selected.iter().any(|selected| selected.has(partition))
 }
 
-/// Filters `places` by the selection.
+/// Filters `partitions` by the selection.
 pub fn filter_selected(
     selected: &[TopicSelection],
-    places: impl Iterator<Item = TopicPartition>,
+    partitions: impl Iterator<Item = TopicPartition>,
 ) -> Vec<TopicPartition> {
-    places.filter(|place| is_selected(selected, place)).collect()
+    partitions.filter(|partition| is_selected(selected, partition)).collect()
 }
 
 /// Expands the selection using the current cluster metadata.
@@ -57,13 +57,13 @@ pub fn filter_selected(
 pub fn existing(kafka: &mut Kafka, selected: &[TopicSelection]) -> Result<Vec<TopicPartition>, Failure> {
     let topics: Vec<&str> = selected.iter().map(|selected| selected.topic.as_str()).collect();
     kafka.require_topics(&topics)?;
-    let mut places = Vec::new();
+    let mut partitions = Vec::new();
     for selected in selected {
-        places.extend(select_partitions(kafka, &selected.topic, &selected.partitions)?);
+        partitions.extend(select_partitions(kafka, &selected.topic, &selected.partitions)?);
     }
-    places.sort();
-    places.dedup();
-    Ok(places)
+    partitions.sort();
+    partitions.dedup();
+    Ok(partitions)
 }
 
 #[cfg(test)]

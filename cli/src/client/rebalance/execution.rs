@@ -214,7 +214,7 @@ impl<'a> Execution<'a> {
         let mut topics: Vec<&str> = batch.iter().map(|(partition, _)| partition.0.as_str()).collect();
         topics.dedup();
         kafka.refresh(&topics)?;
-        let (mut origins, mut copying, mut orders) = (Assignments::new(), Assignments::new(), BTreeMap::new());
+        let (mut origins, mut copying, mut reassignments) = (Assignments::new(), Assignments::new(), BTreeMap::new());
         let mut factor = ReplicationFactorPolicy::Fixed;
         for &(partition, change) in batch {
             let Some(replicas) = cached_replicas(kafka, partition, change) else { continue };
@@ -235,7 +235,7 @@ impl<'a> Execution<'a> {
                 origins.insert(partition.clone(), change.origin.clone());
                 copying.insert(partition.clone(), change.target.clone());
             }
-            orders.insert(partition.clone(), Some(change.target.clone()));
+            reassignments.insert(partition.clone(), Some(change.target.clone()));
         }
         if self.rate().is_some() {
             let lists = throttle::replicas(&origins, &copying);
@@ -249,9 +249,9 @@ impl<'a> Execution<'a> {
             let moving: BTreeSet<&String> = moves.keys().map(|partition| &partition.0).collect();
             self.throttled_topics.retain(|topic| lists.contains_key(topic) || moving.contains(topic));
         }
-        if !orders.is_empty() {
+        if !reassignments.is_empty() {
             kafka.reset_deadline();
-            let mut failures = kafka.reassign(&orders, factor)?.into_values().filter_map(Result::err);
+            let mut failures = kafka.reassign(&reassignments, factor)?.into_values().filter_map(Result::err);
             self.rejection = failures.find(|failure| failure.code != ErrorCode::UnknownTopicOrPartition.name());
         }
         Ok(())

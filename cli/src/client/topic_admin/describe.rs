@@ -133,13 +133,13 @@ pub fn partition_rows(
     let mut lines: Vec<PartitionRow> = Vec::new();
     for d in described {
         for partition in &d.topic.partitions {
-            let place = (d.topic.name.clone(), partition.index);
+            let topic_partition = (d.topic.name.clone(), partition.index);
             lines.push(PartitionRow {
                 partition: partition.clone(),
                 min_isr: d.setting("min.insync.replicas").and_then(|setting| setting.value.as_ref()?.parse().ok()),
-                eligible: eligible.get(&place).cloned().unwrap_or_default(),
-                moving: moves.get(&place).cloned(),
-                topic: place.0,
+                eligible: eligible.get(&topic_partition).cloned().unwrap_or_default(),
+                moving: moves.get(&topic_partition).cloned(),
+                topic: topic_partition.0,
             });
         }
     }

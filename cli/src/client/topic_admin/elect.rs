@@ -42,7 +42,7 @@ pub fn elect(kafka: &mut Kafka, kind: Kind, wanted: &[TopicPartition]) -> Result
 /// Returns the failures that the elections would have.
 pub fn predict_failures(kafka: &Kafka, kind: Kind, scope: &[(TopicPartition, Partition)]) -> Results {
     let mut results = Results::new();
-    for (place, partition) in scope.iter().filter(|(_, partition)| kind.is_needed(partition)) {
+    for (topic_partition, partition) in scope.iter().filter(|(_, partition)| kind.is_needed(partition)) {
         // ElectLeaders has no validate-only mode, so a dry run repeats the controller's check here.
         let is_up = |id: &i32| kafka.cluster.brokers.contains_key(id) && !partition.offline.contains(id);
         let code = match kind {
@@ -55,8 +55,12 @@ pub fn predict_failures(kafka: &Kafka, kind: Kind, scope: &[(TopicPartition, Par
             _ => continue,
         };
         results.insert(
-            place.clone(),
-            Err(Failure::from_error_code(code, format!("topic {}, partition {}", place.0, place.1), None)),
+            topic_partition.clone(),
+            Err(Failure::from_error_code(
+                code,
+                format!("topic {}, partition {}", topic_partition.0, topic_partition.1),
+                None,
+            )),
         );
     }
     results
@@ -80,30 +84,34 @@ pub fn scope(
     let mut scope = Vec::new();
     for name in &names {
         kafka.topic(name)?;
-        let places = select_partitions(kafka, name, chosen)?;
-        scope.extend(places.into_iter().filter_map(|place| Some((place.clone(), kafka.partition(&place)?.clone()))));
+        let partitions = select_partitions(kafka, name, chosen)?;
+        scope.extend(
+            partitions
+                .into_iter()
+                .filter_map(|partition| Some((partition.clone(), kafka.partition(&partition)?.clone()))),
+        );
     }
     Ok(scope)
 }
 
 /// Returns the partition's leader from the cached metadata.
-pub fn leader_of(kafka: &Kafka, place: &TopicPartition) -> Option<i32> {
-    kafka.partition(place)?.leader
+pub fn leader_of(kafka: &Kafka, partition: &TopicPartition) -> Option<i32> {
+    kafka.partition(partition)?.leader
 }
 
 /// Waits briefly for the new leaders to appear in the metadata.
 fn await_new_leaders(kafka: &mut Kafka, results: &Results) -> Result<(), Failure> {
-    let mut names: Vec<&String> = results.keys().map(|place| &place.0).collect();
+    let mut names: Vec<&String> = results.keys().map(|partition| &partition.0).collect();
     names.dedup();
     let before: Vec<(TopicPartition, Option<i32>)> = results
         .iter()
         .filter(|(_, result)| result.is_ok())
-        .map(|(place, _)| (place.clone(), leader_of(kafka, place)))
+        .map(|(partition, _)| (partition.clone(), leader_of(kafka, partition)))
         .collect();
     let until = Instant::now() + METADATA_TIMEOUT;
     loop {
         kafka.refresh(&names)?;
-        let all_changed = before.iter().all(|(place, leader)| leader_of(kafka, place) != *leader);
+        let all_changed = before.iter().all(|(partition, leader)| leader_of(kafka, partition) != *leader);
         if all_changed || Instant::now() >= until {
             return Ok(());
         }

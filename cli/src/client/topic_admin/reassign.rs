@@ -81,12 +81,13 @@ pub fn origins(current: &Assignments, moves: &Reassignments) -> Assignments {
 pub fn start(
     reporter: &dyn Reporter,
     kafka: &mut Kafka,
-    orders: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
+    reassignments: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
     factor: ReplicationFactorPolicy,
     limit: Option<Throttle<'_>>,
 ) -> Result<Results, Failure> {
-    let reassign =
-        |kafka: &mut Kafka| if orders.is_empty() { Ok(Results::new()) } else { kafka.reassign(orders, factor) };
+    let reassign = |kafka: &mut Kafka| {
+        if reassignments.is_empty() { Ok(Results::new()) } else { kafka.reassign(reassignments, factor) }
+    };
     let Some(Throttle { rate, before, after }) = limit else { return reassign(kafka) };
     let mut topics: Vec<String> = after.keys().map(|partition| partition.0.clone()).collect();
     topics.dedup();
@@ -96,7 +97,7 @@ pub fn start(
     });
     let results = started.inspect_err(|_| throttle::remove_leftover(reporter, kafka, &topics))?;
     // Until the reassignments had started, another command could remove their throttle as unused.
-    if !orders.is_empty()
+    if !reassignments.is_empty()
         && let Err(failure) = throttle::set_for_move(kafka, rate, before, after)
     {
         reporter.warn(&format!("cannot check that the throttle is set: {}", failure.message));
@@ -124,42 +125,45 @@ pub fn execute(
     if let Some(path) = request.export {
         reassignment_file::write(path, &origins)?;
     }
-    let moves_already =
-        |place: &TopicPartition, target: &Vec<i32>| moves.get(place).is_some_and(|moving| moving.target() == *target);
-    let same =
-        |place: &TopicPartition, target: &Vec<i32>| before.get(place) == Some(target) && !moves.contains_key(place);
+    let moves_already = |partition: &TopicPartition, target: &Vec<i32>| {
+        moves.get(partition).is_some_and(|moving| moving.target() == *target)
+    };
+    let same = |partition: &TopicPartition, target: &Vec<i32>| {
+        before.get(partition) == Some(target) && !moves.contains_key(partition)
+    };
     let changed: Assignments = wanted
         .iter()
-        .filter(|(place, target)| request.cancel || !(same(place, target) || moves_already(place, target)))
-        .map(|(place, target)| (place.clone(), target.clone()))
+        .filter(|(partition, target)| request.cancel || !(same(partition, target) || moves_already(partition, target)))
+        .map(|(partition, target)| (partition.clone(), target.clone()))
         .collect();
     let mut results: Results = BTreeMap::new();
     let mut moving = wanted.clone();
-    moving.retain(|place, target| !same(place, target));
+    moving.retain(|partition, target| !same(partition, target));
     let rate = request.throttle.filter(|_| request.yes && !moving.is_empty());
-    let mut topics: Vec<String> = wanted.keys().map(|place| place.0.clone()).collect();
+    let mut topics: Vec<String> = wanted.keys().map(|partition| partition.0.clone()).collect();
     topics.dedup();
     if request.yes && request.throttle.is_some() && rate.is_none() {
         // An interrupted command may have left its throttle after all reassignments completed.
         throttle::remove_leftover(reporter, kafka, &topics);
     }
     if request.yes {
-        let orders = changed.iter().map(|(place, to)| (place.clone(), (!request.cancel).then(|| to.clone())));
-        let replans = changed.keys().any(|place| moves.contains_key(place));
+        let reassignments =
+            changed.iter().map(|(partition, to)| (partition.clone(), (!request.cancel).then(|| to.clone())));
+        let replans = changed.keys().any(|partition| moves.contains_key(partition));
         let factor = if request.brokers.is_empty() || replans {
             ReplicationFactorPolicy::MayChange
         } else {
             ReplicationFactorPolicy::Fixed
         };
         let limit = rate.map(|rate| Throttle { rate, before: &origins, after: &moving });
-        results = start(reporter, kafka, &orders.collect(), factor, limit)?;
+        results = start(reporter, kafka, &reassignments.collect(), factor, limit)?;
     }
     if request.cancel && request.yes {
         throttle::remove_leftover(reporter, kafka, &topics);
     }
-    let refused = |place: &TopicPartition| matches!(results.get(place), Some(Err(_)));
+    let refused = |partition: &TopicPartition| matches!(results.get(partition), Some(Err(_)));
     let mut awaited = wanted.clone();
-    awaited.retain(|place, target| !same(place, target) && !refused(place));
+    awaited.retain(|partition, target| !same(partition, target) && !refused(partition));
     let mut late = None;
     let mut arrived = BTreeMap::new();
     if request.yes && request.wait && !awaited.is_empty() {
@@ -182,22 +186,22 @@ pub fn execute(
         }
         (None, _) => {}
     }
-    let word = |place: &TopicPartition, target: &Vec<i32>| match results.get(place) {
+    let word = |partition: &TopicPartition, target: &Vec<i32>| match results.get(partition) {
         Some(Err(failure)) => failure.code.clone(),
         _ if request.cancel && request.yes => "called-off".to_string(),
-        _ if same(place, target) => "same".to_string(),
-        _ if arrived.contains_key(place) => arrived[place].to_string(),
+        _ if same(partition, target) => "same".to_string(),
+        _ if arrived.contains_key(partition) => arrived[partition].to_string(),
         Some(Ok(())) => "moving".to_string(),
-        None if moves_already(place, target) => "moving".to_string(),
+        None if moves_already(partition, target) => "moving".to_string(),
         None => "planned".to_string(),
     };
     let rows: Vec<Row> = wanted
         .iter()
-        .map(|(place, target)| Row {
-            partition: place.clone(),
-            before: before.get(place).cloned().unwrap_or_default(),
+        .map(|(partition, target)| Row {
+            partition: partition.clone(),
+            before: before.get(partition).cloned().unwrap_or_default(),
             after: target.clone(),
-            result: word(place, target),
+            result: word(partition, target),
         })
         .collect();
     let wait_failed = late.is_some();
@@ -211,8 +215,8 @@ pub fn execute(
 /// Returns the current and the original replicas of the selected reassignments.
 fn cancel_targets(request: &MoveRequest<'_>, moves: &Reassignments) -> (Assignments, Assignments) {
     let mine = || moves.iter().filter(|((topic, _), _)| request.names.is_empty() || request.names.contains(topic));
-    let before = mine().map(|(place, moving)| (place.clone(), moving.replicas.clone())).collect();
-    (before, mine().map(|(place, moving)| (place.clone(), moving.origin())).collect())
+    let before = mine().map(|(partition, moving)| (partition.clone(), moving.replicas.clone())).collect();
+    (before, mine().map(|(partition, moving)| (partition.clone(), moving.origin())).collect())
 }
 
 /// Returns the current and the target replicas. A partition that is already being reassigned is planned from its
@@ -224,7 +228,7 @@ fn targets(
 ) -> Result<(Assignments, Assignments), Failure> {
     let planned = request.plan.map(reassignment_file::read).transpose()?;
     let mut names: Vec<String> = match &planned {
-        Some(plan) => plan.keys().map(|place| place.0.clone()).collect(),
+        Some(plan) => plan.keys().map(|partition| partition.0.clone()).collect(),
         None => request.names.to_vec(),
     };
     names.sort();
@@ -243,17 +247,19 @@ fn targets(
         request.parts.iter().map(|part| ((name.clone(), part.index), part.replicas.clone())).collect()
     } else {
         let mut goes = now.clone();
-        goes.extend(moves.iter().filter(|(place, _)| now.contains_key(*place)).map(|(p, m)| (p.clone(), m.target())));
+        goes.extend(
+            moves.iter().filter(|(partition, _)| now.contains_key(*partition)).map(|(p, m)| (p.clone(), m.target())),
+        );
         spread_all(kafka, request, &goes)?
     };
-    if let Some((place, _)) = wanted.iter().find(|(place, _)| !now.contains_key(*place)) {
-        return Err(Failure::usage(format!("topic {} has no partition {}", place.0, place.1)));
+    if let Some((partition, _)) = wanted.iter().find(|(partition, _)| !now.contains_key(*partition)) {
+        return Err(Failure::usage(format!("topic {} has no partition {}", partition.0, partition.1)));
     }
     let known: BTreeSet<i32> = kafka.cluster.brokers.keys().chain(now.values().flatten()).copied().collect();
     if let Some(id) = wanted.values().flatten().find(|id| !known.contains(*id)) {
         return Err(broker_unavailable(*id));
     }
-    now.retain(|place, _| wanted.contains_key(place));
+    now.retain(|partition, _| wanted.contains_key(partition));
     Ok((now, wanted))
 }
 
@@ -277,7 +283,7 @@ fn spread_all(kafka: &Kafka, request: &MoveRequest<'_>, goes: &Assignments) -> R
 pub fn ongoing(kafka: &mut Kafka, topics: &[String]) -> Result<Vec<Ongoing>, Failure> {
     let mut moves = kafka.moves()?;
     moves.retain(|(topic, _), _| topics.is_empty() || topics.contains(topic));
-    let mut names: Vec<&String> = moves.keys().map(|place| &place.0).collect();
+    let mut names: Vec<&String> = moves.keys().map(|topic_partition| &topic_partition.0).collect();
     names.dedup();
     kafka.refresh(&names)?;
     let row = |((topic, partition), moving): (&(String, i32), &crate::client::moves::Reassignment)| Ongoing {

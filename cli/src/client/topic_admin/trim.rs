@@ -105,17 +105,17 @@ pub fn dry_run_rows(
     let configs = kafka.describe_configs(&[Entity::Topic(topic.into())], Documented::No)?.remove(0)?;
     let policy = configs.into_iter().find(|config| config.name == "cleanup.policy").and_then(|config| config.value);
     let only_compacts = policy.is_some_and(|policy| policy.contains("compact") && !policy.contains("delete"));
-    let places: Vec<TopicPartition> = targets.keys().cloned().collect();
-    let (starts, ends) = (kafka.list_offsets(&places, EARLIEST)?, kafka.list_offsets(&places, LATEST)?);
-    let row = |(place, &offset): (&TopicPartition, &i64)| {
-        let start = match (starts.get(place), ends.get(place)) {
+    let partitions: Vec<TopicPartition> = targets.keys().cloned().collect();
+    let (starts, ends) = (kafka.list_offsets(&partitions, EARLIEST)?, kafka.list_offsets(&partitions, LATEST)?);
+    let row = |(partition, &offset): (&TopicPartition, &i64)| {
+        let start = match (starts.get(partition), ends.get(partition)) {
             _ if only_compacts => Err(ErrorCode::PolicyViolation),
             (Some(Ok((start, _))), Some(Ok((end, _)))) if offset <= *end => Ok(offset.max(*start)),
             (Some(Err(code)), _) | (_, Some(Err(code))) => Err(*code),
             _ => Err(ErrorCode::OffsetOutOfRange),
         };
-        failures.extend(start.err().map(|code| trim_failure(code, topic, place.1)));
-        Row { partition: place.1, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "valid") }
+        failures.extend(start.err().map(|code| trim_failure(code, topic, partition.1)));
+        Row { partition: partition.1, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "valid") }
     };
     Ok(targets.iter().map(row).collect())
 }

@@ -69,23 +69,23 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let connect = args.kafka.connect(ui, &args.common.connect)?;
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
     kafka.require_topics(&[&args.topic])?;
-    let spots = args.dial.targets(ui, &kafka, &args.topic)?;
-    let places = partition_cursors(&mut kafka, &args.topic, &spots)?;
+    let broker_targets = args.dial.targets(ui, &kafka, &args.topic)?;
+    let cursors = partition_cursors(&mut kafka, &args.topic, &broker_targets)?;
     let mut plan = plan(args, &kafka)?;
     let mut streams: Vec<(Stream, String)> = Vec::new();
     let mut connection_states = Vec::new();
-    for spot in &spots {
+    for target in &broker_targets {
         kafka.reset_deadline();
-        let link = kafka.open(spot.leader)?;
+        let link = kafka.open(target.leader)?;
         plan.version = plan.version.min(link.connection().version_of::<Fetch>()?);
         let (stream, address) = link.into_stream();
         args.dial.prepare(stream.socket())?;
         streams.push((stream, address));
         connection_states.push(ConsumerConnection::new(
-            assigned_partitions(spot).iter().filter_map(|partition| places.get(partition).copied()).collect(),
+            assigned_partitions(target).iter().filter_map(|partition| cursors.get(partition).copied()).collect(),
         ));
     }
-    let there: u64 = total_records(&spots, &places);
+    let there: u64 = total_records(&broker_targets, &cursors);
     if args.repeat && there == 0 {
         return Err(Failure::new("EMPTY", format!("topic {} is empty", args.topic))
             .hint(format!("write records with `kq bench produce -t {}`", args.topic)));
@@ -99,8 +99,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     drop(engine);
     let mut document = reading.all.to_json();
     document.insert("topic".into(), json!(args.topic));
-    document.insert("partitions".into(), json!(places.len()));
-    document.insert("connections".into(), json!(spots.len()));
+    document.insert("partitions".into(), json!(cursors.len()));
+    document.insert("connections".into(), json!(broker_targets.len()));
     document.insert("errors".into(), json!(reading.errors));
     document.insert("client_cpu_seconds".into(), json!(cpu));
     if args.histogram && reading.all.requests > 0 {
@@ -146,32 +146,40 @@ fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
 }
 
 /// The partitions that one connection reads. With more connections than partitions, it shares a partition with others.
-fn assigned_partitions(spot: &ConnectionTarget) -> Vec<i32> {
-    let share: Vec<i32> = spot.partitions.iter().skip(spot.index).step_by(spot.count.max(1)).copied().collect();
+fn assigned_partitions(target: &ConnectionTarget) -> Vec<i32> {
+    let share: Vec<i32> = target.partitions.iter().skip(target.index).step_by(target.count.max(1)).copied().collect();
     match share.is_empty() {
-        true => spot.partitions.get(spot.index % spot.partitions.len().max(1)).copied().into_iter().collect(),
+        true => target.partitions.get(target.index % target.partitions.len().max(1)).copied().into_iter().collect(),
         false => share,
     }
 }
 
-fn total_records(spots: &[ConnectionTarget], places: &BTreeMap<i32, PartitionCursor>) -> u64 {
-    let length = |place: &PartitionCursor| u64::try_from(place.end - place.start).unwrap_or(0);
-    spots.iter().flat_map(assigned_partitions).filter_map(|partition| places.get(&partition)).map(length).sum()
+fn total_records(broker_targets: &[ConnectionTarget], cursors: &BTreeMap<i32, PartitionCursor>) -> u64 {
+    let length = |cursor: &PartitionCursor| u64::try_from(cursor.end - cursor.start).unwrap_or(0);
+    broker_targets
+        .iter()
+        .flat_map(assigned_partitions)
+        .filter_map(|partition| cursors.get(&partition))
+        .map(length)
+        .sum()
 }
 
 /// Looks up the start and end offsets of the partitions.
 fn partition_cursors(
     kafka: &mut Kafka,
     topic: &str,
-    spots: &[ConnectionTarget],
+    broker_targets: &[ConnectionTarget],
 ) -> Result<BTreeMap<i32, PartitionCursor>, Failure> {
-    let mut keys: Vec<TopicPartition> =
-        spots.iter().flat_map(|spot| &spot.partitions).map(|partition| (topic.to_string(), *partition)).collect();
+    let mut keys: Vec<TopicPartition> = broker_targets
+        .iter()
+        .flat_map(|target| &target.partitions)
+        .map(|partition| (topic.to_string(), *partition))
+        .collect();
     keys.sort_unstable();
     keys.dedup();
     let starts = kafka.list_offsets(&keys, EARLIEST)?;
     let ends = kafka.list_offsets(&keys, LATEST)?;
-    let mut places = BTreeMap::new();
+    let mut cursors = BTreeMap::new();
     for key in &keys {
         let what = || format!("topic {topic}, partition {}", key.1);
         let (Some(start), Some(end)) = (starts.get(key), ends.get(key)) else {
@@ -179,9 +187,9 @@ fn partition_cursors(
         };
         let (start, _) = start.map_err(|code| Failure::from_error_code(code, what(), None))?;
         let (end, _) = end.map_err(|code| Failure::from_error_code(code, what(), None))?;
-        places.insert(key.1, PartitionCursor { partition: key.1, start, next: start, end });
+        cursors.insert(key.1, PartitionCursor { partition: key.1, start, next: start, end });
     }
-    Ok(places)
+    Ok(cursors)
 }
 
 fn report(ui: &mut Ui, args: &Args, began_ms: i64, all: &Stats, document: Value) -> Result<(), Failure> {

@@ -108,11 +108,11 @@ impl DialArgs {
     /// # Errors
     /// Fails if a partition does not exist or has no leader.
     pub fn targets(&self, ui: &Ui, kafka: &Kafka, topic: &str) -> Result<Vec<ConnectionTarget>, Failure> {
-        let spots = targets::for_topic(kafka, topic, self.partition, usize::from(self.connections))?;
-        if spots.len() > usize::from(self.connections) {
-            ui.note(format!("using {} connections, one for each broker that leads a partition", spots.len()));
+        let broker_targets = targets::for_topic(kafka, topic, self.partition, usize::from(self.connections))?;
+        if broker_targets.len() > usize::from(self.connections) {
+            ui.note(format!("using {} connections, one for each broker that leads a partition", broker_targets.len()));
         }
-        Ok(spots)
+        Ok(broker_targets)
     }
 
     /// Applies the socket options to a connection.

@@ -115,20 +115,20 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     };
     plan.set_batch(kafka.settings(), &values, args.batch_size, args.records_per_batch)?;
     args.topic.ensure(ui, &mut kafka)?;
-    let mut spots = args.dial.targets(ui, &kafka, &args.topic.topic)?;
+    let mut broker_targets = args.dial.targets(ui, &kafka, &args.topic.topic)?;
     let idempotent = args.idempotent || kafka.settings().get("enable.idempotence") == Some("true");
     if idempotent && plan.fixed.acks != -1 {
         return Err(Failure::usage("--idempotent requires --acks all"));
     }
-    let mut partitions: Vec<i32> = spots.iter().flat_map(|spot| spot.partitions.clone()).collect();
+    let mut partitions: Vec<i32> = broker_targets.iter().flat_map(|target| target.partitions.clone()).collect();
     partitions.sort_unstable();
     partitions.dedup();
     if args.partitions_spread == Spread::Sticky {
-        for spot in &mut spots {
-            spot.partitions = vec![spot.partitions[spot.index % spot.partitions.len()]];
+        for target in &mut broker_targets {
+            target.partitions = vec![target.partitions[target.index % target.partitions.len()]];
         }
     }
-    let (streams, connection_states) = plan.connect(&mut kafka, &spots, idempotent)?;
+    let (streams, connection_states) = plan.connect(&mut kafka, &broker_targets, idempotent)?;
     streams.iter().try_for_each(|(stream, _)| args.dial.prepare(stream.socket()))?;
     let mut engine = Engine::new(streams)?;
     disable_timer_slack();
@@ -149,15 +149,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     put("steady", json!(steady.map(|steady| steady.to_json())));
     put("topic", json!(args.topic.topic));
     put("partitions", json!(partitions.len()));
-    put("connections", json!(spots.len()));
+    put("connections", json!(broker_targets.len()));
     put("acks", json!(acks));
     put("in_flight", json!(in_flight));
     put("records_per_batch", json!(per_batch));
     put("request_bytes", json!(writing.request_bytes()));
     put("client_cpu_seconds", json!(cpu));
-    let figures = steady.unwrap_or(&writing.all);
-    if (args.histogram || ui.is_for_people()) && figures.records > 0 {
-        let latency_report = figures.latency_report("record latency");
+    let stats = steady.unwrap_or(&writing.all);
+    if (args.histogram || ui.is_for_people()) && stats.records > 0 {
+        let latency_report = stats.latency_report("record latency");
         if args.histogram { eprintln!("{latency_report}") } else { ui.note_lines(latency_report) }
     }
     match ui.format() {

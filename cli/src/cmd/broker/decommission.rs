@@ -47,22 +47,22 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let standing = match args.cancel || args.status {
+    let state = match args.cancel || args.status {
         true => fetch_state(&mut kafka, args.id)?,
         false => await_leaders(&mut kafka, args.id)?,
     };
     if args.cancel {
-        return cancel(ui, &mut kafka, args, &standing);
+        return cancel(ui, &mut kafka, args, &state);
     }
-    let leaves = leaving(&standing, args.id);
+    let leaves = leaving(&state, args.id);
     if args.status {
-        return show(ui, &standing, &leaves, &Results::new(), "moving");
+        return show(ui, &state, &leaves, &Results::new(), "moving");
     }
-    if !standing.leaderless.is_empty() {
+    if !state.leaderless.is_empty() {
         let what = format!(
             "broker {} has replicas of partitions without a leader: {}",
             args.id,
-            format_partitions(&standing.leaderless)
+            format_partitions(&state.leaderless)
         );
         return Err(Failure::new("LEADER_NOT_AVAILABLE", what).hint(
             "start the brokers with the other replicas, or delete these topics; a reassignment needs a leader \
@@ -70,32 +70,32 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ));
     }
     if !args.yes {
-        let plan = plan_remaining(&kafka, &standing, args.id)?;
+        let plan = plan_remaining(&kafka, &state, args.id)?;
         let mut all = leaves;
         all.extend(plan);
-        show(ui, &standing, &all, &Results::new(), "planned")?;
-        let last = if standing.up { "then you can stop the broker" } else { "the broker is then unregistered" };
+        show(ui, &state, &all, &Results::new(), "planned")?;
+        let last = if state.up { "then you can stop the broker" } else { "the broker is then unregistered" };
         ui.note(format!("dry run: nothing was changed; add -y to run the plan, and {last}"));
         return Ok(());
     }
-    execute(ui, &mut kafka, args, standing)
+    execute(ui, &mut kafka, args, state)
 }
 
 fn show(
     ui: &mut Ui,
-    standing: &DecommissionState,
+    state: &DecommissionState,
     to: &Assignments,
     results: &Results,
     word: &str,
 ) -> Result<(), Failure> {
-    let row = |(place, after): (&TopicPartition, &Vec<i32>)| Row {
-        partition: place.clone(),
-        before: standing.hosted.get(place).cloned().unwrap_or_default(),
+    let row = |(partition, after): (&TopicPartition, &Vec<i32>)| Row {
+        partition: partition.clone(),
+        before: state.hosted.get(partition).cloned().unwrap_or_default(),
         after: after.clone(),
-        result: match results.get(place) {
+        result: match results.get(partition) {
             Some(Err(failure)) => failure.code.clone(),
             Some(Ok(())) => word.into(),
-            None if standing.moves.contains_key(place) && word == "planned" => "moving".into(),
+            None if state.moves.contains_key(partition) && word == "planned" => "moving".into(),
             None => word.into(),
         },
     };
@@ -103,11 +103,12 @@ fn show(
     ui.rows(COLUMNS, &rows)
 }
 
-fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &DecommissionState) -> Result<(), Failure> {
-    let leaves = leaving(standing, args.id);
-    let origins: Assignments = leaves.keys().map(|place| (place.clone(), standing.moves[place].origin())).collect();
+fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, state: &DecommissionState) -> Result<(), Failure> {
+    let leaves = leaving(state, args.id);
+    let origins: Assignments =
+        leaves.keys().map(|topic_partition| (topic_partition.clone(), state.moves[topic_partition].origin())).collect();
     if !args.yes {
-        show(ui, standing, &origins, &Results::new(), "planned")?;
+        show(ui, state, &origins, &Results::new(), "planned")?;
         ui.note("dry run: nothing was changed; add -y to apply");
         return Ok(());
     }
@@ -118,21 +119,21 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &DecommissionSt
         // A move or a rebalance may have started these reassignments with a throttle.
         throttle::remove_leftover(ui, kafka, &topics);
     }
-    show(ui, standing, &origins, &results, "called-off")?;
+    show(ui, state, &origins, &results, "called-off")?;
     let total = origins.len();
     Failure::of_many(results.into_values().filter_map(Result::err).collect(), total)
 }
 
 /// Moves all replicas off the broker, including any created meanwhile, then unregisters the broker if it is down.
-fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: DecommissionState) -> Result<(), Failure> {
-    let (rows, failures) = move_replicas(ui, kafka, args.id, args.common.timeout.get(), &mut standing)?;
+fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut state: DecommissionState) -> Result<(), Failure> {
+    let (rows, failures) = move_replicas(ui, kafka, args.id, args.common.timeout.get(), &mut state)?;
     ui.rows(COLUMNS, &rows)?;
     let total = rows.len();
     if !failures.is_empty() {
         return Failure::of_many(failures, total);
     }
     let id = args.id;
-    if standing.up {
+    if state.up {
         ui.note(format!("broker {id} has no replicas left: stop it, and run `kq broker decommission {id} -y` again"));
         return Ok(());
     }

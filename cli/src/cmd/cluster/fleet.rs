@@ -61,8 +61,8 @@ impl FleetArgs {
     pub fn release_of_others(&self, topology: &Topology, chosen: &[&Node]) -> Option<String> {
         let mut others = topology.nodes.iter().filter(|node| !chosen.iter().any(|chosen| chosen.id == node.id));
         others.find_map(|node| {
-            let (mut agent, place) = start_agent_read_only(topology, node, self.hosts.connect_options()).ok()?;
-            agent.call(&State(place)).ok()?.running?.release
+            let (mut agent, deployment) = start_agent_read_only(topology, node, self.hosts.connect_options()).ok()?;
+            agent.call(&State(deployment)).ok()?.running?.release
         })
     }
 

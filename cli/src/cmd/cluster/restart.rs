@@ -37,13 +37,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.hosts.topology()?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
     let within = args.wait.within;
-    let restart = |place: Option<String>| Restart {
+    let restart = |position: Option<String>| Restart {
         when: RestartPolicy::Once,
         probes: args.rolling,
         release: None,
         within,
         force: args.force,
-        position: place,
+        position,
         hooks: args.hooks.clone(),
     };
     let mut plan;

@@ -65,7 +65,7 @@ const CLUSTER: &[Column<ClusterSummary>] = &[
     Column::new("health", "string: healthy, unhealthy, or down (no broker responds)", |w| {
         json!(match &w.state {
             None => "down",
-            Some(picture) if picture.reasons.is_empty() => "healthy",
+            Some(health) if health.reasons.is_empty() => "healthy",
             Some(_) => "unhealthy",
         })
     }),
@@ -102,8 +102,8 @@ const NODES: &[Column<Row>] = &[
         json!(r.service.as_ref().and_then(|s| Some(s.running.as_ref()?.uptime_ms / 1000)))
     }),
     Column::new("version", "string or null: the running release, or the installed one if kqd is down", |r| {
-        let standing = r.service.as_ref();
-        json!(standing.and_then(|s| s.running.as_ref().map_or(s.release.clone(), |running| running.release.clone())))
+        let service = r.service.as_ref();
+        json!(service.and_then(|s| s.running.as_ref().map_or(s.release.clone(), |running| running.release.clone())))
     }),
     Column::new("leaders", "integer or null: number of partitions led", |r| json!(r.load.map(|load| load.0))),
     Column::new("urp", "integer or null: number of hosted replicas outside the ISR", |r| {
@@ -122,39 +122,39 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let topology = args.hosts.topology()?;
     let nodes = args.hosts.nodes(&topology)?;
     let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));
-    let (mut rows, mut failures, mut picture) = (Vec::new(), Vec::new(), None::<HealthReport>);
+    let (mut rows, mut failures, mut health) = (Vec::new(), Vec::new(), None::<HealthReport>);
     let mut responses = Responses::new();
     for (node, answer) in nodes.iter().zip(answers) {
-        let standing = match answer {
-            Ok(NodeReport { service: standing, health: seen, certificate_problem, stored }) => {
+        let service = match answer {
+            Ok(NodeReport { service, health: seen, certificate_problem, stored }) => {
                 if let Some(stored) = stored {
-                    responses.insert(node.id, Ok(HostData { service: standing.clone(), stored }));
+                    responses.insert(node.id, Ok(HostData { service: service.clone(), stored }));
                 }
                 if let Some(problem) = certificate_problem {
                     ui.warn(format!("{}: {problem}; run `kq cluster rotate-certs`", node.host));
                 }
-                picture = picture.or(seen);
-                Some(standing)
+                health = health.or(seen);
+                Some(service)
             }
             Err(failure) => {
                 failures.push(failure);
                 None
             }
         };
-        rows.push(Row { node: (*node).clone(), service: standing, load: None });
+        rows.push(Row { node: (*node).clone(), service, load: None });
     }
     for row in &mut rows {
-        let load = picture.as_ref().and_then(|p| p.load.iter().find(|(id, ..)| *id == row.node.id));
+        let load = health.as_ref().and_then(|p| p.load.iter().find(|(id, ..)| *id == row.node.id));
         row.load = load.map(|(_, leaders, out_of_sync)| (*leaders, *out_of_sync));
     }
     let problems = match topology.zookeeper() {
         None => metadata_problems(ui, &Survey::new(&topology, responses, cluster_id::load(&topology))),
         Some(_) => Vec::new(),
     };
-    if let Some(picture) = &mut picture {
-        picture.reasons.extend(problems.iter().cloned());
+    if let Some(health) = &mut health {
+        health.reasons.extend(problems.iter().cloned());
     }
-    let whole = ClusterSummary { name: topology.name.clone(), state: picture, is_table: ui.is_for_people() };
+    let whole = ClusterSummary { name: topology.name.clone(), state: health, is_table: ui.is_for_people() };
     ui.sections(&[section("cluster", CLUSTER, std::slice::from_ref(&whole)), section("nodes", NODES, &rows)])?;
     ui.flush()?;
     Failure::of_hosts(ui, failures, nodes.len())?;
@@ -174,19 +174,19 @@ fn metadata_problems(ui: &Ui, survey: &Survey<'_>) -> Vec<String> {
 }
 
 fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeReport, Failure> {
-    let (mut agent, place) = start_agent_read_only(topology, node, args.hosts.connect_options())?;
-    let standing = agent.call(&State(place.clone()))?;
-    let stored = if topology.zookeeper().is_none() { agent.call(&InspectData(place.clone())).ok() } else { None };
-    let certificate_problem = if topology.security.is_some() && standing.whole {
-        agent.call(&InspectCertificate { deployment: place, names: node.certificate_names() })?.problem
+    let (mut agent, deployment) = start_agent_read_only(topology, node, args.hosts.connect_options())?;
+    let service = agent.call(&State(deployment.clone()))?;
+    let stored = if topology.zookeeper().is_none() { agent.call(&InspectData(deployment.clone())).ok() } else { None };
+    let certificate_problem = if topology.security.is_some() && service.whole {
+        agent.call(&InspectCertificate { deployment, names: node.certificate_names() })?.problem
     } else {
         None
     };
     let brokers =
         topology.nodes.iter().filter(|node| node.is(crate::fleet::topology::Role::Broker)).map(|node| node.id);
     let question = Health { access: topology.access(node), brokers: brokers.collect(), within: Duration::ZERO };
-    let picture = if standing.running.is_some() { agent.call(&question).ok() } else { None };
-    Ok(NodeReport { service: standing, health: picture, certificate_problem, stored })
+    let health = if service.running.is_some() { agent.call(&question).ok() } else { None };
+    Ok(NodeReport { service, health, certificate_problem, stored })
 }
 
 fn verdict(
@@ -195,13 +195,13 @@ fn verdict(
     metadata_problems: &[String],
     is_partial: bool,
 ) -> Result<(), Failure> {
-    let mut reasons = whole.state.as_ref().map_or(metadata_problems, |picture| picture.reasons.as_slice()).to_vec();
+    let mut reasons = whole.state.as_ref().map_or(metadata_problems, |health| health.reasons.as_slice()).to_vec();
     reasons.extend(
         rows.iter()
             .filter(|row| !matches!(row.state(), "up" | "outdated"))
             .map(|row| format!("{} is {}", row.node.host, row.state())),
     );
-    let asked = rows.iter().any(|row| row.service.as_ref().is_some_and(|standing| standing.running.is_some()));
+    let asked = rows.iter().any(|row| row.service.as_ref().is_some_and(|service| service.running.is_some()));
     if whole.state.is_none() && asked {
         reasons.push("no broker responds".to_owned());
     }

@@ -46,28 +46,31 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     let output = args.output()?;
     let limits = limits(args, &kafka)?;
     let interrupted = stop_flag()?;
-    let places = partitions(args, &mut kafka, &interrupted)?;
+    let topic_partitions = partitions(args, &mut kafka, &interrupted)?;
     // Records received and records printed, which differ if some are filtered out.
     let (mut come, mut shown) = (0u64, 0u64);
     let mut result = Ok(Next::More);
-    if args.max_messages != Some(0) && !places.is_empty() {
+    if args.max_messages != Some(0) && !topic_partitions.is_empty() {
         let mut reader = match &group {
-            None => Reader::Standalone(Box::new(StandaloneConsumer::new(&mut kafka, ui, &places, range, limits)?)),
+            None => {
+                Reader::Standalone(Box::new(StandaloneConsumer::new(&mut kafka, ui, &topic_partitions, range, limits)?))
+            }
             Some(group) => {
                 let grouped = GroupConsumer::new(
                     group,
                     kafka.settings(),
                     limits,
                     range,
-                    partition_counts(&places),
+                    partition_counts(&topic_partitions),
                     &interrupted,
                 )?;
                 Reader::Group(Box::new(grouped))
             }
         };
         let mut all = |kafka: &mut Kafka| partitions(args, kafka, &interrupted);
-        let mut wanted =
-            |kafka: &mut Kafka| partitions(args, kafka, &interrupted).map(|places| partition_counts(&places));
+        let mut wanted = |kafka: &mut Kafka| {
+            partitions(args, kafka, &interrupted).map(|topic_partitions| partition_counts(&topic_partitions))
+        };
         let mut out: Vec<u8> = Vec::with_capacity(OUT_BYTES * 2);
         let (mut last, mut written) = (Instant::now(), true);
         while matches!(result, Ok(Next::More)) && !interrupted.load(Ordering::Relaxed) {
@@ -81,12 +84,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
                 let length = out.len();
                 if let Err(why) = output.write(&record, &mut out) {
                     out.truncate(length);
-                    let place = format!("{}-{} at offset {}", fetched.topic, fetched.partition, fetched.record.offset);
+                    let location =
+                        format!("{}-{} at offset {}", fetched.topic, fetched.partition, fetched.record.offset);
                     if args.skip_message_on_error {
-                        ui.warn(format!("{place} skipped: {why}"));
+                        ui.warn(format!("{location} skipped: {why}"));
                         return Ok(Next::More);
                     }
-                    return Err(Failure::new("DESERIALIZATION", format!("{place}: {why}"))
+                    return Err(Failure::new("DESERIALIZATION", format!("{location}: {why}"))
                         .hint("use --skip-message-on-error to skip such records"));
                 }
                 shown += 1;
@@ -176,9 +180,9 @@ enum Reader {
 }
 
 /// The number of partitions per topic.
-fn partition_counts(places: &[TopicPartition]) -> BTreeMap<String, usize> {
+fn partition_counts(partitions: &[TopicPartition]) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
-    for (topic, _) in places {
+    for (topic, _) in partitions {
         *counts.entry(topic.clone()).or_insert(0) += 1;
     }
     counts
@@ -214,7 +218,7 @@ fn partitions(
                 None
             }
         };
-        let mut places: Vec<TopicPartition> = Vec::new();
+        let mut partitions: Vec<TopicPartition> = Vec::new();
         for topic in kafka.cluster.topics.values().filter(|topic| topic.error.is_none()) {
             let wanted = match &args.include {
                 Some(regex) => !topic.internal && regex.is_match(&topic.name),
@@ -222,17 +226,17 @@ fn partitions(
             };
             let all = topic.partitions.iter().map(|partition| partition.index);
             let chosen = all.filter(|index| args.partition.is_empty() || args.partition.contains(index));
-            places.extend(chosen.filter(|_| wanted).map(|index| (topic.name.clone(), index)));
+            partitions.extend(chosen.filter(|_| wanted).map(|index| (topic.name.clone(), index)));
         }
         if let (None, Some(absent)) =
-            (&missing, args.partition.iter().find(|index| !places.iter().any(|p| p.1 == **index)))
-            && (!places.is_empty() || args.topic.is_some())
+            (&missing, args.partition.iter().find(|index| !partitions.iter().any(|p| p.1 == **index)))
+            && (!partitions.is_empty() || args.topic.is_some())
         {
             return Err(Failure::new("UNKNOWN_TOPIC_OR_PARTITION", format!("partition {absent} does not exist"))
                 .hint("`kq topic describe` shows the partitions"));
         }
-        if !places.is_empty() || interrupted.load(Ordering::Relaxed) {
-            return Ok(places);
+        if !partitions.is_empty() || interrupted.load(Ordering::Relaxed) {
+            return Ok(partitions);
         }
         let failure = match (missing, &args.include) {
             (Some((topic, code)), _) if verdict(code) == Verdict::Fail => {

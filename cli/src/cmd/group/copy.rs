@@ -59,7 +59,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (source_kind, offsets) = offsets_to_copy(&mut kafka, &args.from, &args.topics)?;
     let (target_kind, current) = offsets_of_inactive_group(&mut kafka, &args.to)?;
     let kind = target_kind.unwrap_or(source_kind);
-    let replaced = offsets.keys().filter(|place| current.contains_key(*place)).count();
+    let replaced = offsets.keys().filter(|partition| current.contains_key(*partition)).count();
     let mut failures = Vec::new();
     let mut results = BTreeMap::new();
     if !args.change.dry_run {
@@ -70,11 +70,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
         results = commit_all(&mut kafka, &args.to, kind, &offsets, "copied", &mut failures)?;
     }
-    let row = |(place, committed): (&TopicPartition, &crate::client::groups::Committed)| Row {
-        partition: place.clone(),
-        before: current.get(place).map(|committed| committed.offset),
+    let row = |(partition, committed): (&TopicPartition, &crate::client::groups::Committed)| Row {
+        partition: partition.clone(),
+        before: current.get(partition).map(|committed| committed.offset),
         after: committed.offset,
-        result: results.get(place).cloned().unwrap_or_else(|| "planned".into()),
+        result: results.get(partition).cloned().unwrap_or_else(|| "planned".into()),
     };
     let rows: Vec<Row> = offsets.iter().map(row).collect();
     ui.rows(COLUMNS, &rows)?;

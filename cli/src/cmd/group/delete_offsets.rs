@@ -64,31 +64,32 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let offsets = kafka.group_offsets(group, kind)?;
         (offsets.keys().cloned().collect(), offsets)
     };
-    let places = partitions_to_delete(group, kind, &args.topics, stored)?;
+    let partitions = partitions_to_delete(group, kind, &args.topics, stored)?;
     let mut failures = Vec::new();
-    let offset = |place: &TopicPartition| current.get(place).map(|committed| committed.offset);
+    let offset = |topic_partition: &TopicPartition| current.get(topic_partition).map(|committed| committed.offset);
     let rows: Vec<Row> = if args.change.dry_run {
-        kafka.refresh(&places.iter().map(|place| &place.0).collect::<Vec<_>>())?;
-        let row = |place: &TopicPartition| {
-            let (topic, partition) = place;
-            let code = predict_error(&kafka, &described, place);
+        kafka.refresh(&partitions.iter().map(|topic_partition| &topic_partition.0).collect::<Vec<_>>())?;
+        let row = |topic_partition: &TopicPartition| {
+            let (topic, partition) = topic_partition;
+            let code = predict_error(&kafka, &described, topic_partition);
             failures.extend(code.map(|code| explain(code, format!("topic {topic}, partition {partition}"), None)));
             Row {
-                partition: place.clone(),
-                offset: offset(place),
+                partition: topic_partition.clone(),
+                offset: offset(topic_partition),
                 result: code.map_or("planned", ErrorCode::name).into(),
             }
         };
-        places.iter().map(row).collect()
+        partitions.iter().map(row).collect()
     } else {
-        args.change.confirm(ui, &format!("delete the offsets of group {group} in {} partition(s)?", places.len()))?;
+        args.change
+            .confirm(ui, &format!("delete the offsets of group {group} in {} partition(s)?", partitions.len()))?;
         kafka.reset_deadline();
         let results = match described.is_share() {
-            true => kafka.delete_share_offsets(group, &places)?,
-            false => kafka.delete_offsets(group, &places)?,
+            true => kafka.delete_share_offsets(group, &partitions)?,
+            false => kafka.delete_offsets(group, &partitions)?,
         };
         let mut rows = Vec::new();
-        for (place, result) in results {
+        for (topic_partition, result) in results {
             let result = match result {
                 Ok(()) => "deleted".to_string(),
                 Err(failure) => {
@@ -97,7 +98,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                     code
                 }
             };
-            rows.push(Row { offset: offset(&place), partition: place, result });
+            rows.push(Row { offset: offset(&topic_partition), partition: topic_partition, result });
         }
         rows
     };

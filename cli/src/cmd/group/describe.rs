@@ -41,9 +41,11 @@ pub struct Args {
 const OFFSETS: &[Column<PartitionLag>] = &[
     Column::new("group", "string: group id", |l| json!(l.group)),
     Column::new("topic", "string or null: topic name; null for a member without partitions", |l| {
-        json!(l.partition.as_ref().map(|place| &place.0))
+        json!(l.partition.as_ref().map(|(topic, _)| topic))
     }),
-    Column::new("partition", "integer or null: partition index", |l| json!(l.partition.as_ref().map(|place| place.1))),
+    Column::new("partition", "integer or null: partition index", |l| {
+        json!(l.partition.as_ref().map(|(_, index)| index))
+    }),
     Column::new("current_offset", "integer or null: committed offset, or start offset of a share group", |l| {
         json!(l.committed.as_ref().map(|committed| committed.offset))
     }),

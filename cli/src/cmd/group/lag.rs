@@ -83,8 +83,8 @@ const TOPICS: &[Column<LagSummary>] = &[
 
 const PARTITIONS: &[Column<PartitionLag>] = &[
     Column::new("group", "string: group id", |l| json!(l.group)),
-    Column::new("topic", "string: topic name", |l| json!(l.partition.as_ref().map(|place| &place.0))),
-    Column::new("partition", "integer: partition index", |l| json!(l.partition.as_ref().map(|place| place.1))),
+    Column::new("topic", "string: topic name", |l| json!(l.partition.as_ref().map(|(topic, _)| topic))),
+    Column::new("partition", "integer: partition index", |l| json!(l.partition.as_ref().map(|(_, index)| index))),
     Column::new("current_offset", "integer or null: committed offset, or start offset of a share group", |l| {
         json!(l.committed.as_ref().map(|committed| committed.offset))
     }),
@@ -127,17 +127,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let groups = named_or_all(kafka, &args.groups)?;
     let mut failures = Vec::new();
-    let standings = fetch_group_offsets(kafka, &groups, &mut failures)?;
-    let dark = first_unknown_lag(kafka, &standings);
-    let notice = uncommitted_notice(standings.iter().flat_map(|standing| &standing.partitions));
-    let none = standings.is_empty() && !args.groups.is_empty() && ui.is_for_people();
-    let over = if none { Vec::new() } else { show(ui, args, standings)? };
+    let group_offsets = fetch_group_offsets(kafka, &groups, &mut failures)?;
+    let unknown = first_unknown_lag(kafka, &group_offsets);
+    let notice = uncommitted_notice(group_offsets.iter().flat_map(|offsets| &offsets.partitions));
+    let none = group_offsets.is_empty() && !args.groups.is_empty() && ui.is_for_people();
+    let over = if none { Vec::new() } else { show(ui, args, group_offsets)? };
     if let Some(notice) = notice.filter(|_| ui.is_for_people()) {
         ui.note(notice);
     }
     Failure::of_many(failures, groups.len())?;
     match over.first() {
-        None => match dark {
+        None => match unknown {
             Some((topic, partition)) => {
                 let message = format!(
                     "the log end offset of topic {topic}, partition {partition} is unknown: its leader is \
@@ -164,7 +164,7 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
 }
 
 /// Prints the rows and returns those that exceed the limit.
-fn show(ui: &mut Ui, args: &Args, standings: Vec<GroupOffsets>) -> Result<Vec<(String, i64)>, Failure> {
+fn show(ui: &mut Ui, args: &Args, group_offsets: Vec<GroupOffsets>) -> Result<Vec<(String, i64)>, Failure> {
     let mut over: BTreeMap<String, i64> = BTreeMap::new();
     let mut check = |what: String, lag: i64| {
         if args.max_lag.is_some_and(|limit| lag > limit) {
@@ -173,19 +173,19 @@ fn show(ui: &mut Ui, args: &Args, standings: Vec<GroupOffsets>) -> Result<Vec<(S
     };
     match args.by {
         By::Group => {
-            let sums: Vec<LagSummary> = standings.iter().map(sum).collect();
+            let sums: Vec<LagSummary> = group_offsets.iter().map(sum).collect();
             sums.iter().for_each(|sum| check(format!("group {}", sum.group), sum.lag));
             ui.rows(GROUPS, &sums)?;
         }
         By::Topic => {
-            let sums: Vec<LagSummary> = standings.iter().flat_map(by_topic).collect();
+            let sums: Vec<LagSummary> = group_offsets.iter().flat_map(by_topic).collect();
             for sum in &sums {
                 check(format!("group {} in topic {}", sum.group, sum.topic.as_deref().unwrap_or_default()), sum.lag);
             }
             ui.rows(TOPICS, &sums)?;
         }
         By::Partition => {
-            let lines = standings.into_iter().flat_map(|standing| standing.partitions);
+            let lines = group_offsets.into_iter().flat_map(|offsets| offsets.partitions);
             let lines: Vec<PartitionLag> = lines.filter(|line| line.partition.is_some()).collect();
             for line in &lines {
                 if let (Some((topic, partition)), Some(lag)) = (&line.partition, line.lag()) {

@@ -100,22 +100,23 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         std::fs::write(path, to_csv(&plan))
             .map_err(|error| Failure::new("FILE", format!("cannot write {}", path.display())).because(error))?;
     }
-    let before = |place: &TopicPartition| current.get(place).map(|committed| committed.offset);
+    let before = |partition: &TopicPartition| current.get(partition).map(|committed| committed.offset);
     let mut failures = Vec::new();
     let mut results = BTreeMap::new();
     if args.yes {
-        let offsets: Offsets = plan.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect();
+        let offsets: Offsets =
+            plan.iter().map(|(partition, offset)| (partition.clone(), Committed::at(*offset))).collect();
         results = commit_all(&mut kafka, group, kind, &offsets, "moved", &mut failures)?;
     }
     let rows: Vec<Row> = plan
         .iter()
-        .map(|(place, after)| Row {
+        .map(|(partition, after)| Row {
             group: group.clone(),
-            partition: place.clone(),
-            before: before(place),
+            partition: partition.clone(),
+            before: before(partition),
             after: *after,
-            result: match results.get(place).map(String::as_str) {
-                Some("moved") if before(place) == Some(*after) => "same".into(),
+            result: match results.get(partition).map(String::as_str) {
+                Some("moved") if before(partition) == Some(*after) => "same".into(),
                 Some(word) => word.into(),
                 None => "planned".into(),
             },

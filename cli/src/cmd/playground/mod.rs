@@ -98,12 +98,12 @@ fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let stop = graceful_stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
     let data = PlaygroundDir::create(args.data_dir.as_deref())?;
     let options = ClusterOptions { brokers: args.brokers, port: args.port, overrides: args.overrides.clone() };
-    let result = LocalCluster::start(&options, &data, &stop).and_then(|mut crew| {
-        let result = serve(ui, args, &data, &mut crew, &stop);
+    let result = LocalCluster::start(&options, &data, &stop).and_then(|mut cluster| {
+        let result = serve(ui, args, &data, &mut cluster, &stop);
         if stop.load(Ordering::Relaxed) {
             ui.note("stopping");
         }
-        let stopped = crew.stop();
+        let stopped = cluster.stop();
         result.and(stopped)
     });
     match result {
@@ -120,10 +120,10 @@ fn serve(
     ui: &mut Ui,
     args: &Args,
     data: &PlaygroundDir,
-    crew: &mut LocalCluster<'_>,
+    cluster: &mut LocalCluster<'_>,
     stop: &AtomicBool,
 ) -> Result<(), Failure> {
-    let addresses = crew.addresses();
+    let addresses = cluster.addresses();
     make_topic(&addresses, &args.topic)?;
     let post = match StateDir::open() {
         Ok(Some(post)) => Some(post),
@@ -138,7 +138,7 @@ fn serve(
     };
     let _pointer = write_profile(ui, &addresses);
     welcome(ui, args, data, &addresses)?;
-    crew.watch(ui, post.as_ref(), stop)
+    cluster.watch(ui, post.as_ref(), stop)
 }
 
 fn make_topic(address: &str, topic: &str) -> Result<(), Failure> {

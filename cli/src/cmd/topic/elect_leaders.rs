@@ -74,8 +74,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let scope = scope(&mut kafka, &args.names, &args.partitions)?;
-    let wanted: Vec<TopicPartition> =
-        scope.iter().filter(|(_, partition)| args.kind.is_needed(partition)).map(|(place, _)| place.clone()).collect();
+    let wanted: Vec<TopicPartition> = scope
+        .iter()
+        .filter(|(_, partition)| args.kind.is_needed(partition))
+        .map(|(topic_partition, _)| topic_partition.clone())
+        .collect();
     let mut results = Results::new();
     if !args.change.dry_run && !wanted.is_empty() {
         if args.kind == Kind::Unclean {
@@ -95,12 +98,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut failures = Vec::new();
     let mut rows = Vec::new();
-    for (place, before) in &scope {
+    for (topic_partition, before) in &scope {
         // If no topic is named, show only the partitions that need an election.
         if args.names.is_empty() && !args.kind.is_needed(before) {
             continue;
         }
-        let result = match results.remove(place) {
+        let result = match results.remove(topic_partition) {
             Some(Ok(())) => "elected".to_string(),
             Some(Err(failure)) if failure.code == ErrorCode::ElectionNotNeeded.name() => "unneeded".into(),
             Some(Err(failure)) => {
@@ -111,9 +114,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             None if args.kind.is_needed(before) => "planned".into(),
             None => "unneeded".into(),
         };
-        let now = leader_of(&kafka, place);
+        let now = leader_of(&kafka, topic_partition);
         let preferred = before.replicas.first().copied();
-        rows.push(Row { partition: place.clone(), before: before.leader, after: now, preferred, result });
+        rows.push(Row { partition: topic_partition.clone(), before: before.leader, after: now, preferred, result });
     }
     ui.rows(COLUMNS, &rows)?;
     if wanted.is_empty() && ui.is_for_people() {

@@ -62,23 +62,23 @@ pub fn collect(
     let names: Vec<String> = topology.nodes.iter().map(|node| node.address.clone()).collect();
     let sessions = each(hosts, concurrency, |host| -> Result<(Agent, HostFacts), Failure> {
         let began = Instant::now();
-        let (mut agent, place) = start_agent(topology, host, reach)?;
+        let (mut agent, deployment) = start_agent(topology, host, reach)?;
         let took = began.elapsed();
         let node = topology.node(host).expect("the agent started, so the host is a node");
         let clock = clock(&mut agent)?;
         let ensemble = topology.zookeeper().map(|connect| InspectEnsemble(connect.to_owned(), topology.settings(node)));
         let zookeeper = ensemble.map(|request| agent.call(&request)).transpose()?;
-        let dirs = place.data_dirs.iter().chain([&place.log_dir]).cloned().collect();
+        let dirs = deployment.data_dirs.iter().chain([&deployment.log_dir]).cloned().collect();
         let found = agent.call(&Inspect { dirs, ports: ports(node), names: names.clone() })?;
-        let systemd = place.systemd;
-        let folders = agent.call(&Prepare { place, dry_run: true });
+        let systemd = deployment.systemd;
+        let directories = agent.call(&Prepare { place: deployment, dry_run: true });
         Ok((
             agent,
             HostFacts {
                 host: host.clone(),
                 connect_time: took,
                 inspection: found,
-                missing_dirs: folders,
+                missing_dirs: directories,
                 systemd,
                 clock,
                 unreachable_ports: Vec::new(),
@@ -148,10 +148,10 @@ pub fn repair(
     record: &Record,
     fixes: &[&Fix],
 ) -> Result<(), Failure> {
-    let (mut agent, place) = start_agent(topology, host, reach)?;
+    let (mut agent, deployment) = start_agent(topology, host, reach)?;
     let _lock = record.lock(agent.host(), topology)?;
     if fixes.contains(&&Fix::Prepare) {
-        agent.call(&Prepare { place, dry_run: false })?;
+        agent.call(&Prepare { place: deployment, dry_run: false })?;
     }
     let tunes: Vec<(&str, u64)> = fixes
         .iter()

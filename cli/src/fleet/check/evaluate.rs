@@ -67,29 +67,29 @@ pub fn evaluate(topology: &Topology, all: &[HostFacts]) -> Vec<Row> {
     let mut rows = Vec::new();
     for seen in all {
         let Some(node) = topology.node(&seen.host) else { continue };
-        let mut sheet = HostReport { host: &seen.host, rows: Vec::new() };
-        machine(&mut sheet, seen);
-        disks(&mut sheet, seen, node, clusters.first().copied());
-        clock(&mut sheet, seen, ahead, all.len());
-        network(&mut sheet, seen, node, all);
-        super::zookeeper::evaluate(&mut sheet, seen, node, clusters.first().copied());
-        rows.append(&mut sheet.rows);
+        let mut report = HostReport { host: &seen.host, rows: Vec::new() };
+        machine(&mut report, seen);
+        disks(&mut report, seen, node, clusters.first().copied());
+        clock(&mut report, seen, ahead, all.len());
+        network(&mut report, seen, node, all);
+        super::zookeeper::evaluate(&mut report, seen, node, clusters.first().copied());
+        rows.append(&mut report.rows);
     }
     rows
 }
 
-fn machine(sheet: &mut HostReport<'_>, seen: &HostFacts) {
+fn machine(report: &mut HostReport<'_>, seen: &HostFacts) {
     use Category::{Net, Os, Ssh};
     use Verdict::Warn;
     let by_hand = |what: &str| Fix::Manual(what.to_owned());
     let found = &seen.inspection;
     let slow = seen.connect_time.as_millis();
     let fix = by_hand("check DNS and UseDNS in sshd_config");
-    sheet.add(Ssh, "connection time", Warn.unless(slow <= SLOW_MS), format!("{slow} ms"), "at most 1 s", fix);
+    report.add(Ssh, "connection time", Warn.unless(slow <= SLOW_MS), format!("{slow} ms"), "at most 1 s", fix);
     if !seen.systemd {
         let value = if found.open_files > i64::MAX as u64 { "any".into() } else { found.open_files.to_string() };
         let fix = by_hand("raise nofile in /etc/security/limits.conf, then log in again");
-        sheet.add(Os, "open file limit", Warn.unless(found.open_files >= OPEN_FILES), value, "100000 or more", fix);
+        report.add(Os, "open file limit", Warn.unless(found.open_files >= OPEN_FILES), value, "100000 or more", fix);
     }
     let settings: [(Category, &str, u64, bool); 3] = [
         (Os, "vm.swappiness", 1, false),
@@ -100,29 +100,29 @@ fn machine(sheet: &mut HostReport<'_>, seen: &HostFacts) {
         let Some(value) = found.kernel.get(name) else { continue };
         let well = if or_more { *value >= want } else { *value <= want };
         let words = format!("{want} or {}", if or_more { "more" } else { "less" });
-        sheet.add(category, name, Warn.unless(well), value.to_string(), &words, Fix::Tune(name, want));
+        report.add(category, name, Warn.unless(well), value.to_string(), &words, Fix::Tune(name, want));
     }
     let memory = format!("{} MiB", found.memory_bytes >> 20);
-    sheet.add(Os, "memory", Warn.unless(found.memory_bytes >= MEMORY_MIN), memory, "512 MiB or more", Fix::None);
+    report.add(Os, "memory", Warn.unless(found.memory_bytes >= MEMORY_MIN), memory, "512 MiB or more", Fix::None);
     if let Some(governor) = &found.governor {
         let fix = by_hand("cpupower frequency-set -g performance");
-        sheet.add(Os, "CPU governor", Warn.unless(governor != "powersave"), governor, "not powersave", fix);
+        report.add(Os, "CPU governor", Warn.unless(governor != "powersave"), governor, "not powersave", fix);
     }
 }
 
-fn disks(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Option<&str>) {
+fn disks(report: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Option<&str>) {
     use Category::Disk;
     use Verdict::{Fail, Pass, Warn};
     match &seen.missing_dirs {
         Ok(missing) => {
             let value =
                 if missing.is_empty() { "there".to_owned() } else { format!("missing: {}", missing.join(", ")) };
-            sheet.add(Disk, "user and directories", Warn.unless(missing.is_empty()), value, "there", Fix::Prepare);
+            report.add(Disk, "user and directories", Warn.unless(missing.is_empty()), value, "there", Fix::Prepare);
         }
         Err(failure) => {
             let value = [&failure.message].into_iter().chain(&failure.causes).map(String::as_str).collect::<Vec<_>>();
             let fix = failure.hint.clone().map_or(Fix::None, Fix::Manual);
-            sheet.add(Disk, "user and directories", Fail, value.join(": "), "writable", fix);
+            report.add(Disk, "user and directories", Fail, value.join(": "), "writable", fix);
         }
     }
     for disk in &seen.inspection.disks {
@@ -131,7 +131,7 @@ fn disks(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Opt
         let verdict = if free < 5 { Fail } else { Warn.unless(free >= 15) };
         let value = format!("{free} % of {} GiB", disk.total_bytes >> 30);
         let fix = Fix::Manual("free up space, or reduce log.retention".to_owned());
-        sheet.add(Disk, &format!("free space in {path}"), verdict, value, "15 % or more", fix);
+        report.add(Disk, &format!("free space in {path}"), verdict, value, "15 % or more", fix);
         if !node.data_dirs.contains(&disk.path) {
             continue;
         }
@@ -141,22 +141,22 @@ fn disks(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Opt
             _ => Warn,
         };
         let fix = Fix::Manual("put data_dirs on a local disk".to_owned());
-        sheet.add(Disk, &format!("file system of {path}"), verdict, &disk.kind, "ext4 or xfs", fix);
+        report.add(Disk, &format!("file system of {path}"), verdict, &disk.kind, "ext4 or xfs", fix);
         let own = disk.mount.as_os_str() != "/";
         let fix = Fix::Manual("use a dedicated data disk, so that logs cannot fill the root file system".to_owned());
         let value = disk.mount.display().to_string();
-        sheet.add(Disk, &format!("mount point of {path}"), Warn.unless(own), value, "not /", fix);
+        report.add(Disk, &format!("mount point of {path}"), Warn.unless(own), value, "not /", fix);
         if disk.is_foreign {
             let fix =
                 Fix::Manual("kqd does not take over Kafka's data: set data_dirs to an empty directory".to_owned());
-            sheet.add(Disk, &format!("owner of {path}"), Fail, "Apache Kafka", "kqd, or empty", fix);
+            report.add(Disk, &format!("owner of {path}"), Fail, "Apache Kafka", "kqd, or empty", fix);
         } else if let (Some(id), Some(other)) = (disk.node, &disk.cluster) {
             let well = id == node.id && cluster.is_none_or(|cluster| cluster == other);
             let fix = Fix::Manual(format!(
                 "{path} belongs to another node or cluster: use another directory, or correct the node id"
             ));
             let want = format!("node {} of {}", node.id, cluster.unwrap_or(other));
-            sheet.add(
+            report.add(
                 Disk,
                 &format!("owner of {path}"),
                 Fail.unless(well),
@@ -168,33 +168,33 @@ fn disks(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Opt
     }
 }
 
-fn clock(sheet: &mut HostReport<'_>, seen: &HostFacts, ahead_us: i64, of: usize) {
+fn clock(report: &mut HostReport<'_>, seen: &HostFacts, ahead_us: i64, of: usize) {
     use Category::Time;
     let fix = Fix::Manual("install chrony, or run `timedatectl set-ntp true`".to_owned());
     let kept = seen.inspection.clock_kept.map_or("unknown", |kept| if kept { "yes" } else { "no" });
-    sheet.add(Time, "clock synchronization", Verdict::Warn.unless(kept != "no"), kept, "yes", fix.clone());
+    report.add(Time, "clock synchronization", Verdict::Warn.unless(kept != "no"), kept, "yes", fix.clone());
     if of > 1 {
         let off = seen.clock.us - ahead_us;
         // Subtract the measurement error, so that network delay alone cannot fail the check.
         let sure_ms = (off.abs() - seen.clock.error_us).max(0) / 1_000;
         let value = format!("{:+.1} ms ± {:.1}", off as f64 / 1e3, seen.clock.error_us as f64 / 1e3);
         let verdict = Verdict::Fail.unless(sure_ms <= SKEW_MAX_MS);
-        sheet.add(Time, "clock skew", verdict, value, "at most 500 ms", fix);
+        report.add(Time, "clock skew", verdict, value, "at most 500 ms", fix);
     }
 }
 
-fn network(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, all: &[HostFacts]) {
+fn network(report: &mut HostReport<'_>, seen: &HostFacts, node: &Node, all: &[HostFacts]) {
     use Category::{Net, Os, Port};
     use Verdict::{Fail, Warn};
     let unknown = &seen.inspection.unknown_names;
     let value = if unknown.is_empty() { "all".to_owned() } else { format!("cannot resolve {}", unknown.join(", ")) };
     let fix = Fix::Manual("add the names to DNS or /etc/hosts, or set `address` in the topology".to_owned());
-    sheet.add(Net, "hostname resolution", Fail.unless(unknown.is_empty()), value, "all", fix);
+    report.add(Net, "hostname resolution", Fail.unless(unknown.is_empty()), value, "all", fix);
     for port in super::collect::ports(node) {
         let by = seen.inspection.taken.iter().find(|(taken, _)| *taken == port).map(|(_, by)| by.as_str());
         let fix = Fix::Manual("stop the process that uses the port, or choose another port in the topology".to_owned());
         let check = format!("port {port} is free");
-        sheet.add(Port, &check, Fail.unless(by.is_none()), by.unwrap_or("yes"), "yes, or used by kqd", fix);
+        report.add(Port, &check, Fail.unless(by.is_none()), by.unwrap_or("yes"), "yes, or used by kqd", fix);
         if all.len() < 2 {
             continue;
         }
@@ -209,13 +209,13 @@ fn network(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, all: &[Hos
         let value = if closed.is_empty() { "from all nodes".to_owned() } else { closed.join(", ") };
         let fix = Fix::Manual(format!("open the port, for example: firewall-cmd --permanent --add-port={port}/tcp"));
         let check = format!("port {port} is reachable");
-        sheet.add(Port, &check, Fail.unless(closed.is_empty()), value, "from all nodes", fix);
+        report.add(Port, &check, Fail.unless(closed.is_empty()), value, "from all nodes", fix);
     }
     let versions: Vec<&String> = all.iter().flat_map(|seen| &seen.inspection.versions).collect();
     if let [own, ..] = seen.inspection.versions.as_slice() {
         let same = versions.iter().all(|version| *version == own);
         let fix = Fix::Manual("run `kq cluster upgrade` to put all nodes on one version".to_owned());
-        sheet.add(Os, "kqd version", Warn.unless(same), own, "same on all nodes", fix);
+        report.add(Os, "kqd version", Warn.unless(same), own, "same on all nodes", fix);
     }
 }
 

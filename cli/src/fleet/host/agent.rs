@@ -83,7 +83,7 @@ impl Agent {
         let (name, _) = program().map_err(|failure| failure.on(host.name()))?;
         let words: Vec<String> = std::iter::once(name.as_str()).chain(before.iter().copied()).map(quoted).collect();
         let script = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
-        let (stdin, stdout, complaints, ended) = host.start(&script).map(Process::into_parts)?;
+        let (stdin, stdout, stderr, ended) = host.start(&script).map(Process::into_parts)?;
         let idle_timeout = IdleTimeout::new(host.response_timeout());
         let failed = |error: io::Error| Failure::new("AGENT", "cannot configure a pipe").because(error).on(host.name());
         let stdout = TimeoutPipe::new(stdout, &idle_timeout).map_err(failed)?;
@@ -91,7 +91,7 @@ impl Agent {
         let mut agent = Agent {
             host: Arc::clone(host),
             link,
-            stderr: TimeoutPipe::new(complaints, &idle_timeout).map_err(failed)?,
+            stderr: TimeoutPipe::new(stderr, &idle_timeout).map_err(failed)?,
             timeout: idle_timeout,
             last_request: "handshake",
             wait: Some(ended),

@@ -56,7 +56,7 @@ mod tests {
         std::fs::write(&path, file).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
         let output = std::process::Command::new(path).arg("--list").output().unwrap();
-        assert!(String::from_utf8_lossy(&output.stdout).contains("a_shorter_program_still_runs"));
+        assert!(String::from_utf8_lossy(&output.stdout).contains("a_stripped_program_still_runs"));
     }
 
     #[test]

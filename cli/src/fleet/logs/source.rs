@@ -105,7 +105,7 @@ fn read(
             return Ok(Err(as_unreachable(agent.connection_failure(error))));
         }
         found()?;
-        question.after = Some(batch.place).filter(|place| *place != LogPosition::default());
+        question.after = Some(batch.place).filter(|position| *position != LogPosition::default());
         if !lines.is_empty() {
             events.send(Event::Lines(std::mem::take(&mut lines))).map_err(|_| ReceiverDropped)?;
         }

@@ -86,8 +86,8 @@ pub(super) struct RunParams<'a> {
 /// # Errors
 /// The host is unusable, sudo requires a password, or another cluster is deployed there.
 pub fn start_agent(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agent, Deployment), Failure> {
-    let (agent, place, as_root) = start_login_agent(cluster, node, host)?;
-    check_same_cluster(if as_root { Agent::start_as_root(host)? } else { agent }, place)
+    let (agent, deployment, as_root) = start_login_agent(cluster, node, host)?;
+    check_same_cluster(if as_root { Agent::start_as_root(host)? } else { agent }, deployment)
 }
 
 /// Like [`start_agent`], for read-only use. Falls back to the login user if sudo fails.
@@ -100,9 +100,9 @@ pub fn start_agent_read_only(
     reach: ConnectOptions,
 ) -> Result<(Agent, Deployment), Failure> {
     let host = connect(&node.host, reach)?;
-    let (agent, place, as_root) = start_login_agent(cluster, node, &host)?;
+    let (agent, deployment, as_root) = start_login_agent(cluster, node, &host)?;
     let root = if as_root { Agent::start_as_root(&host).ok() } else { None };
-    check_same_cluster(root.unwrap_or(agent), place)
+    check_same_cluster(root.unwrap_or(agent), deployment)
 }
 
 /// Starts an agent for requests to the brokers. It uses sudo only if it needs the node's credentials.
@@ -129,22 +129,22 @@ fn start_login_agent(
     };
     let other_user = cluster.global.user.as_ref().is_some_and(|user| *user != agent.facts.user);
     let as_root = agent.facts.uid != 0 && (systemd || other_user);
-    let mut place = Deployment::of(cluster, node, systemd);
+    let mut deployment = Deployment::of(cluster, node, systemd);
     if as_root {
         // Root is only used for setup; kqd runs as the login user.
-        place.user.get_or_insert_with(|| agent.facts.user.clone());
+        deployment.user.get_or_insert_with(|| agent.facts.user.clone());
     }
-    Ok((agent, place, as_root))
+    Ok((agent, deployment, as_root))
 }
 
 /// Two clusters in the same directories would stop, overwrite and delete each other.
-fn check_same_cluster(mut agent: Agent, place: Deployment) -> Result<(Agent, Deployment), Failure> {
-    let there = agent.call(&Config(place.clone()))?;
-    match there.as_deref().and_then(cluster_of).filter(|other| *other != place.cluster) {
-        None => Ok((agent, place)),
+fn check_same_cluster(mut agent: Agent, deployment: Deployment) -> Result<(Agent, Deployment), Failure> {
+    let there = agent.call(&Config(deployment.clone()))?;
+    match there.as_deref().and_then(cluster_of).filter(|other| *other != deployment.cluster) {
+        None => Ok((agent, deployment)),
         Some(other) => {
-            let (dir, config) = (place.deploy_dir.display(), place.config());
-            let message = format!("{dir} belongs to cluster {other}, not {}", place.cluster);
+            let (dir, config) = (deployment.deploy_dir.display(), deployment.config());
+            let message = format!("{dir} belongs to cluster {other}, not {}", deployment.cluster);
             let hint = format!(
                 "choose other directories and ports in the topology, or, if the cluster was only renamed, remove {}",
                 config.display()
@@ -166,7 +166,7 @@ impl<'a> HostContext<'a> {
         interrupt: &'a Interrupt,
     ) -> Result<HostContext<'a>, Failure> {
         let host = connect(&node.host, begin.reach)?;
-        let (agent, place) = start_agent(cluster, node, &host)?;
+        let (agent, deployment) = start_agent(cluster, node, &host)?;
         let lock = holder.map(|holder| HostLock::take(&host, &cluster.name, holder)).transpose()?;
         let of_host = begin.earlier.iter().filter(|outcome| outcome.host == node.host);
         let through = of_host.filter(|outcome| matches!(outcome.result, StepResult::Done | StepResult::Already));
@@ -176,7 +176,7 @@ impl<'a> HostContext<'a> {
             cluster,
             node,
             agent,
-            deployment: place,
+            deployment,
             resumed,
             planned: PlannedChanges::default(),
             completed_steps: through,

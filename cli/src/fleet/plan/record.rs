@@ -81,11 +81,11 @@ impl Record {
         &self,
         step: &str,
         host: &str,
-        came: Result<String, &Failure>,
+        summary: Result<String, &Failure>,
         took: Duration,
     ) -> Result<(), Failure> {
-        let result = if came.is_ok() { StepResult::Done } else { StepResult::Failed };
-        let detail = came.unwrap_or_else(|failure| failure.message.clone());
+        let result = if summary.is_ok() { StepResult::Done } else { StepResult::Failed };
+        let detail = summary.unwrap_or_else(|failure| failure.message.clone());
         let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         self.journal.write(&Entry::Step(Outcome {
             step: step.to_owned(),

@@ -63,8 +63,9 @@ impl Release {
         let bin = release.dir.join("bin");
         fs::create_dir_all(&bin).map_err(|error| assembly_failure(&error))?;
         // Other users run the release on the hosts, so ignore the local umask.
-        for folder in [&release.dir, &bin] {
-            fs::set_permissions(folder, fs::Permissions::from_mode(0o755)).map_err(|error| assembly_failure(&error))?;
+        for directory in [&release.dir, &bin] {
+            fs::set_permissions(directory, fs::Permissions::from_mode(0o755))
+                .map_err(|error| assembly_failure(&error))?;
         }
         for program in [kq, kqd] {
             copy_stripped(&program, &bin).map_err(|error| assembly_failure(&error))?;

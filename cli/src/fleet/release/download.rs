@@ -66,27 +66,27 @@ pub fn text(url: &str) -> Result<String, Failure> {
 pub fn file(url: &str, path: &Path, reporter: &dyn Reporter, is_complete: impl Fn() -> bool) -> Result<(), Failure> {
     let client = client(url)?;
     let size = || fs::metadata(path).map_or(0, |meta| meta.len());
-    let (mut fruitless, mut furthest) = (0, size());
+    let (mut attempts_without_progress, mut furthest) = (0, size());
     loop {
         let result = fetch_range(&client, url, path, size(), reporter);
         let now = size();
-        fruitless = if now > furthest { 0 } else { fruitless + 1 };
+        attempts_without_progress = if now > furthest { 0 } else { attempts_without_progress + 1 };
         furthest = furthest.max(now);
         let failure = match result {
             Ok(Some(total)) if now >= total => return Ok(()),
             // If retries change nothing, the caller reports the wrong checksum.
-            Ok(None) if fruitless >= TRIES || is_complete() => return Ok(()),
+            Ok(None) if attempts_without_progress >= TRIES || is_complete() => return Ok(()),
             Ok(_) => failed(url, &io::Error::other(format!("the response ended at byte {now}"))),
             Err(failure) => failure,
         };
-        if failure.kind != Kind::Unreachable || fruitless >= TRIES {
+        if failure.kind != Kind::Unreachable || attempts_without_progress >= TRIES {
             return Err(match now {
                 0 => failure,
                 _ => failure.hint(format!("run the command again to resume after the {now} bytes already downloaded")),
             });
         }
         tracing::debug!("{}; resuming at byte {now}", failure.message);
-        back_off(fruitless);
+        back_off(attempts_without_progress);
     }
 }
 
@@ -113,13 +113,13 @@ fn fetch_range(
     }
     let mut response = check_status(url, response)?;
     let range = response.headers().get(CONTENT_RANGE).and_then(|range| range.to_str().ok());
-    let goes_on = response.status() == StatusCode::PARTIAL_CONTENT
+    let resumes = response.status() == StatusCode::PARTIAL_CONTENT
         && range.is_some_and(|range| range.starts_with(&format!("bytes {from}-")));
     let total = match response.status() {
         StatusCode::PARTIAL_CONTENT => range.and_then(|range| range.rsplit_once('/')?.1.parse().ok()),
         _ => response.content_length(),
     };
-    let mut at = if goes_on { from } else { 0 };
+    let mut at = if resumes { from } else { 0 };
     let mut file = OpenOptions::new().create(true).append(true).open(path).map_err(|e| cannot("write", path, &e))?;
     file.set_len(at).map_err(|error| cannot("write", path, &error))?;
     let progress = reporter.transfer("Downloading the release", total.unwrap_or(0));

@@ -157,8 +157,8 @@ impl Keys {
         };
         let parse = |(number, line): (usize, &str)| -> Result<(Key, String), Failure> {
             let (key, remark) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-            let place = || with_pasted_cause(&format!("{}: line {number}", path.display()), key);
-            Ok((key.parse::<Key>().map_err(|failure| failure.because(place()))?, remark.trim().to_owned()))
+            let location = || with_pasted_cause(&format!("{}: line {number}", path.display()), key);
+            Ok((key.parse::<Key>().map_err(|failure| failure.because(location()))?, remark.trim().to_owned()))
         };
         let lines = (1..).zip(text.lines().map(str::trim));
         lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(parse).collect()

@@ -90,7 +90,7 @@ pub fn manifest_of(version: Version, target: String, files: &Files) -> Manifest 
 ///
 /// The links follow in a second gzip member (RFC 1952). `tar` reads all members and creates the links. `kq install`
 /// reads only the first, so it never extracts a link, and kq 0.1.0, which rejects links, can install the release.
-pub fn archive(folder: &str, manifest: &str, signature: &str, files: &Files) -> io::Result<Vec<u8>> {
+pub fn archive(dir: &str, manifest: &str, signature: &str, files: &Files) -> io::Result<Vec<u8>> {
     let member = |before: Vec<u8>| GzBuilder::new().mtime(0).write(before, Compression::new(6));
     let mut archive = Builder::new(member(Vec::new()));
     let list = String::from_utf8_lossy(files.get(links::FILE).map_or(&[][..], Vec::as_slice));
@@ -98,7 +98,7 @@ pub fn archive(folder: &str, manifest: &str, signature: &str, files: &Files) -> 
     let files = files.iter().map(|(path, content)| (path.as_str(), content.as_slice()));
     for (path, content) in first.into_iter().chain(files) {
         let mut header = Header::new_ustar();
-        header.set_path(format!("{folder}/{path}"))?;
+        header.set_path(format!("{dir}/{path}"))?;
         header.set_size(content.len() as u64);
         header.set_mode(if path.starts_with("bin/") { 0o755 } else { 0o644 });
         header.set_cksum();
@@ -110,7 +110,7 @@ pub fn archive(folder: &str, manifest: &str, signature: &str, files: &Files) -> 
     }
     for path in list.lines() {
         let mut header = Header::new_ustar();
-        header.set_path(format!("{folder}/{path}"))?;
+        header.set_path(format!("{dir}/{path}"))?;
         header.set_entry_type(EntryType::Symlink);
         header.set_link_name(links::TARGET)?;
         header.set_size(0);

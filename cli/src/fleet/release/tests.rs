@@ -56,18 +56,18 @@ impl Fixture {
 
 #[test]
 fn a_release_is_installed_once() {
-    let scene = fixture("0.4.0");
-    assert_eq!(scene.install(&scene.archive()).unwrap(), Outcome::Installed);
-    let (version, at) = (scene.manifest.version.clone(), scene.home.release(&scene.manifest.version));
-    assert_eq!(scene.home.manifest(&version).unwrap(), scene.manifest);
-    for (path, content) in &scene.files {
+    let release = fixture("0.4.0");
+    assert_eq!(release.install(&release.archive()).unwrap(), Outcome::Installed);
+    let (version, at) = (release.manifest.version.clone(), release.home.release(&release.manifest.version));
+    assert_eq!(release.home.manifest(&version).unwrap(), release.manifest);
+    for (path, content) in &release.files {
         assert_eq!(fs::read(at.join(path)).unwrap(), *content);
     }
-    assert_eq!(scene.install(&scene.archive()).unwrap(), Outcome::Already);
+    assert_eq!(release.install(&release.archive()).unwrap(), Outcome::Already);
     fs::write(at.join("man/kq.1"), "other").unwrap();
-    assert_eq!(scene.install(&scene.archive()).unwrap(), Outcome::Repaired);
+    assert_eq!(release.install(&release.archive()).unwrap(), Outcome::Repaired);
     assert_eq!(fs::read(at.join("man/kq.1")).unwrap(), b"kq\n");
-    assert_eq!(scene.left(), ["0.4.0"]);
+    assert_eq!(release.left(), ["0.4.0"]);
 }
 
 /// A release with `bin/kq` and this list of links.
@@ -118,21 +118,21 @@ fn a_link_outside_bin_or_in_place_of_a_file_is_rejected() {
 
 #[test]
 fn the_same_files_give_the_same_bytes() {
-    let scene = fixture("0.4.0");
-    assert_eq!(scene.archive(), scene.archive());
+    let release = fixture("0.4.0");
+    assert_eq!(release.archive(), release.archive());
 }
 
 #[test]
 fn different_contents_under_one_version_are_rejected() {
-    let mut scene = fixture("0.4.0");
-    scene.install(&scene.archive()).unwrap();
-    scene.files.insert("more".into(), b"x".to_vec());
-    scene.manifest = manifest_of(scene.manifest.version.clone(), target(), &scene.files);
-    let failure = scene.install(&scene.archive()).unwrap_err();
+    let mut release = fixture("0.4.0");
+    release.install(&release.archive()).unwrap();
+    release.files.insert("more".into(), b"x".to_vec());
+    release.manifest = manifest_of(release.manifest.version.clone(), target(), &release.files);
+    let failure = release.install(&release.archive()).unwrap_err();
     assert!(failure.message.starts_with("a different build of 0.4.0 is installed"), "{failure:?}");
     let wanted = ReleaseRequirements { version: Some("0.5.0".parse().unwrap()), target: target() };
-    let archive = scene.archive();
-    let failure = unpack(archive.as_slice(), &scene.home, &scene.keys, &wanted, |_| ()).unwrap_err();
+    let archive = release.archive();
+    let failure = unpack(archive.as_slice(), &release.home, &release.keys, &wanted, |_| ()).unwrap_err();
     assert_eq!(failure.message, "this is release 0.4.0, not 0.5.0");
 }
 
@@ -141,9 +141,9 @@ fn wrong_platform_or_version_is_rejected() {
     let mut other = fixture("0.4.0");
     other.manifest.target = "pdp11-unix".into();
     other.refuses(&other.archive(), "is built for pdp11-unix, but this machine is");
-    let mut liar = fixture("0.4.0");
-    liar.manifest.version = "0.5.0".parse().unwrap();
-    liar.refuses(&liar.archive(), "its broker reports version kqd 0.4.0");
+    let mut mismatched = fixture("0.4.0");
+    mismatched.manifest.version = "0.5.0".parse().unwrap();
+    mismatched.refuses(&mismatched.archive(), "its broker reports version kqd 0.4.0");
     let mut broken = fixture("0.4.0");
     broken.files.insert("bin/kqd".into(), b"#!/bin/sh\necho no such library >&2; exit 127\n".to_vec());
     broken.manifest = manifest_of(broken.manifest.version.clone(), target(), &broken.files);
@@ -152,7 +152,7 @@ fn wrong_platform_or_version_is_rejected() {
 
 #[test]
 fn a_manifest_that_does_not_match_the_archive_is_rejected() {
-    let sum = |scene: &mut Fixture, path: &str| scene.manifest.files.insert(path.into(), "0".repeat(64));
+    let sum = |release: &mut Fixture, path: &str| release.manifest.files.insert(path.into(), "0".repeat(64));
     let mut other = fixture("0.4.0");
     sum(&mut other, "man/kq.1");
     other.refuses(&other.archive(), "man/kq.1 does not match its checksum in the manifest");
@@ -182,19 +182,19 @@ fn untrusted_or_mismatched_signatures_are_rejected() {
 
 #[test]
 fn a_truncated_archive_leaves_no_files() {
-    let scene = fixture("0.4.0");
-    let whole = scene.archive();
+    let release = fixture("0.4.0");
+    let whole = release.archive();
     let (mut refused, mut installed) = (0, 0);
     for end in 0..whole.len() {
-        match scene.install(&whole[..end]) {
+        match release.install(&whole[..end]) {
             Err(_) => {
                 refused += 1;
-                assert_eq!(scene.left(), [""; 0], "{end}");
+                assert_eq!(release.left(), [""; 0], "{end}");
             }
             // Only the trailer after the last file was missing.
             Ok(_) => {
                 installed += 1;
-                scene.home.remove(&scene.manifest.version).unwrap();
+                release.home.remove(&release.manifest.version).unwrap();
             }
         }
     }
@@ -202,19 +202,19 @@ fn a_truncated_archive_leaves_no_files() {
 }
 
 /// Builds an archive with a valid manifest and signature, followed by an entry that `pack` would never write.
-fn with(scene: &Fixture, change: impl FnOnce(&mut tar::Header)) -> Vec<u8> {
-    let text = scene.manifest.to_text();
-    let signature = scene.keys.sign(text.as_bytes()).unwrap();
+fn with(release: &Fixture, change: impl FnOnce(&mut tar::Header)) -> Vec<u8> {
+    let text = release.manifest.to_text();
+    let signature = release.keys.sign(text.as_bytes()).unwrap();
     let mut builder = tar::Builder::new(flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast()));
     for (name, text) in [("MANIFEST", &text), ("MANIFEST.sig", &signature)] {
         let mut header = tar::Header::new_ustar();
-        header.set_path(Path::new(&scene.manifest.name()).join(name)).unwrap();
+        header.set_path(Path::new(&release.manifest.name()).join(name)).unwrap();
         header.set_size(text.len() as u64);
         header.set_cksum();
         builder.append(&header, text.as_bytes()).unwrap();
     }
     let mut header = tar::Header::new_ustar();
-    header.set_path(Path::new(&scene.manifest.name()).join("bin/kqd")).unwrap();
+    header.set_path(Path::new(&release.manifest.name()).join("bin/kqd")).unwrap();
     header.set_size(0);
     change(&mut header);
     header.set_cksum();
@@ -224,45 +224,45 @@ fn with(scene: &Fixture, change: impl FnOnce(&mut tar::Header)) -> Vec<u8> {
 
 #[test]
 fn hostile_entries_are_refused() {
-    let scene = fixture("0.4.0");
-    let outside = scene.dir.path().join("outside");
+    let release = fixture("0.4.0");
+    let outside = release.dir.path().join("outside");
     fs::create_dir(&outside).unwrap();
-    let kind = |kind: tar::EntryType| with(&scene, |header| header.set_entry_type(kind));
-    let link = with(&scene, |header| {
+    let kind = |kind: tar::EntryType| with(&release, |header| header.set_entry_type(kind));
+    let link = with(&release, |header| {
         header.set_entry_type(tar::EntryType::Symlink);
         header.set_link_name(&outside).unwrap();
     });
-    scene.refuses(&link, "is a link");
-    scene.refuses(&kind(tar::EntryType::Link), "is a link");
-    scene.refuses(&kind(tar::EntryType::Char), "is a device");
-    scene.refuses(&kind(tar::EntryType::Fifo), "is a device");
+    release.refuses(&link, "is a link");
+    release.refuses(&kind(tar::EntryType::Link), "is a link");
+    release.refuses(&kind(tar::EntryType::Char), "is a device");
+    release.refuses(&kind(tar::EntryType::Fifo), "is a device");
     // Extended headers, which a reader would have to buffer in memory.
-    scene.refuses(&kind(tar::EntryType::GNULongName), "is not a regular file");
-    scene.refuses(&kind(tar::EntryType::XHeader), "is not a regular file");
-    scene.refuses(&kind(tar::EntryType::Directory), "is not a regular file");
+    release.refuses(&kind(tar::EntryType::GNULongName), "is not a regular file");
+    release.refuses(&kind(tar::EntryType::XHeader), "is not a regular file");
+    release.refuses(&kind(tar::EntryType::Directory), "is not a regular file");
     let name = |name: &str| {
-        with(&scene, |header| {
+        with(&release, |header| {
             header.as_old_mut().name[..name.len() + 1].copy_from_slice(&[name.as_bytes(), &[0]].concat());
         })
     };
-    let up = format!("{}/../../../../outside/file", scene.manifest.name());
-    scene.refuses(&name(&up), "is not in its manifest");
-    scene.refuses(&name("/etc/kq-was-here"), "is not in its manifest");
+    let up = format!("{}/../../../../outside/file", release.manifest.name());
+    release.refuses(&name(&up), "is not in its manifest");
+    release.refuses(&name("/etc/kq-was-here"), "is not in its manifest");
     assert_eq!(fs::read_dir(&outside).unwrap().count(), 0);
     // An entry that declares a huge size but has no data.
-    scene.refuses(&with(&scene, |header| header.set_size(1 << 40)), "bytes declared in the manifest");
-    scene.refuses(&with(&scene, |header| header.set_size(u64::MAX)), "");
+    release.refuses(&with(&release, |header| header.set_size(1 << 40)), "bytes declared in the manifest");
+    release.refuses(&with(&release, |header| header.set_size(u64::MAX)), "");
 }
 
 #[test]
 fn a_decompression_bomb_is_rejected_early() {
-    let scene = fixture("0.4.0");
+    let release = fixture("0.4.0");
     let zeros = vec![0; 64 << 20];
     let bomb = archive("kq", &String::from_utf8(zeros).unwrap(), "", &Files::new()).unwrap();
     assert!(bomb.len() < 1 << 20);
-    scene.refuses(&bomb, "MANIFEST has 67108864 bytes");
-    scene.refuses(b"no archive", "this is not a kq release");
-    scene.refuses(b"", "this is not a kq release");
+    release.refuses(&bomb, "MANIFEST has 67108864 bytes");
+    release.refuses(b"no archive", "this is not a kq release");
+    release.refuses(b"", "this is not a kq release");
 }
 
 #[test]

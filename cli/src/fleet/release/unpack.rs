@@ -201,7 +201,7 @@ fn files<R: Read>(
     at: impl Fn(u64),
 ) -> Result<(), Failure> {
     let inside = format!("{}/", manifest.name());
-    let (mut seen, mut folders, mut bytes) = (BTreeSet::new(), BTreeSet::from([to.to_owned()]), 0u64);
+    let (mut seen, mut directories, mut bytes) = (BTreeSet::new(), BTreeSet::from([to.to_owned()]), 0u64);
     for entry in entries {
         let mut entry = entry.map_err(|error| truncated_archive(&error))?;
         let path = regular_file_path(&entry)?;
@@ -220,7 +220,7 @@ fn files<R: Read>(
         }
         let path = to.join(name);
         for dir in path.ancestors().skip(1).take_while(|dir| *dir != to).collect::<Vec<_>>().into_iter().rev() {
-            if folders.insert(dir.to_owned()) {
+            if directories.insert(dir.to_owned()) {
                 folder(dir)?;
             }
         }
@@ -232,7 +232,7 @@ fn files<R: Read>(
     if let Some(missing) = manifest.files.keys().find(|name| !seen.contains(name)) {
         return Err(invalid_archive(format!("{missing} is missing")));
     }
-    folders.iter().try_for_each(|dir| sync(dir).map_err(|error| cannot("sync", dir, &error)))
+    directories.iter().try_for_each(|dir| sync(dir).map_err(|error| cannot("sync", dir, &error)))
 }
 
 /// Writes and syncs one file, and returns its SHA-256.
@@ -273,11 +273,11 @@ fn check_broker_runs(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
             .hint("install the missing libraries, or use a release built on a similar system")
     };
     let output = output.map_err(|error| wrong(&error))?;
-    let (out, complaint) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let (out, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     match out.trim() == format!("kqd {}", manifest.version) {
         true => Ok(()),
         false if output.status.success() => Err(invalid_archive(format!("its broker reports version {}", out.trim()))),
-        false => Err(wrong(&complaint.trim().lines().last().unwrap_or("it printed no error message"))),
+        false => Err(wrong(&stderr.trim().lines().last().unwrap_or("it printed no error message"))),
     }
 }
 

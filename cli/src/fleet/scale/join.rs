@@ -25,10 +25,11 @@ impl Installation {
         member: &Node,
         options: &ScaleOptions<'_>,
     ) -> Result<Installation, Failure> {
-        let (mut agent, place) = start_agent_read_only(topology, member, options.hosts.connect_options())?;
-        let running = agent.call(&State(place.clone()))?.running.and_then(|running| running.release);
+        let (mut agent, deployment) = start_agent_read_only(topology, member, options.hosts.connect_options())?;
+        let running = agent.call(&State(deployment.clone()))?.running.and_then(|running| running.release);
         let release = Release::find(running.as_deref().or(topology.version.as_deref()))?;
-        let starts_at_boot = agent.call(&service::Boot { place, wanted: true, dry_run: true }).unwrap_or(false);
+        let starts_at_boot =
+            agent.call(&service::Boot { place: deployment, wanted: true, dry_run: true }).unwrap_or(false);
         Ok(Installation { release, starts_at_boot })
     }
 

@@ -65,8 +65,8 @@ impl Step for AcceptLostLogs {
             self.stop_safely(host)?;
         } else if state.kept {
             // kqd keeps crashing, and its supervisor would start it again without the flag.
-            let place = host.deployment.clone();
-            host.agent.call(&Stop { place, within, force: false, probe: false, returns: true })?;
+            let deployment = host.deployment.clone();
+            host.agent.call(&Stop { place: deployment, within, force: false, probe: false, returns: true })?;
         }
         let request = StartAcceptingLostLogs(host.deployment.clone());
         let started = start_with(host, &request, within)?;

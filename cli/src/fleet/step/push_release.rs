@@ -26,8 +26,8 @@ impl PushRelease {
 
     fn push(&self, site: &mut HostContext<'_>, dry_run: bool) -> Result<Outcome, Failure> {
         let outcome = self.source.push_atomic(&mut site.agent, &Options { dry_run, ..Options::default() })?;
-        let troubles = self.source.read_failures().into_iter().chain(outcome.failures.iter().cloned());
-        troubles.take(1).try_for_each(Err)?;
+        let failures = self.source.read_failures().into_iter().chain(outcome.failures.iter().cloned());
+        failures.take(1).try_for_each(Err)?;
         Ok(outcome)
     }
 }

@@ -128,7 +128,8 @@ impl Restart {
             site.node.is(Role::Broker) && site.cluster.nodes.iter().filter(is_other).all(|n| n.is(Role::Broker));
         let question = Ready { place: site.deployment.clone(), within: Duration::ZERO };
         let mut asked = false;
-        let grace_probe = |place: &Deployment, within: Duration| Probe::before(place, within.min(GRACE_PERIOD));
+        let grace_probe =
+            |deployment: &Deployment, within: Duration| Probe::before(deployment, within.min(GRACE_PERIOD));
         match site.agent.call(&question) {
             Ok(_) => {
                 self.probe(site, Probe::before, on_interrupt)?;
@@ -158,16 +159,16 @@ impl Restart {
         site.check_lock()?;
         site.mark_down();
         site.report("safe to stop; stopping");
-        let (place, within, force) = (site.deployment.clone(), self.within, self.force);
-        site.agent.call(&Stop { place, within, force, probe, returns: true }).map(drop)
+        let (deployment, within, force) = (site.deployment.clone(), self.within, self.force);
+        site.agent.call(&Stop { place: deployment, within, force, probe, returns: true }).map(drop)
     }
 }
 
 impl Step for Restart {
     fn title(&self) -> String {
         let release = self.release.as_ref().map(|release| format!(" with release {release}")).unwrap_or_default();
-        let place = self.position.as_ref().map(|place| format!(" ({place})")).unwrap_or_default();
-        format!("{TITLE}{release}{place}")
+        let deployment = self.position.as_ref().map(|deployment| format!(" ({deployment})")).unwrap_or_default();
+        format!("{TITLE}{release}{deployment}")
     }
 
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {

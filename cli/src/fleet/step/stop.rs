@@ -36,8 +36,9 @@ impl Step for Stop {
 
     fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.mark_down();
-        let (place, within, force) = (site.deployment.clone(), self.within, self.force);
-        let killed = site.agent.call(&service::Stop { place, within, force, probe: false, returns: false })?;
+        let (deployment, within, force) = (site.deployment.clone(), self.within, self.force);
+        let killed =
+            site.agent.call(&service::Stop { place: deployment, within, force, probe: false, returns: false })?;
         Ok(if killed { "killed: the next start runs log recovery" } else { "stopped cleanly" }.to_owned())
     }
 }

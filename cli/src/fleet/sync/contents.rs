@@ -32,17 +32,17 @@ impl FileReceiver {
         states: &[State],
         lacks: &[u8],
     ) -> io::Result<()> {
-        let (mut parcel, mut coming) = (Vec::new(), None::<IncomingFile>);
+        let (mut frame, mut incoming) = (Vec::new(), None::<IncomingFile>);
         let garbled = |error: &dyn std::fmt::Display| io::Error::new(ErrorKind::InvalidData, error.to_string());
         loop {
-            link.receive(&mut parcel)?;
-            let entry = coming.as_ref().map(|file| file.entry);
-            let written = match Op::decode(&parcel).map_err(|error| garbled(&error))? {
+            link.receive(&mut frame)?;
+            let entry = incoming.as_ref().map(|file| file.entry);
+            let written = match Op::decode(&frame).map_err(|error| garbled(&error))? {
                 Op::Begin(number) => {
-                    drop(coming.take());
+                    drop(incoming.take());
                     let at = number as usize;
                     let entry = entries.get(at).ok_or_else(|| garbled(&"the file is not in the listing"))?;
-                    coming = self.begin(link, entry, states[at], lacks[at] == Need::Blocks as u8)?;
+                    incoming = self.begin(link, entry, states[at], lacks[at] == Need::Blocks as u8)?;
                     continue;
                 }
                 Op::Show(number) => {
@@ -59,34 +59,34 @@ impl FileReceiver {
                     continue;
                 }
                 Op::End => {
-                    drop(coming.take());
+                    drop(incoming.take());
                     self.commit();
                     return Ok(());
                 }
                 Op::Abort => {
-                    coming = None;
+                    incoming = None;
                     continue;
                 }
-                Op::Data(bytes) => coming.as_mut().map(|file| file.partial.file.write_all(bytes)),
+                Op::Data(bytes) => incoming.as_mut().map(|file| file.partial.file.write_all(bytes)),
                 Op::Packed(bytes) => {
                     let bytes = unpacked(bytes)?;
-                    coming.as_mut().map(|file| file.partial.file.write_all(&bytes))
+                    incoming.as_mut().map(|file| file.partial.file.write_all(&bytes))
                 }
-                Op::Hole(length) => coming.as_mut().map(|file| {
+                Op::Hole(length) => incoming.as_mut().map(|file| {
                     file.holes = true;
                     let length = i64::try_from(length).map_err(|_| ErrorKind::FileTooLarge)?;
                     file.partial.file.seek(SeekFrom::Current(length)).map(drop)
                 }),
-                Op::Copy { first, count } => coming.as_mut().map(|file| file.copy(first, count)),
-                Op::Done(meta) => coming.take().map(|file| self.done(file, &meta)),
-                Op::Keep(meta) => coming.take().map(|file| {
+                Op::Copy { first, count } => incoming.as_mut().map(|file| file.copy(first, count)),
+                Op::Done(meta) => incoming.take().map(|file| self.done(file, &meta)),
+                Op::Keep(meta) => incoming.take().map(|file| {
                     touch(&file.entry.path, &file.entry.kind, &meta)?;
                     self.record_change("touch", &file.entry.path);
                     Ok(())
                 }),
             };
             if let (Some(Err(error)), Some(entry)) = (written, entry) {
-                coming = None;
+                incoming = None;
                 self.fail(&entry.path, &error);
             }
         }
@@ -127,23 +127,23 @@ impl FileReceiver {
         })
     }
 
-    fn done(&mut self, mut coming: IncomingFile, meta: &Meta) -> io::Result<()> {
-        if coming.holes {
-            let end = coming.partial.file.stream_position()?;
-            coming.partial.file.set_len(end)?;
+    fn done(&mut self, mut incoming: IncomingFile, meta: &Meta) -> io::Result<()> {
+        if incoming.holes {
+            let end = incoming.partial.file.stream_position()?;
+            incoming.partial.file.set_len(end)?;
         }
-        self.replacing.finish(coming.partial, meta)?;
-        self.note(if coming.new { "new" } else { "change" }, &coming.entry.path);
+        self.replacing.finish(incoming.partial, meta)?;
+        self.note(if incoming.new { "new" } else { "change" }, &incoming.entry.path);
         Ok(())
     }
 
     fn commit(&mut self) {
         let mut replacing = std::mem::take(&mut self.replacing);
-        let (placed, failures) = replacing.commit(|place| self.make_way(place));
+        let (placed, failures) = replacing.commit(|destination| self.make_way(destination));
         self.replacing = replacing;
         self.outcome.changed += placed;
-        for (place, error) in failures {
-            self.fail(&place, &error);
+        for (destination, error) in failures {
+            self.fail(&destination, &error);
         }
     }
 }

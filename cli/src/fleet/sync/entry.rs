@@ -93,10 +93,10 @@ const SUMMED_FILE: i8 = 3;
 pub fn encode(entry: &Entry, before: &Path, to: &mut Writer) {
     let (path, before) = (entry.path.as_os_str().as_bytes(), before.as_os_str().as_bytes());
     // Most entries are in the same directory as the previous entry, or below it.
-    let folder = before.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
+    let dir = before.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
     let shared = match path.starts_with(before) {
         true => before.len(),
-        false if path.starts_with(&before[..folder]) => folder,
+        false if path.starts_with(&before[..dir]) => dir,
         false => path.iter().zip(before).take_while(|(a, b)| a == b).count(),
     };
     to.uvarint(shared as u32);

@@ -28,7 +28,7 @@ impl Extras {
 
     /// Processes the next entry of the listing. A directory's contents follow it, and entries may be repeated.
     pub fn see(&mut self, entry: &Entry) {
-        while self.open.last().is_some_and(|(folder, _)| entry.path.parent() != Some(folder)) {
+        while self.open.last().is_some_and(|(dir, _)| entry.path.parent() != Some(dir)) {
             self.close();
         }
         if let (Some((_, names)), Some(name)) = (self.open.last_mut(), entry.path.file_name()) {
@@ -40,12 +40,12 @@ impl Extras {
     }
 
     fn close(&mut self) {
-        let Some((folder, names)) = self.open.pop() else { return };
+        let Some((dir, names)) = self.open.pop() else { return };
         // Skip a directory that does not exist yet, and never follow a symlink in its place.
-        if !fs::symlink_metadata(&folder).is_ok_and(|there| there.is_dir()) {
+        if !fs::symlink_metadata(&dir).is_ok_and(|there| there.is_dir()) {
             return;
         }
-        for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
+        for entry in fs::read_dir(&dir).into_iter().flatten().flatten() {
             let name = entry.file_name();
             let partial = name.as_encoded_bytes().starts_with(PARTIAL.as_bytes());
             if !partial && !names.contains(&name) && !self.keep.contains(&entry.path()) {

@@ -15,18 +15,18 @@ pub fn check_free_space(entries: &[Entry], states: &[State]) -> Option<Failure> 
     let mut last: Option<(&Path, u64)> = None;
     for (entry, state) in entries.iter().zip(states) {
         let (Kind::File { stored, .. }, State::Differs { new, .. }) = (&entry.kind, state) else { continue };
-        let folder = entry.path.parent().unwrap_or(Path::new("/"));
+        let dir = entry.path.parent().unwrap_or(Path::new("/"));
         let device = match last {
-            Some((known, device)) if known == folder => device,
-            _ => folder.ancestors().find_map(|above| fs::metadata(above).ok())?.dev(),
+            Some((known, device)) if known == dir => device,
+            _ => dir.ancestors().find_map(|above| fs::metadata(above).ok())?.dev(),
         };
-        last = Some((folder, device));
+        last = Some((dir, device));
         let old = if *new { 0 } else { fs::symlink_metadata(&entry.path).map_or(0, |meta| meta.blocks() * 512) };
-        needs.entry(device).or_insert((folder, 0)).1 += *stored as i64 - old as i64;
+        needs.entry(device).or_insert((dir, 0)).1 += *stored as i64 - old as i64;
     }
     let mib = |bytes: u64| bytes as f64 / 1_048_576.0;
-    needs.into_values().find_map(|(folder, need)| {
-        let there = folder.ancestors().find(|above| above.exists())?;
+    needs.into_values().find_map(|(dir, need)| {
+        let there = dir.ancestors().find(|above| above.exists())?;
         let room = statvfs(there).ok()?;
         let (need, free) = (u64::try_from(need).ok()?, room.f_bavail.saturating_mul(room.f_frsize));
         let there = there.display();

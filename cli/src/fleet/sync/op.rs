@@ -83,8 +83,8 @@ impl Op<'_> {
         to.into_bytes()
     }
 
-    pub fn decode(parcel: &[u8]) -> Result<Op<'_>, WireError> {
-        let (letter, rest) = parcel.split_first().ok_or(WireError::Truncated { need: 1, have: 0 })?;
+    pub fn decode(frame: &[u8]) -> Result<Op<'_>, WireError> {
+        let (letter, rest) = frame.split_first().ok_or(WireError::Truncated { need: 1, have: 0 })?;
         let mut from = Reader::new(rest);
         Ok(match letter {
             b'b' => Op::Begin(from.u32()?),

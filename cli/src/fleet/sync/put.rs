@@ -47,8 +47,8 @@ pub fn put_with(
 ) -> Result<(bool, Option<String>), Failure> {
     agent.begin(&Put { to: to.to_owned(), mode, dry_run: options.dry_run, diff: options.diff })?;
     let link = agent.link();
-    let mut parcels = content.chunks(1 << 20).chain([&[][..]]);
-    let sent = parcels.try_for_each(|part| link.send(part)).and_then(|()| link.flush());
+    let mut chunks = content.chunks(1 << 20).chain([&[][..]]);
+    let sent = chunks.try_for_each(|part| link.send(part)).and_then(|()| link.flush());
     sent.map_err(|error| agent.connection_failure(error))?;
     let (changed, old) = agent.end::<Put>()?;
     let diff = old.and_then(|old| unified(&to.display().to_string(), &old, &String::from_utf8_lossy(content)));

@@ -52,7 +52,8 @@ impl AgentRequest for ReceiveFiles {
 
     fn handle(mut self, link: &mut Link) -> Result<Outcome, Failure> {
         let extras = Extras::except(std::mem::take(&mut self.keep));
-        let whole: Vec<PathBuf> = self.whole.iter().filter(|place| !self.dry_run && !place.exists()).cloned().collect();
+        let whole: Vec<PathBuf> =
+            self.whole.iter().filter(|destination| !self.dry_run && !destination.exists()).cloned().collect();
         let mut taking = FileReceiver {
             staged: Vec::new(),
             seen: 0,
@@ -67,8 +68,8 @@ impl AgentRequest for ReceiveFiles {
             lost: None,
             stopped: false,
         };
-        for place in whole {
-            match StagedDir::begin(&place) {
+        for destination in whole {
+            match StagedDir::begin(&destination) {
                 Ok(aside) => taking.staged.push(aside),
                 Err(failure) => taking.stop(failure),
             }
@@ -101,13 +102,13 @@ pub(super) struct FileReceiver {
 
 impl FileReceiver {
     fn receive(&mut self, link: &mut Link) -> io::Result<()> {
-        let mut parcel = Vec::new();
+        let mut frame = Vec::new();
         loop {
-            link.receive(&mut parcel)?;
-            if parcel.is_empty() {
+            link.receive(&mut frame)?;
+            if frame.is_empty() {
                 return Ok(());
             }
-            let mut entries = entries(&parcel).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+            let mut entries = entries(&frame).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
             self.seen += entries.len() as u64;
             for entry in &mut entries {
                 self.staged.iter().for_each(|aside| aside.redirect(&mut entry.path));
@@ -255,8 +256,8 @@ impl FileReceiver {
 
     /// Removes a directory that is in the way of a file, if deletion is enabled.
     pub(super) fn make_way(&self, path: &Path) -> io::Result<()> {
-        let folder = self.request.delete && fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir());
-        if folder { fs::remove_dir_all(path) } else { Ok(()) }
+        let dir = self.request.delete && fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir());
+        if dir { fs::remove_dir_all(path) } else { Ok(()) }
     }
 
     /// Deletes extraneous paths, then sets the directories' permissions and times, since every earlier change updates
@@ -303,8 +304,8 @@ impl FileReceiver {
             && !self.request.dry_run;
         let aside = std::mem::take(&mut self.staged);
         for aside in aside.iter().filter(|_| complete) {
-            if let Err(error) = aside.place() {
-                self.fail(&aside.place, &error);
+            if let Err(error) = aside.commit() {
+                self.fail(&aside.destination, &error);
             }
         }
     }
@@ -338,8 +339,8 @@ impl FileReceiver {
     }
 }
 
-fn entries(parcel: &[u8]) -> Result<Vec<Entry>, WireError> {
-    let (mut listing, mut entries) = (Reader::new(parcel), Vec::<Entry>::new());
+fn entries(frame: &[u8]) -> Result<Vec<Entry>, WireError> {
+    let (mut listing, mut entries) = (Reader::new(frame), Vec::<Entry>::new());
     while listing.remaining() > 0 {
         let before = entries.last().map_or(Path::new(""), |entry| &entry.path);
         entries.push(decode(before, &mut listing)?);

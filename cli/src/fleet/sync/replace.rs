@@ -21,7 +21,7 @@ const SYNCED_SINGLY_MAX: usize = 16;
 pub struct Partial {
     pub file: File,
     path: PathBuf,
-    place: PathBuf,
+    destination: PathBuf,
     placed: bool,
 }
 
@@ -45,35 +45,35 @@ pub struct PendingReplacements {
 
 struct Ready {
     path: PathBuf,
-    place: PathBuf,
+    destination: PathBuf,
     device: u64,
 }
 
 impl PendingReplacements {
-    /// Returns an unused temporary path next to `place`.
-    pub fn temp_path(&mut self, place: &Path) -> PathBuf {
-        let folder = place.parent().unwrap_or(Path::new("/"));
-        if !self.cleared.contains(folder) {
-            clear(folder);
-            self.cleared.insert(folder.to_owned());
+    /// Returns an unused temporary path next to `destination`.
+    pub fn temp_path(&mut self, destination: &Path) -> PathBuf {
+        let dir = destination.parent().unwrap_or(Path::new("/"));
+        if !self.cleared.contains(dir) {
+            clear(dir);
+            self.cleared.insert(dir.to_owned());
         }
         self.number += 1;
-        folder.join(format!("{}{}-{}", own_partial(), std::process::id(), self.number))
+        dir.join(format!("{}{}-{}", own_partial(), std::process::id(), self.number))
     }
 
-    /// Creates a temporary file for `place`.
-    pub fn begin(&mut self, place: &Path) -> io::Result<Partial> {
-        let path = self.temp_path(place);
+    /// Creates a temporary file for `destination`.
+    pub fn begin(&mut self, destination: &Path) -> io::Result<Partial> {
+        let path = self.temp_path(destination);
         // Keep the file private until its final mode is set.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-        Ok(Partial { file, path, place: place.to_owned(), placed: false })
+        Ok(Partial { file, path, destination: destination.to_owned(), placed: false })
     }
 
     /// Queues a completed file for commit, setting its permissions and modification time and copying the owner of the
     /// file it replaces.
     pub fn finish(&mut self, mut partial: Partial, meta: &Meta) -> io::Result<()> {
         let own = partial.file.metadata()?;
-        if let Ok(old) = fs::symlink_metadata(&partial.place)
+        if let Ok(old) = fs::symlink_metadata(&partial.destination)
             && (old.uid(), old.gid()) != (own.uid(), own.gid())
         {
             // Only root can change the owner. Other users keep ownership.
@@ -82,8 +82,8 @@ impl PendingReplacements {
         partial.file.set_permissions(Permissions::from_mode(meta.mode))?;
         partial.file.set_times(FileTimes::new().set_modified(meta.modified()))?;
         partial.placed = true;
-        let (path, place) = (std::mem::take(&mut partial.path), std::mem::take(&mut partial.place));
-        self.ready.push(Ready { path, place, device: own.dev() });
+        let (path, destination) = (std::mem::take(&mut partial.path), std::mem::take(&mut partial.destination));
+        self.ready.push(Ready { path, destination, device: own.dev() });
         if self.ready.len() <= SYNCED_SINGLY_MAX {
             self.files.extend(partial.file.try_clone());
         }
@@ -94,18 +94,18 @@ impl PendingReplacements {
     /// committed and the errors of the files that were discarded.
     pub fn commit(&mut self, way: impl Fn(&Path) -> io::Result<()>) -> (u64, Vec<(PathBuf, io::Error)>) {
         let (files, ready) = (std::mem::take(&mut self.files), std::mem::take(&mut self.ready));
-        let Some(first) = ready.first().map(|ready| ready.place.clone()) else { return (0, Vec::new()) };
-        let mut folders = Folders::new();
+        let Some(first) = ready.first().map(|ready| ready.destination.clone()) else { return (0, Vec::new()) };
+        let mut directories = Folders::new();
         for ready in &ready {
-            let folder = ready.place.parent().unwrap_or(Path::new("/"));
-            let known = folders.entry(ready.device).or_default();
-            if !known.contains(folder) {
-                known.insert(folder.to_owned());
+            let dir = ready.destination.parent().unwrap_or(Path::new("/"));
+            let known = directories.entry(ready.device).or_default();
+            if !known.contains(dir) {
+                known.insert(dir.to_owned());
             }
         }
         let synced = match ready.len() == files.len() {
             true => each(&files, SYNCED_SINGLY_MAX, File::sync_all).into_iter().collect(),
-            false => sync_file_systems(&folders),
+            false => sync_file_systems(&directories),
         };
         if let Err(error) = synced {
             ready.iter().for_each(Ready::abandon);
@@ -113,17 +113,17 @@ impl PendingReplacements {
         }
         let (mut placed, mut failures) = (0, Vec::new());
         for ready in ready {
-            match way(&ready.place).and_then(|()| fs::rename(&ready.path, &ready.place)) {
+            match way(&ready.destination).and_then(|()| fs::rename(&ready.path, &ready.destination)) {
                 Ok(()) => placed += 1,
                 Err(error) => {
                     ready.abandon();
-                    failures.push((ready.place, error));
+                    failures.push((ready.destination, error));
                 }
             }
         }
-        let synced = match folders.values().map(BTreeSet::len).sum::<usize>() <= SYNCED_SINGLY_MAX {
-            true => folders.values().flatten().try_for_each(|folder| File::open(folder)?.sync_all()),
-            false => sync_file_systems(&folders),
+        let synced = match directories.values().map(BTreeSet::len).sum::<usize>() <= SYNCED_SINGLY_MAX {
+            true => directories.values().flatten().try_for_each(|dir| File::open(dir)?.sync_all()),
+            false => sync_file_systems(&directories),
         };
         failures.extend(synced.err().map(|error| (first, error)));
         (placed, failures)
@@ -145,8 +145,8 @@ impl Drop for PendingReplacements {
 /// Directories by device.
 type Folders = BTreeMap<u64, BTreeSet<PathBuf>>;
 
-fn sync_file_systems(folders: &Folders) -> io::Result<()> {
-    folders.values().filter_map(BTreeSet::first).try_for_each(|folder| Ok(syncfs(File::open(folder)?)?))
+fn sync_file_systems(directories: &Folders) -> io::Result<()> {
+    directories.values().filter_map(BTreeSet::first).try_for_each(|dir| Ok(syncfs(File::open(dir)?)?))
 }
 
 /// The temporary file prefix of this host. Other hosts may share the directory.
@@ -155,9 +155,9 @@ fn own_partial() -> String {
 }
 
 /// Removes the temporary files left by a killed copy.
-fn clear(folder: &Path) {
+fn clear(dir: &Path) {
     let own = own_partial();
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let Some(rest) = name.to_str().and_then(|name| name.strip_prefix(own.as_str())) else { continue };
         let process = rest.split('-').next().unwrap_or_default();

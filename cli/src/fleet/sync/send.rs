@@ -41,8 +41,8 @@ impl Source {
     /// # Errors
     /// As for [`Source::push`].
     pub fn push_atomic(&self, agent: &mut Agent, options: &Options) -> Result<Outcome, Failure> {
-        let places = self.items.iter().map(|item| item.to.clone()).collect();
-        self.push_with(agent, &Options { delete: true, ..*options }, places)
+        let destinations = self.items.iter().map(|item| item.to.clone()).collect();
+        self.push_with(agent, &Options { delete: true, ..*options }, destinations)
     }
 
     fn push_with(&self, agent: &mut Agent, options: &Options, whole: Vec<PathBuf>) -> Result<Outcome, Failure> {

@@ -189,8 +189,8 @@ impl Source {
             }
             _ => "everything else was copied",
         };
-        let mut troubles = self.read_failures.lock().unwrap_or_else(PoisonError::into_inner);
-        troubles.entry(path.to_owned()).or_insert_with(|| failure.hint(hint));
+        let mut failures = self.read_failures.lock().unwrap_or_else(PoisonError::into_inner);
+        failures.entry(path.to_owned()).or_insert_with(|| failure.hint(hint));
     }
 
     /// The local paths that could not be read.
@@ -216,9 +216,9 @@ fn sparse(path: &Path, meta: &Metadata) -> bool {
 }
 
 /// The entries of a directory, sorted by name.
-fn sorted_entries(folder: &Path) -> io::Result<Vec<(std::ffi::OsString, Metadata)>> {
+fn sorted_entries(dir: &Path) -> io::Result<Vec<(std::ffi::OsString, Metadata)>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         // This machine may also be a destination. Skip temporary files from interrupted copies.
         if entry.file_name().as_encoded_bytes().starts_with(PARTIAL.as_bytes()) {

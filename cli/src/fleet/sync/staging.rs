@@ -10,18 +10,18 @@ use std::path::{Path, PathBuf};
 /// A directory that is being staged.
 pub struct StagedDir {
     /// The final path.
-    pub place: PathBuf,
+    pub destination: PathBuf,
     partial: PathBuf,
     folder: File,
 }
 
 impl StagedDir {
     /// Locks the parent directory against concurrent installations.
-    pub fn begin(place: &Path) -> Result<StagedDir, Failure> {
-        let above = place.parent().unwrap_or(Path::new("/"));
+    pub fn begin(destination: &Path) -> Result<StagedDir, Failure> {
+        let above = destination.parent().unwrap_or(Path::new("/"));
         let opened = fs::create_dir_all(above).and_then(|()| File::open(above));
-        let folder = opened.map_err(|error| io_failure(place, &error))?;
-        match folder.try_lock() {
+        let dir = opened.map_err(|error| io_failure(destination, &error))?;
+        match dir.try_lock() {
             Err(TryLockError::WouldBlock) => {
                 let message = format!("another installation into {} is in progress", above.display());
                 return Err(Failure::new("LOCKED", message)
@@ -30,14 +30,14 @@ impl StagedDir {
             Err(TryLockError::Error(error)) => return Err(io_failure(above, &error)),
             Ok(()) => {}
         }
-        let mut partial = place.as_os_str().to_owned();
+        let mut partial = destination.as_os_str().to_owned();
         partial.push(".partial");
-        Ok(StagedDir { place: place.to_owned(), partial: partial.into(), folder })
+        Ok(StagedDir { destination: destination.to_owned(), partial: partial.into(), folder: dir })
     }
 
     /// Rewrites a path under the destination to its staging path.
     pub fn redirect(&self, path: &mut PathBuf) {
-        if let Ok(below) = path.strip_prefix(&self.place) {
+        if let Ok(below) = path.strip_prefix(&self.destination) {
             // Joining an empty path would add a trailing slash.
             let whole = below.as_os_str().is_empty();
             *path = if whole { self.partial.clone() } else { self.partial.join(below) };
@@ -45,8 +45,8 @@ impl StagedDir {
     }
 
     /// Renames the completed directory into place.
-    pub fn place(&self) -> io::Result<()> {
-        fs::rename(&self.partial, &self.place)?;
+    pub fn commit(&self) -> io::Result<()> {
+        fs::rename(&self.partial, &self.destination)?;
         self.folder.sync_all()
     }
 }

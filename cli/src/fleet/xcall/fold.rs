@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 pub fn folded<'a>(
     calls: impl Iterator<Item = (&'a str, &'a CapturedOutput)>,
 ) -> Vec<(Vec<&'a str>, &'a CapturedOutput)> {
-    let mut places: BTreeMap<&CapturedOutput, usize> = BTreeMap::new();
+    let mut indexes: BTreeMap<&CapturedOutput, usize> = BTreeMap::new();
     let mut groups: Vec<(Vec<&str>, &CapturedOutput)> = Vec::new();
     for (host, output) in calls {
-        let at = *places.entry(output).or_insert(groups.len());
+        let at = *indexes.entry(output).or_insert(groups.len());
         match groups.get_mut(at) {
             Some((hosts, _)) => hosts.push(host),
             None => groups.push((vec![host], output)),

@@ -20,7 +20,7 @@ pub struct IndexOptions {
     pub max_message_size: usize,
 }
 
-/// Prints a file, whose extension determines its type. Adds its mismatches and invalid batches to `complaints`.
+/// Prints a file, whose extension determines its type. Adds its mismatches and invalid batches to `problems`.
 ///
 /// # Errors
 /// The file cannot be read, or writing to stdout fails.
@@ -29,13 +29,13 @@ pub fn print_file(
     path: &Path,
     options: &DumpOptions,
     index_options: &IndexOptions,
-    complaints: &mut Vec<String>,
+    problems: &mut Vec<String>,
 ) -> Result<(), Failure> {
     ui.text(&format!("Dumping {}\n", path.display()))?;
     match path.extension().and_then(|extension| extension.to_str()) {
-        Some("log" | "checkpoint") => segment::dump(ui, path, options, complaints),
-        Some("index") => print_index(ui, path, IndexKind::Offset, index_options, complaints),
-        Some("timeindex") => print_index(ui, path, IndexKind::Time, index_options, complaints),
+        Some("log" | "checkpoint") => segment::dump(ui, path, options, problems),
+        Some("index") => print_index(ui, path, IndexKind::Offset, index_options, problems),
+        Some("timeindex") => print_index(ui, path, IndexKind::Time, index_options, problems),
         Some("snapshot") => snapshot::dump_producers(ui, path),
         Some("txnindex") => snapshot::dump_transactions(ui, path),
         _ => {
@@ -50,7 +50,7 @@ fn print_index(
     path: &Path,
     kind: IndexKind,
     options: &IndexOptions,
-    complaints: &mut Vec<String>,
+    problems: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let index = Index::read(path, kind)?;
     if options.sanity_check {
@@ -60,7 +60,7 @@ fn print_index(
     if index.file_bytes == 0 {
         return ui.text(&format!("{} is empty.\n", path.display()));
     }
-    complaints.extend(index.verify(options.max_message_size)?);
+    problems.extend(index.verify(options.max_message_size)?);
     if options.verify_only {
         return Ok(());
     }

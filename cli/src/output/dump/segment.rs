@@ -32,7 +32,7 @@ pub struct DumpOptions {
 }
 
 /// Prints a log file.
-pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, complaints: &mut Vec<String>) -> Result<(), Failure> {
+pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, problems: &mut Vec<String>) -> Result<(), Failure> {
     // The metadata log is never printed undecoded, because it may contain SCRAM keys.
     let depth = &DumpOptions { cluster: depth.cluster || is_in_metadata_log(path), ..*depth };
     let is_snapshot = path.extension().is_some_and(|extension| extension == "checkpoint");
@@ -58,7 +58,7 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, complaints: &mut Vec<
                 Ok(decoded) => {
                     for record in &decoded {
                         let Ok(record) = record else {
-                            complaints.push(format!(
+                            problems.push(format!(
                                 "{}: invalid record in the batch at position {position}",
                                 path.display()
                             ));
@@ -80,7 +80,7 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, complaints: &mut Vec<
                     }
                 }
                 Err(error) => {
-                    complaints.push(format!("{}: invalid batch at position {position}: {error}", path.display()))
+                    problems.push(format!("{}: invalid batch at position {position}: {error}", path.display()))
                 }
             }
         }

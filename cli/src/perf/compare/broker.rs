@@ -69,8 +69,8 @@ impl BrokerSetup {
     ///
     /// # Errors
     /// Fails if its files cannot be written.
-    pub fn new(bench: &Bench<'_>, kind: Kind, promise: Durability, name: &str) -> Result<BrokerSetup, Failure> {
-        BrokerSetup::in_cluster(bench, kind, promise, name, (&allocate_ports(1)?, 0))
+    pub fn new(bench: &Bench<'_>, kind: Kind, durability: Durability, name: &str) -> Result<BrokerSetup, Failure> {
+        BrokerSetup::in_cluster(bench, kind, durability, name, (&allocate_ports(1)?, 0))
     }
 
     /// Sets up a new broker as node `seats[at]` of a cluster.
@@ -80,20 +80,20 @@ impl BrokerSetup {
     pub fn in_cluster(
         bench: &Bench<'_>,
         kind: Kind,
-        promise: Durability,
+        durability: Durability,
         name: &str,
-        (seats, at): (&[NodePorts], usize),
+        (all_ports, at): (&[NodePorts], usize),
     ) -> Result<BrokerSetup, Failure> {
-        let seat = seats[at];
-        let dir = bench.work.join(format!("{kind}-{name}-{}", seat.id));
+        let ports = all_ports[at];
+        let dir = bench.work.join(format!("{kind}-{name}-{}", ports.id));
         recreate_dir(&dir)?;
-        let site = BrokerSetup { kind, id: seat.id, address: (Ipv4Addr::LOCALHOST, seat.port).into(), dir };
-        let text = properties(kind, seats, at, &site.data(), promise);
+        let site = BrokerSetup { kind, id: ports.id, address: (Ipv4Addr::LOCALHOST, ports.port).into(), dir };
+        let text = properties(kind, all_ports, at, &site.data(), durability);
         std::fs::write(site.config(), text).map_err(cannot_write(&site.config()))?;
         if kind == Kind::Kafka {
-            let template = bench.work.join(format!("kafka-template-{}", seat.id));
+            let template = bench.work.join(format!("kafka-template-{}", ports.id));
             if !template.join("meta.properties").exists() {
-                format_template(bench, &template, (seats, at))?;
+                format_template(bench, &template, (all_ports, at))?;
             }
             copy(&template, &site.data())?;
         }
@@ -206,10 +206,10 @@ impl BrokerSetup {
 }
 
 /// Formats a Kafka log directory. This takes about a second, so it is done once and the result is copied.
-fn format_template(bench: &Bench<'_>, template: &Path, (seats, at): (&[NodePorts], usize)) -> Result<(), Failure> {
+fn format_template(bench: &Bench<'_>, template: &Path, (all_ports, at): (&[NodePorts], usize)) -> Result<(), Failure> {
     recreate_dir(template)?;
     let config = bench.work.join("format.properties");
-    let text = properties(Kind::Kafka, seats, at, template, Durability::PageCache);
+    let text = properties(Kind::Kafka, all_ports, at, template, Durability::PageCache);
     std::fs::write(&config, text).map_err(cannot_write(&config))?;
     let mut command = bench.jars()?.tool("kafka.tools.StorageTool");
     command.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&config);

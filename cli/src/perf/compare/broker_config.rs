@@ -38,14 +38,15 @@ pub fn allocate_ports(count: u16) -> Result<Vec<NodePorts>, Failure> {
 }
 
 /// The `server.properties` of the broker `seats[at]`.
-pub fn properties(kind: Kind, seats: &[NodePorts], at: usize, data: &Path, promise: Durability) -> String {
-    let messages = match promise {
+pub fn properties(kind: Kind, all_ports: &[NodePorts], at: usize, data: &Path, durability: Durability) -> String {
+    let messages = match durability {
         Durability::PageCache => i64::MAX,
         Durability::Synced => 1,
     };
-    let NodePorts { id, port, other_port } = seats[at];
-    let voters: Vec<String> = seats.iter().map(|seat| format!("{}@127.0.0.1:{}", seat.id, seat.other_port)).collect();
-    let replicas = seats.len().min(REPLICAS_MAX);
+    let NodePorts { id, port, other_port } = all_ports[at];
+    let voters: Vec<String> =
+        all_ports.iter().map(|ports| format!("{}@127.0.0.1:{}", ports.id, ports.other_port)).collect();
+    let replicas = all_ports.len().min(REPLICAS_MAX);
     // With three replicas, two must be in sync.
     let in_sync = replicas.max(2) - 1;
     let mut lines = vec![
@@ -63,7 +64,7 @@ pub fn properties(kind: Kind, seats: &[NodePorts], at: usize, data: &Path, promi
         "log.segment.delete.delay.ms=250".into(),
     ];
     match kind {
-        Kind::Kqd if seats.len() == 1 => lines.extend([
+        Kind::Kqd if all_ports.len() == 1 => lines.extend([
             format!("listeners=PLAINTEXT://127.0.0.1:{port}"),
             format!("http.listener=127.0.0.1:{other_port}"),
         ]),
@@ -93,10 +94,10 @@ mod tests {
     #[test]
     fn both_brokers_get_the_same_durability() {
         let trio = allocate_ports(3).unwrap();
-        for (promise, want) in [(Durability::PageCache, "9223372036854775807"), (Durability::Synced, "1")] {
+        for (durability, want) in [(Durability::PageCache, "9223372036854775807"), (Durability::Synced, "1")] {
             for kind in [Kind::Kqd, Kind::Kafka] {
-                for (seats, replicas) in [(&trio[1..2], 1), (&trio[..], 3)] {
-                    let text = properties(kind, seats, seats.len() / 2, Path::new("/d"), promise);
+                for (all_ports, replicas) in [(&trio[1..2], 1), (&trio[..], 3)] {
+                    let text = properties(kind, all_ports, all_ports.len() / 2, Path::new("/d"), durability);
                     let port = trio[1].port;
                     assert!(text.contains(&format!("\nlog.flush.interval.messages={want}\n")), "{kind}: {text}");
                     assert!(text.contains(&format!("\ndefault.replication.factor={replicas}\n")), "{kind}: {text}");
@@ -111,7 +112,7 @@ mod tests {
     #[test]
     fn no_port_is_given_twice() {
         let mut ports: Vec<u16> =
-            allocate_ports(3).unwrap().iter().flat_map(|seat| [seat.port, seat.other_port]).collect();
+            allocate_ports(3).unwrap().iter().flat_map(|node_ports| [node_ports.port, node_ports.other_port]).collect();
         ports.sort_unstable();
         ports.dedup();
         assert_eq!(ports.len(), 6);

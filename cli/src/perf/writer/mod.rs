@@ -338,9 +338,7 @@ impl Load for ProduceLoad {
         };
         if sent.records == 0 {
             // The barrier response confirms that the broker has read all records.
-            [&mut self.all, &mut self.steady]
-                .into_iter()
-                .for_each(|figures| figures.ended = figures.ended.map(|_| now));
+            [&mut self.all, &mut self.steady].into_iter().for_each(|stats| stats.ended = stats.ended.map(|_| now));
             return Ok(());
         }
         self.slots.push_back(connection);

@@ -148,8 +148,8 @@ fn plan_scenario(
         let name = name_of(partition);
         return Err(Abort::Usage(format!("--shift-by: group {group} has no committed offset for {name}")));
     }
-    let wished = partitions.iter().map(|partition| (partition.clone(), 0)).collect();
-    let Reset { plan, past_end, .. } = resolve_and_warn(kafka, group, &current, &target, wished)?;
+    let requested = partitions.iter().map(|partition| (partition.clone(), 0)).collect();
+    let Reset { plan, past_end, .. } = resolve_and_warn(kafka, group, &current, &target, requested)?;
     let past_end = hash_order(partitions.to_vec()).into_iter().filter(|partition| past_end.contains(partition));
     for (topic, index) in hash_order(past_end) {
         print_paragraph(&[format!(
@@ -226,9 +226,9 @@ fn resolve_and_warn(
     group: &str,
     current: &Offsets,
     target: &Target,
-    wished: Plan,
+    requested: Plan,
 ) -> Result<Reset, Abort> {
-    let reset = resolve(kafka, group, current, target, wished)
+    let reset = resolve(kafka, group, current, target, requested)
         .map_err(|failure| Exception::of(&failure, "listOffsets(api=LIST_OFFSETS)").abort_wrapped())?;
     reset.warnings.iter().for_each(|warning| eprintln!("WARN {}", printable(warning)));
     Ok(reset)

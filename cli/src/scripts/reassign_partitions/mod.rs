@@ -173,9 +173,10 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan) -> Re
         ReplicationFactorPolicy::MayChange
     };
     let origins = reassign::origins(&current, &moves);
-    let orders: BTreeMap<_, _> = plan.replicas.clone().into_iter().map(|(key, target)| (key, Some(target))).collect();
+    let reassignments: BTreeMap<_, _> =
+        plan.replicas.clone().into_iter().map(|(key, target)| (key, Some(target))).collect();
     let limit = rate.map(|rate| reassign::Throttle { rate, before: &origins, after: &plan.replicas });
-    let results = reassign::start(&*ui, kafka, &orders, factor, limit)?;
+    let results = reassign::start(&*ui, kafka, &reassignments, factor, limit)?;
     if rate.or(log_dir_rate).is_some() {
         print(ui, VERIFY_PERIODICALLY)?;
     }
@@ -185,8 +186,8 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan) -> Re
         }
     }
     check_results(ui, &results, |_| "Error reassigning partition(s):".to_owned())?;
-    let names = join(orders.keys().map(partition_name), ",");
-    print(ui, &format!("Successfully started partition reassignment{} for {names}", plural(orders.len())))?;
+    let names = join(reassignments.keys().map(partition_name), ",");
+    print(ui, &format!("Successfully started partition reassignment{} for {names}", plural(reassignments.len())))?;
     move_logs(ui, kafka, &plan.log_dirs, options.timeout)
 }
 
@@ -259,14 +260,17 @@ fn log_dir_state(replica: &Replica, target: &str, current: Option<&String>, futu
 
 fn cancel(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan, bootstrap: Bootstrap) -> Result<(), Failure> {
     let active = kafka.moves()?.into_keys().filter(|partition| plan.replicas.contains_key(partition));
-    let orders: BTreeMap<_, _> = active.map(|partition| (partition, None)).collect();
-    if orders.is_empty() {
+    let reassignments: BTreeMap<_, _> = active.map(|partition| (partition, None)).collect();
+    if reassignments.is_empty() {
         print(ui, "None of the specified partition reassignments are active.")?;
     } else {
-        let results = kafka.reassign(&orders, ReplicationFactorPolicy::MayChange)?;
+        let results = kafka.reassign(&reassignments, ReplicationFactorPolicy::MayChange)?;
         check_results(ui, &results, |count| format!("Error cancelling partition reassignment{} for:", plural(count)))?;
-        let names = join(orders.keys().map(partition_name), ",");
-        print(ui, &format!("Successfully cancelled partition reassignment{} for: {names}", plural(orders.len())))?;
+        let names = join(reassignments.keys().map(partition_name), ",");
+        print(
+            ui,
+            &format!("Successfully cancelled partition reassignment{} for: {names}", plural(reassignments.len())),
+        )?;
     }
     if bootstrap == Bootstrap::Controllers {
         ui.warn("to remove throttles and cancel moves between log directories, repeat this with --bootstrap-server");

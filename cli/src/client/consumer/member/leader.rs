@@ -36,9 +36,9 @@ pub(super) fn assign(
         Some((name.clone(), i32::try_from(topic.partitions.len()).ok()?))
     };
     let topics: BTreeMap<String, i32> = wanted.iter().filter_map(partitions).collect();
-    let encoded = |(member, places): (String, Vec<TopicPartition>)| {
+    let encoded = |(member, topic_partitions): (String, Vec<TopicPartition>)| {
         let mut by_topic: Vec<AssignedPartitions<'_>> = Vec::new();
-        for (topic, partition) in places {
+        for (topic, partition) in topic_partitions {
             if by_topic.last().is_none_or(|last| last.topic != topic) {
                 by_topic.push(AssignedPartitions { topic: topic.into(), partitions: Vec::new() });
             }

@@ -184,7 +184,8 @@ impl Member {
         let mut partitions: Vec<TopicPartition> = assignment.assigned_partitions.iter().flat_map(given).collect();
         partitions.sort();
         self.last_heartbeat = Instant::now();
-        let shown: Vec<String> = partitions.iter().map(|place| format!("{}-{}", place.0, place.1)).collect();
+        let shown: Vec<String> =
+            partitions.iter().map(|topic_partition| format!("{}-{}", topic_partition.0, topic_partition.1)).collect();
         tracing::debug!(
             "group {}, generation {}: {} was assigned {} partition(s): {}",
             self.group,

@@ -8,17 +8,17 @@ use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
 
 /// Adds or removes the crontab line, unless `dry_run` is set. Returns whether the crontab is in the wanted state.
-pub fn with_cron(place: &Deployment, wanted: bool, dry_run: bool) -> Result<bool, Failure> {
+pub fn with_cron(deployment: &Deployment, wanted: bool, dry_run: bool) -> Result<bool, Failure> {
     let listed = match Command::new("crontab").arg("-l").output() {
         // Without cron there is no line to remove.
         Err(error) if error.kind() == ErrorKind::NotFound && !wanted => return Ok(true),
         listed => listed.map_err(|error| missing(&error))?,
     };
     let old = String::from_utf8_lossy(&listed.stdout).into_owned();
-    let mark = format!("# kqd of cluster {}", place.cluster);
+    let mark = format!("# kqd of cluster {}", deployment.cluster);
     let (own, others): (Vec<&str>, Vec<&str>) = old.lines().partition(|line| line.ends_with(&mark));
     // A line from an earlier deployment with a different user or directory must be replaced.
-    let line = wanted.then(|| format!("@reboot {} {mark}", command(place)));
+    let line = wanted.then(|| format!("@reboot {} {mark}", command(deployment)));
     if own == line.as_deref().into_iter().collect::<Vec<_>>() {
         return Ok(true);
     }
@@ -51,11 +51,11 @@ fn cron_runs() -> bool {
 }
 
 /// The command for the crontab. `%` is escaped because cron treats it as a newline.
-fn command(place: &Deployment) -> String {
-    let program = place.current().join("bin/kq");
-    let words = [program, place.config(), place.stderr_file()].map(|path| quoted(&path.to_string_lossy()));
+fn command(deployment: &Deployment) -> String {
+    let program = deployment.current().join("bin/kq");
+    let words = [program, deployment.config(), deployment.stderr_file()].map(|path| quoted(&path.to_string_lossy()));
     let run = format!("{} {} {} {}", words[0], crate::fleet::supervisor::FLAG, words[1], words[2]);
-    let run = match &place.user {
+    let run = match &deployment.user {
         Some(user) if rustix::process::getuid().is_root() => {
             // The group name may differ from the user name.
             let group = ids(user).map_or_else(|| quoted(user), |(_, gid)| gid.to_string());

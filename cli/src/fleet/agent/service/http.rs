@@ -21,8 +21,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(5);
 const BODY_BYTES_MAX: u64 = 256 << 20;
 
 /// Loads the settings from the deployed configuration file.
-pub fn settings(place: &Deployment) -> Result<BrokerSettings, Failure> {
-    let path = place.config();
+pub fn settings(deployment: &Deployment) -> Result<BrokerSettings, Failure> {
+    let path = deployment.config();
     let wrong = |why: &dyn std::fmt::Display| {
         Failure::new(BAD_CONFIG, format!("cannot load {}", path.display()))
             .because(why)
@@ -73,8 +73,8 @@ fn client() -> Option<&'static Client> {
 }
 
 /// The HTTP address of the running kqd, if any. The configuration may have changed since kqd started.
-pub fn listener_address(place: &Deployment, settings: &BrokerSettings) -> Option<(String, u16)> {
-    let running = state::service_status(place).running.filter(|running| running.outdated.is_some());
+pub fn listener_address(deployment: &Deployment, settings: &BrokerSettings) -> Option<(String, u16)> {
+    let running = state::service_status(deployment).running.filter(|running| running.outdated.is_some());
     let ports = running.map(|running| daemons::ports(&PathBuf::from(format!("/proc/{}", running.pid))));
     let ports = ports.unwrap_or_default();
     // An empty host means all interfaces, and is not valid in a URL.

@@ -35,14 +35,14 @@ fn is_deployed(path: &Path) -> bool {
 ///
 /// # Errors
 /// The directory cannot be read.
-pub fn find_foreign_entry(place: &Deployment, folder: &Path) -> io::Result<Option<PathBuf>> {
-    let (of_data, of_log) = (place.data_dirs.iter().any(|dir| dir == folder), place.log_dir == folder);
-    let below = |path: &Path| place.directories().any(|own| own.starts_with(path));
-    for entry in fs::read_dir(folder)? {
+pub fn find_foreign_entry(deployment: &Deployment, directory: &Path) -> io::Result<Option<PathBuf>> {
+    let (of_data, of_log) = (deployment.data_dirs.iter().any(|dir| dir == directory), deployment.log_dir == directory);
+    let below = |path: &Path| deployment.directories().any(|own| own.starts_with(path));
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         let ours = of_data && is_data(&path)
             || of_log && is_log(&path)
-            || place.deploy_dir == folder && is_deployed(&path)
+            || deployment.deploy_dir == directory && is_deployed(&path)
             || below(&path)
             || path.ends_with("lost+found");
         if !ours {

@@ -38,8 +38,8 @@ impl AgentRequest for Prepare {
     }
 
     fn handle(self, _: &mut Link) -> Result<Vec<String>, Failure> {
-        let Prepare { place, dry_run } = self;
-        if let Some(left) = dropped_data_dir(&place) {
+        let Prepare { place: deployment, dry_run } = self;
+        if let Some(left) = dropped_data_dir(&deployment) {
             let message = format!("{} contains partitions but is no longer listed in cluster.toml", left.display());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("DATA", message) }.hint(
                 "kqd would start without them: list the directory again, or stop kqd (`kq cluster stop`) and move \
@@ -47,56 +47,58 @@ impl AgentRequest for Prepare {
             ));
         }
         let mut missing = Vec::new();
-        if let Some(user) = place.user.as_deref().filter(|user| ids(user).is_none()) {
+        if let Some(user) = deployment.user.as_deref().filter(|user| ids(user).is_none()) {
             missing.push(format!("user {user}"));
             if !dry_run {
-                add_user(user, &place.deploy_dir)?;
+                add_user(user, &deployment.deploy_dir)?;
             }
         }
-        let owner = match other_user(&place) {
+        let owner = match other_user(&deployment) {
             // The user has not been created yet.
             Err(_) if dry_run => None,
-            owner => owner.map_err(|error| write_failure(&place.deploy_dir, &error))?,
+            owner => owner.map_err(|error| write_failure(&deployment.deploy_dir, &error))?,
         };
         // A running kqd would lose access to the paths it uses. Their owner is changed before its next start.
-        let (runs, configured) = (kqd(&place), log_dirs(&place));
+        let (runs, configured) = (kqd(&deployment), log_dirs(&deployment));
         let in_use = |path: &Path| {
-            let is_next = place.data_dirs.iter().any(|dir| dir == path) && !configured.iter().any(|dir| dir == path);
+            let is_next =
+                deployment.data_dirs.iter().any(|dir| dir == path) && !configured.iter().any(|dir| dir == path);
             runs.is_some_and(|pid| !is_next || is_locked_by(path, pid))
         };
         let is_anothers = |path: &Path| {
             !in_use(path) && owner.is_some_and(|(uid, _)| fs::metadata(path).is_ok_and(|meta| meta.uid() != uid))
         };
-        let config = place.config();
+        let config = deployment.config();
         if is_anothers(&config) {
             missing.push(format!("ownership of {}", config.display()));
             if let Some((uid, gid)) = owner.filter(|_| !dry_run) {
                 chown_target(&config, uid, gid)?;
             }
         }
-        let mut settle = |folder: &Path| -> Result<(), Failure> {
-            let is_new = !folder.is_dir();
+        let mut settle = |directory: &Path| -> Result<(), Failure> {
+            let is_new = !directory.is_dir();
             if is_new {
-                missing.push(folder.display().to_string());
+                missing.push(directory.display().to_string());
                 if !dry_run {
-                    fs::create_dir_all(folder).map_err(|error| write_failure(folder, &error))?;
+                    fs::create_dir_all(directory).map_err(|error| write_failure(directory, &error))?;
                 }
-            } else if is_anothers(folder) {
-                missing.push(format!("ownership of {}", folder.display()));
+            } else if is_anothers(directory) {
+                missing.push(format!("ownership of {}", directory.display()));
             }
-            if let Some((uid, gid)) = owner.filter(|_| folder.is_dir() && (runs.is_some() || !dry_run)) {
-                check_not_shared(&place, folder, uid)?;
-                if !dry_run && (is_new || !in_use(folder)) {
-                    chown_target(folder, uid, gid)?;
+            if let Some((uid, gid)) = owner.filter(|_| directory.is_dir() && (runs.is_some() || !dry_run)) {
+                check_not_shared(&deployment, directory, uid)?;
+                if !dry_run && (is_new || !in_use(directory)) {
+                    chown_target(directory, uid, gid)?;
                 }
             }
-            if folder.is_dir() {
-                access(folder, Access::WRITE_OK).map_err(|error| write_failure(folder, &error.into()))?;
+            if directory.is_dir() {
+                access(directory, Access::WRITE_OK).map_err(|error| write_failure(directory, &error.into()))?;
             }
             Ok(())
         };
         // A failure in one directory does not prevent the others from being prepared.
-        let failures: Vec<Failure> = place.directories().filter_map(|folder| settle(&folder).err()).collect();
+        let failures: Vec<Failure> =
+            deployment.directories().filter_map(|directory| settle(&directory).err()).collect();
         failures.into_iter().next().map_or(Ok(missing), Err)
     }
 }
@@ -108,22 +110,22 @@ fn is_locked_by(dir: &Path, pid: Pid) -> bool {
 }
 
 /// The data directories in the deployed configuration.
-fn log_dirs(place: &Deployment) -> Vec<PathBuf> {
-    let entries = kqd::input::read_properties(&place.config()).unwrap_or_default();
+fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
+    let entries = kqd::input::read_properties(&deployment.config()).unwrap_or_default();
     let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
     dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect()
 }
 
 /// Finds a data directory that contains partitions and is in the deployed configuration but not in the new one.
-fn dropped_data_dir(place: &Deployment) -> Option<PathBuf> {
-    let dropped = log_dirs(place).into_iter().filter(|dir| !place.data_dirs.contains(dir));
+fn dropped_data_dir(deployment: &Deployment) -> Option<PathBuf> {
+    let dropped = log_dirs(deployment).into_iter().filter(|dir| !deployment.data_dirs.contains(dir));
     // Nothing can be moved off a failed disk.
     let mut dropped = dropped.filter(|dir| access(dir, Access::WRITE_OK).is_ok());
     let is_log = |entry: fs::DirEntry| entry.file_name().to_str().is_some_and(|name| parse_dir_name(name).is_some());
     dropped.find(|dir| fs::read_dir(dir).is_ok_and(|mut names| names.any(|entry| entry.is_ok_and(is_log))))
 }
 
-fn write_failure(folder: &Path, error: &io::Error) -> Failure {
+fn write_failure(dir: &Path, error: &io::Error) -> Failure {
     let hint = match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem => "remount it read-write, or choose another directory in the topology",
         io::ErrorKind::PermissionDenied => {
@@ -132,25 +134,25 @@ fn write_failure(folder: &Path, error: &io::Error) -> Failure {
         io::ErrorKind::StorageFull => "free some disk space on the host",
         _ => "check the path on the host",
     };
-    let message = format!("cannot write to {}", folder.display());
+    let message = format!("cannot write to {}", dir.display());
     Failure { kind: Kind::Preflight, ..Failure::new("FOLDER", message) }.because(error).hint(hint)
 }
 
 /// Checks that a directory can be given to the cluster's user. A directory with unrelated files keeps its owner.
-fn check_not_shared(place: &Deployment, folder: &Path, uid: u32) -> Result<(), Failure> {
-    let failed = |error: io::Error| write_failure(folder, &error);
-    let is_part = folder.parent() == Some(&place.deploy_dir);
+fn check_not_shared(deployment: &Deployment, dir: &Path, uid: u32) -> Result<(), Failure> {
+    let failed = |error: io::Error| write_failure(dir, &error);
+    let is_part = dir.parent() == Some(&deployment.deploy_dir);
     if !is_part
-        && fs::metadata(folder).map_err(failed)?.uid() != uid
-        && let Some(other) = find_foreign_entry(place, folder).map_err(failed)?
+        && fs::metadata(dir).map_err(failed)?.uid() != uid
+        && let Some(other) = find_foreign_entry(deployment, dir).map_err(failed)?
     {
-        let (folder, user) = (folder.display(), place.user.as_deref().unwrap_or_default());
+        let (dir, user) = (dir.display(), deployment.user.as_deref().unwrap_or_default());
         let message = format!(
-            "cannot make {user} the owner of {folder}: it contains files that do not belong to kq, such as {}",
+            "cannot make {user} the owner of {dir}: it contains files that do not belong to kq, such as {}",
             other.display()
         );
         return Err(Failure { kind: Kind::Preflight, ..Failure::new("FOLDER", message) }
-            .hint(format!("use a subdirectory in the topology, such as {folder}/kq")));
+            .hint(format!("use a subdirectory in the topology, such as {dir}/kq")));
     }
     Ok(())
 }
@@ -187,8 +189,8 @@ pub fn ids(user: &str) -> Option<(u32, u32)> {
 }
 
 /// The uid and gid of the cluster's user, if that is not the agent's user.
-pub fn other_user(place: &Deployment) -> io::Result<Option<(u32, u32)>> {
-    let Some(user) = &place.user else { return Ok(None) };
+pub fn other_user(deployment: &Deployment) -> io::Result<Option<(u32, u32)>> {
+    let Some(user) = &deployment.user else { return Ok(None) };
     let ids =
         ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("user {user} does not exist")))?;
     Ok(Some(ids).filter(|(uid, _)| *uid != rustix::process::getuid().as_raw()))
@@ -221,28 +223,30 @@ impl AgentRequest for FixOwnership {
     }
 
     fn handle(self, _: &mut Link) -> Result<(), Failure> {
-        let place = self.0;
-        let owner = other_user(&place).map_err(|error| write_failure(&place.deploy_dir, &error))?;
+        let deployment = self.0;
+        let owner = other_user(&deployment).map_err(|error| write_failure(&deployment.deploy_dir, &error))?;
         // Under systemd, kqd runs as the user in its unit until `kq cluster apply` rewrites the unit.
-        let Some((uid, gid)) = owner.filter(|_| !place.systemd || runs_as_wanted(&place)) else { return Ok(()) };
-        if kqd(&place).is_some() {
+        let Some((uid, gid)) = owner.filter(|_| !deployment.systemd || runs_as_wanted(&deployment)) else {
+            return Ok(());
+        };
+        if kqd(&deployment).is_some() {
             return Ok(());
         }
         // A data directory that has no `meta.properties` and is not a mount may be the mount point of a missing disk.
-        let is_whole = |folder: &PathBuf| {
+        let is_whole = |dir: &PathBuf| {
             let device = |path: &Path| fs::metadata(path).map(|meta| meta.dev()).ok();
-            let real = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
+            let real = fs::canonicalize(dir).unwrap_or_else(|_| dir.clone());
             let is_mounted = real.parent().is_some_and(|parent| device(parent) != device(&real));
-            !place.data_dirs.contains(folder) || folder.join(META_PROPERTIES).exists() || is_mounted
+            !deployment.data_dirs.contains(dir) || dir.join(META_PROPERTIES).exists() || is_mounted
         };
         let settle = |path: &Path| {
             if path.is_dir() {
-                check_not_shared(&place, path, uid)?;
+                check_not_shared(&deployment, path, uid)?;
             }
             chown_target(path, uid, gid)
         };
-        let folders = place.directories().filter(|folder| folder.is_dir() && is_whole(folder));
-        let all = [place.config()].into_iter().filter(|config| config.exists()).chain(folders);
+        let directories = deployment.directories().filter(|dir| dir.is_dir() && is_whole(dir));
+        let all = [deployment.config()].into_iter().filter(|config| config.exists()).chain(directories);
         let failures: Vec<Failure> = all.filter_map(|path| settle(&path).err()).collect();
         failures.into_iter().next().map_or(Ok(()), Err)
     }

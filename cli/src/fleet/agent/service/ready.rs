@@ -35,32 +35,32 @@ impl AgentRequest for Ready {
     }
 
     fn handle(self, _: &mut Link) -> Result<ServiceStatus, Failure> {
-        let Ready { place, within } = self;
-        let settings = http::settings(&place)?;
-        let pages = http::listener_address(&place, &settings);
+        let Ready { place: deployment, within } = self;
+        let settings = http::settings(&deployment)?;
+        let pages = http::listener_address(&deployment, &settings);
         let deadline = Instant::now() + within;
         let mut seen = Instant::now();
         loop {
-            let pid = kqd(&place);
+            let pid = kqd(&deployment);
             let ready = match &pages {
                 Some(address) => http::get(address, "/readyz").is_some_and(|(status, _)| status == 200),
                 None => settings.listeners.iter().all(|l| http::connect(local(&l.host), l.port).is_some()),
             };
-            if ready && pid.is_some() && kqd(&place) == pid {
-                return Ok(super::state::service_status(&place));
+            if ready && pid.is_some() && kqd(&deployment) == pid {
+                return Ok(super::state::service_status(&deployment));
             }
-            let words = last_stderr_line(&place);
-            if pid.is_some() || (!place.systemd && supervisor_pid(&place).is_some()) {
+            let words = last_stderr_line(&deployment);
+            if pid.is_some() || (!deployment.systemd && supervisor_pid(&deployment).is_some()) {
                 seen = Instant::now();
             }
             if pid.is_none() && words.is_some() {
-                return Err(startup_failure(&place, words));
+                return Err(startup_failure(&deployment, words));
             }
             if seen.elapsed() > EXIT_GRACE {
-                match place.systemd.then(unit::failure_reason) {
+                match deployment.systemd.then(unit::failure_reason) {
                     // The unit is waiting for a dependency, such as the network.
                     Some(None) => seen = Instant::now(),
-                    reason => return Err(startup_failure(&place, reason.flatten())),
+                    reason => return Err(startup_failure(&deployment, reason.flatten())),
                 }
             }
             if Instant::now() > deadline {
@@ -73,10 +73,10 @@ impl AgentRequest for Ready {
     }
 }
 
-fn startup_failure(place: &Deployment, words: Option<String>) -> Failure {
+fn startup_failure(deployment: &Deployment, words: Option<String>) -> Failure {
     let failure = Failure { kind: Kind::Remote, ..Failure::new("KQD", "kqd exited during startup") };
     let hint = hint_for(words.as_deref().unwrap_or_default());
-    let log = place.log_dir.join("server.log");
+    let log = deployment.log_dir.join("server.log");
     let why = words.unwrap_or_else(|| format!("it printed no error message; see {}", log.display()));
     failure.because(why).hint(hint)
 }
@@ -95,8 +95,8 @@ fn hint_for(words: &str) -> &'static str {
 }
 
 /// The last line that kqd wrote to stderr since it was started.
-fn last_stderr_line(place: &Deployment) -> Option<String> {
-    let stderr = fs::read_to_string(place.stderr_file()).ok()?;
+fn last_stderr_line(deployment: &Deployment) -> Option<String> {
+    let stderr = fs::read_to_string(deployment.stderr_file()).ok()?;
     let line = stderr
         .lines()
         .rfind(|line| !line.trim().is_empty() && !line.starts_with(crate::fleet::supervisor::LINE_PREFIX))?;
@@ -113,13 +113,13 @@ pub struct Probe {
 
 impl Probe {
     /// The pre-restart probe: whether the broker can be stopped safely.
-    pub fn before(place: &Deployment, within: Duration) -> Probe {
-        Probe { place: place.clone(), page: "/probe/pre-restart".into(), within }
+    pub fn before(deployment: &Deployment, within: Duration) -> Probe {
+        Probe { place: deployment.clone(), page: "/probe/pre-restart".into(), within }
     }
 
     /// The post-restart probe: whether the broker has caught up.
-    pub fn after(place: &Deployment, within: Duration) -> Probe {
-        Probe { place: place.clone(), page: "/probe/post-restart".into(), within }
+    pub fn after(deployment: &Deployment, within: Duration) -> Probe {
+        Probe { place: deployment.clone(), page: "/probe/post-restart".into(), within }
     }
 }
 
@@ -172,7 +172,7 @@ mod tests {
     fn only_port_conflicts_get_the_port_hint() {
         let port = "cannot listen on 127.0.0.1:9092: port 9092 is in use by pid 7 (java)";
         assert!(hint_for(port).contains("port"));
-        let folder = "the log directory /srv/kq is in use by another process (pid 7)";
-        assert!(!hint_for(folder).contains("port"));
+        let dir = "the log directory /srv/kq is in use by another process (pid 7)";
+        assert!(!hint_for(dir).contains("port"));
     }
 }

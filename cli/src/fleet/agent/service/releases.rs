@@ -43,8 +43,8 @@ impl AgentRequest for VerifyRelease {
     }
 
     fn handle(self, _: &mut Link) -> Result<(), Failure> {
-        let VerifyRelease { place, version } = self;
-        let home = Home::at(&place.deploy_dir);
+        let VerifyRelease { place: deployment, version } = self;
+        let home = Home::at(&deployment.deploy_dir);
         let dir = home.find_installed(&version)?;
         // A release assembled from kq and the kqd next to it has no manifest.
         let broken = match home.manifest(&version) {

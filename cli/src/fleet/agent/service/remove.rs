@@ -37,11 +37,11 @@ impl AgentRequest for Remove {
     }
 
     fn handle(self, _: &mut Link) -> Result<Vec<String>, Failure> {
-        let Remove { place, keep_data, keep_logs } = self;
-        if kqd(&place).is_some() || supervisor_pid(&place).is_some() {
+        let Remove { place: deployment, keep_data, keep_logs } = self;
+        if kqd(&deployment).is_some() || supervisor_pid(&deployment).is_some() {
             return Err(Failure::new("RUNNING", "kqd is still running").hint("run `kq cluster stop` first"));
         }
-        for dir in place.data_dirs.iter().filter(|_| !keep_data) {
+        for dir in deployment.data_dirs.iter().filter(|_| !keep_data) {
             if is_in_use(dir) {
                 let message = format!("data directory {} is in use by another kqd", dir.display());
                 return Err(
@@ -50,18 +50,18 @@ impl AgentRequest for Remove {
             }
         }
         let mut left = Vec::new();
-        if place.systemd {
-            Install::uninstall(&place)?;
+        if deployment.systemd {
+            Install::uninstall(&deployment)?;
         }
-        let _ = super::boot::with_cron(&place, false, false);
-        let releases = place.deploy_dir.join("releases");
+        let _ = super::boot::with_cron(&deployment, false, false);
+        let releases = deployment.deploy_dir.join("releases");
         // The operator's kq may be running from one of the releases on this host.
         let kept = is_run_from(&releases);
         for part in ["config", "current.partial"].iter().chain(["current", "releases"].iter().filter(|_| !kept)) {
-            remove(&place.deploy_dir.join(part))?;
+            remove(&deployment.deploy_dir.join(part))?;
         }
         left.extend(kept.then(|| releases.display().to_string()));
-        for dir in &place.data_dirs {
+        for dir in &deployment.data_dirs {
             // A mistake in the topology must not delete unrelated files, or the data of Apache Kafka.
             let identity = dir.join(META_PROPERTIES);
             if !keep_data && identity.exists() && kqd::refuse_foreign(dir).is_ok() {
@@ -72,11 +72,11 @@ impl AgentRequest for Remove {
             left.extend(has_entries(dir).then(|| dir.display().to_string()));
         }
         match keep_logs {
-            true => left.push(place.log_dir.display().to_string()),
-            false => empty(&place.log_dir, is_log)?,
+            true => left.push(deployment.log_dir.display().to_string()),
+            false => empty(&deployment.log_dir, is_log)?,
         }
         // Directories are only removed if they are empty.
-        for dir in place.data_dirs.iter().chain([&place.log_dir, &place.deploy_dir]) {
+        for dir in deployment.data_dirs.iter().chain([&deployment.log_dir, &deployment.deploy_dir]) {
             let _ = fs::remove_dir(dir);
         }
         Ok(left)

@@ -65,40 +65,40 @@ impl AgentRequest for AcceptsLostLogs {
 }
 
 /// Starts kqd unless it is running. `flag` is an extra argument for this start only.
-fn start(place: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
-    service_status(place).require_deployed(place)?;
-    let _ = fs::remove_file(place.restart_marker());
-    if kqd(place).is_some() {
+fn start(deployment: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
+    service_status(deployment).require_deployed(deployment)?;
+    let _ = fs::remove_file(deployment.restart_marker());
+    if kqd(deployment).is_some() {
         return Ok(());
     }
     // Keep the previous run's stderr, but move it so that it is not mistaken for this run's.
-    if fs::metadata(place.stderr_file()).is_ok_and(|meta| meta.len() > 0) {
-        let _ = fs::rename(place.stderr_file(), place.stderr_file().with_added_extension("1"));
+    if fs::metadata(deployment.stderr_file()).is_ok_and(|meta| meta.len() > 0) {
+        let _ = fs::rename(deployment.stderr_file(), deployment.stderr_file().with_added_extension("1"));
     }
-    let _ = fs::remove_file(place.stderr_file());
-    if place.systemd {
-        return start_unit(place, flag);
+    let _ = fs::remove_file(deployment.stderr_file());
+    if deployment.systemd {
+        return start_unit(deployment, flag);
     }
-    match supervisor_pid(place) {
+    match supervisor_pid(deployment) {
         Some(_) => Ok(()),
-        None => spawn_supervisor(place, flag)
+        None => spawn_supervisor(deployment, flag)
             .map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error)),
     }
 }
 
 /// Starts the supervisor as the cluster's user.
-fn spawn_supervisor(place: &Deployment, flag: Option<&str>) -> io::Result<()> {
-    let words = File::create(place.stderr_file())?;
+fn spawn_supervisor(deployment: &Deployment, flag: Option<&str>) -> io::Result<()> {
+    let words = File::create(deployment.stderr_file())?;
     // Resolve the symlink so that the supervisor stays on this release until it is stopped.
-    let program = fs::canonicalize(place.current())?.join("bin/kq");
+    let program = fs::canonicalize(deployment.current())?.join("bin/kq");
     let mut command = Command::new(program);
     command
         .arg(crate::fleet::supervisor::FLAG)
-        .arg(place.config())
-        .arg(place.stderr_file())
+        .arg(deployment.config())
+        .arg(deployment.stderr_file())
         .args(flag)
-        .current_dir(&place.deploy_dir);
-    if let Some((uid, gid)) = prepare::other_user(place)? {
+        .current_dir(&deployment.deploy_dir);
+    if let Some((uid, gid)) = prepare::other_user(deployment)? {
         fchown(&words, Some(uid), Some(gid))?;
         command.uid(uid).gid(gid);
     }

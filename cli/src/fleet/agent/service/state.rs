@@ -52,11 +52,11 @@ impl ServiceStatus {
     ///
     /// # Errors
     /// The release or the configuration is missing.
-    pub fn require_deployed(&self, place: &Deployment) -> Result<(), Failure> {
+    pub fn require_deployed(&self, deployment: &Deployment) -> Result<(), Failure> {
         if self.whole {
             return Ok(());
         }
-        let message = format!("the release or the configuration is missing in {}", place.deploy_dir.display());
+        let message = format!("the release or the configuration is missing in {}", deployment.deploy_dir.display());
         Err(Failure::new("NOT_DEPLOYED", message).hint("run `kq cluster deploy` first"))
     }
 }
@@ -88,30 +88,34 @@ impl AgentRequest for Config {
 }
 
 /// Collects the service status.
-pub fn service_status(place: &Deployment) -> ServiceStatus {
-    let release = fs::read_link(place.current()).ok().as_deref().and_then(last_part);
-    let disk = place.data_dirs.first().and_then(|dir| rustix::fs::statvfs(existing(dir)).ok());
+pub fn service_status(deployment: &Deployment) -> ServiceStatus {
+    let release = fs::read_link(deployment.current()).ok().as_deref().and_then(last_part);
+    let disk = deployment.data_dirs.first().and_then(|dir| rustix::fs::statvfs(existing(dir)).ok());
     ServiceStatus {
-        whole: place.current().join("bin/kqd").is_file() && place.config().is_file(),
-        running: kqd(place).and_then(|pid| running(place, pid, release.as_deref())),
-        kept: if place.systemd { super::unit::is_active(place) } else { supervisor_pid(place).is_some() },
-        restarting: place.restart_marker().exists(),
+        whole: deployment.current().join("bin/kqd").is_file() && deployment.config().is_file(),
+        running: kqd(deployment).and_then(|pid| running(deployment, pid, release.as_deref())),
+        kept: if deployment.systemd {
+            super::unit::is_active(deployment)
+        } else {
+            supervisor_pid(deployment).is_some()
+        },
+        restarting: deployment.restart_marker().exists(),
         release,
         disk: disk.map(|disk| (disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize)),
     }
 }
 
-fn running(place: &Deployment, pid: Pid, current: Option<&str>) -> Option<Running> {
+fn running(deployment: &Deployment, pid: Pid, current: Option<&str>) -> Option<Running> {
     let uptime = uptime(pid)?;
     let program = fs::read_link(proc(pid).join("exe")).ok();
     // The path of the executable has its symlinks resolved.
-    let releases = place.deploy_dir.join("releases");
+    let releases = deployment.deploy_dir.join("releases");
     let releases = fs::canonicalize(&releases).unwrap_or(releases);
     let release = program.as_deref().and_then(|program| program.strip_prefix(releases).ok()?.iter().next());
     let release = release.map(|part| part.to_string_lossy().into_owned());
-    let changed = !InEffect::load(place, pid).satisfies(fs::read_to_string(place.config()).ok().as_deref());
+    let changed = !InEffect::load(deployment, pid).satisfies(fs::read_to_string(deployment.config()).ok().as_deref());
     let uid = fs::metadata(proc(pid)).map(|meta| meta.uid()).ok();
-    let user = place.user.as_deref().filter(|user| ids(user).is_some_and(|(wanted, _)| Some(wanted) != uid));
+    let user = deployment.user.as_deref().filter(|user| ids(user).is_some_and(|(wanted, _)| Some(wanted) != uid));
     let outdated = match (&release, current) {
         _ if user.is_some() => user.map(|user| format!("it is not running as {user}")),
         (Some(from), Some(current)) if from != current => {
@@ -127,8 +131,8 @@ fn running(place: &Deployment, pid: Pid, current: Option<&str>) -> Option<Runnin
 }
 
 /// The pid of the cluster's kqd on this host.
-pub fn kqd(place: &Deployment) -> Option<Pid> {
-    let config = place.config();
+pub fn kqd(deployment: &Deployment) -> Option<Pid> {
+    let config = deployment.config();
     process(|words| {
         Path::new(&words[0]).file_name().is_some_and(|name| name == "kqd")
             && words.iter().any(|word| Path::new(word) == config)
@@ -136,8 +140,8 @@ pub fn kqd(place: &Deployment) -> Option<Pid> {
 }
 
 /// The pid of the supervisor, which is used instead of systemd.
-pub fn supervisor_pid(place: &Deployment) -> Option<Pid> {
-    let config = place.config();
+pub fn supervisor_pid(deployment: &Deployment) -> Option<Pid> {
+    let config = deployment.config();
     process(|words| words.len() > 2 && words[1] == crate::fleet::supervisor::FLAG && Path::new(&words[2]) == config)
 }
 

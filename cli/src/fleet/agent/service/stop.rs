@@ -42,26 +42,26 @@ impl AgentRequest for Stop {
     }
 
     fn handle(self, link: &mut Link) -> Result<bool, Failure> {
-        let Stop { place, within, force, probe, returns } = self;
+        let Stop { place: deployment, within, force, probe, returns } = self;
         if probe {
-            Probe::before(&place, within).handle(link)?;
+            Probe::before(&deployment, within).handle(link)?;
         }
         if returns {
             // Best effort: without the marker, only this run knows that a restart is pending.
-            let _ = fs::write(place.restart_marker(), "");
+            let _ = fs::write(deployment.restart_marker(), "");
         } else {
-            let _ = fs::remove_file(place.restart_marker());
+            let _ = fs::remove_file(deployment.restart_marker());
         }
-        let by_systemd = place.systemd && is_ours(&place);
+        let by_systemd = deployment.systemd && is_ours(&deployment);
         if by_systemd {
             systemctl(&["stop", "--no-block", UNIT])?;
         }
         // The supervisor forwards the signal and does not restart kqd. One may remain from before the unit was
         // installed.
-        if let Some(pid) = supervisor_pid(&place).or_else(|| if by_systemd { None } else { kqd(&place) }) {
+        if let Some(pid) = supervisor_pid(&deployment).or_else(|| if by_systemd { None } else { kqd(&deployment) }) {
             let _ = kill_process(pid, Signal::TERM);
         }
-        if wait_for_exit(&place, within) {
+        if wait_for_exit(&deployment, within) {
             return Ok(false);
         }
         let message = format!("kqd is still running after {within:?}");
@@ -72,16 +72,20 @@ impl AgentRequest for Stop {
                  next start then runs log recovery)",
             ));
         }
-        for pid in [supervisor_pid(&place), kqd(&place)].into_iter().flatten() {
+        for pid in [supervisor_pid(&deployment), kqd(&deployment)].into_iter().flatten() {
             let _ = kill_process(pid, Signal::KILL);
         }
-        if wait_for_exit(&place, KILL_TIMEOUT) { Ok(true) } else { Err(late.because("it did not exit after SIGKILL")) }
+        if wait_for_exit(&deployment, KILL_TIMEOUT) {
+            Ok(true)
+        } else {
+            Err(late.because("it did not exit after SIGKILL"))
+        }
     }
 }
 
-fn wait_for_exit(place: &Deployment, within: Duration) -> bool {
+fn wait_for_exit(deployment: &Deployment, within: Duration) -> bool {
     let deadline = Instant::now() + within;
-    while kqd(place).is_some() || supervisor_pid(place).is_some() {
+    while kqd(deployment).is_some() || supervisor_pid(deployment).is_some() {
         if Instant::now() > deadline {
             return false;
         }

@@ -16,18 +16,19 @@ const UNITS: &str = "/etc/systemd/system";
 const SINGLE_START: &str = "/run/systemd/system/kqd.service.d/zz-kq-single-start.conf";
 
 /// Renders the unit file.
-fn text(place: &Deployment) -> String {
-    let user = place.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
+fn text(deployment: &Deployment) -> String {
+    let user = deployment.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
     // kqd runs without a failed data directory, except the first, which holds the metadata. For the others the unit only
     // waits until their mounts have succeeded or failed, and a leading `-` lets their paths be missing.
-    let (first, others) = place.data_dirs.split_at(place.data_dirs.len().min(1));
-    let required: Vec<String> = first.iter().chain([&place.log_dir]).map(|path| quote_path(path)).collect();
+    let (first, others) = deployment.data_dirs.split_at(deployment.data_dirs.len().min(1));
+    let required: Vec<String> = first.iter().chain([&deployment.log_dir]).map(|path| quote_path(path)).collect();
     let optional = others.iter().map(|dir| quote_path(Path::new(&format!("-{}", dir.display()))));
     let written: Vec<String> = required.iter().cloned().chain(optional).collect();
     let above = others.iter().flat_map(|dir| dir.ancestors()).filter(|path| path.parent().is_some());
     let mounts: BTreeSet<String> = above.map(|path| format!(" {}", mount_unit(path))).collect();
-    let in_home =
-        place.directories().any(|folder| ["/home", "/root", "/run/user"].iter().any(|h| folder.starts_with(h)));
+    let in_home = deployment
+        .directories()
+        .any(|directory| ["/home", "/root", "/run/user"].iter().any(|h| directory.starts_with(h)));
     let home = if in_home { "" } else { "ProtectHome=yes\n" };
     format!(
         "# {owner}\n# Made by kq: `kq cluster deploy` writes it anew.\n\n\
@@ -40,18 +41,22 @@ fn text(place: &Deployment) -> String {
          LimitNOFILE=1000000\nNoNewPrivileges=yes\nProtectSystem=strict\nReadWritePaths={written}\n{home}\
          PrivateTmp=yes\nPrivateDevices=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n\
          [Install]\nWantedBy=multi-user.target\n",
-        owner = owner(place),
-        command = command_line(place),
-        dir = place.deploy_dir.display().to_string().replace('%', "%%"),
-        words = place.stderr_file().display().to_string().replace('%', "%%"),
+        owner = owner(deployment),
+        command = command_line(deployment),
+        dir = deployment.deploy_dir.display().to_string().replace('%', "%%"),
+        words = deployment.stderr_file().display().to_string().replace('%', "%%"),
         written = written.join(" "),
         required = required.join(" "),
         mounts = String::from_iter(mounts),
     )
 }
 
-fn command_line(place: &Deployment) -> String {
-    format!("{} --config {} --quiet", quote_path(&place.current().join("bin/kqd")), quote_path(&place.config()))
+fn command_line(deployment: &Deployment) -> String {
+    format!(
+        "{} --config {} --quiet",
+        quote_path(&deployment.current().join("bin/kqd")),
+        quote_path(&deployment.config())
+    )
 }
 
 /// The name of the unit that mounts a file system at `path`, as `systemd-escape --path --suffix=mount` gives it.
@@ -65,8 +70,8 @@ fn mount_unit(path: &Path) -> String {
     path.to_string_lossy().trim_matches('/').bytes().enumerate().map(escape).collect::<String>() + ".mount"
 }
 
-fn owner(place: &Deployment) -> String {
-    format!("kqd of cluster {} in {}", place.cluster, place.deploy_dir.display())
+fn owner(deployment: &Deployment) -> String {
+    format!("kqd of cluster {} in {}", deployment.cluster, deployment.deploy_dir.display())
 }
 
 /// Quotes a path as a single argument in a unit file.
@@ -93,13 +98,13 @@ impl AgentRequest for Install {
     type Response = bool;
 
     fn handle(self, _: &mut Link) -> Result<bool, Failure> {
-        let Install { place, dry_run } = self;
+        let Install { place: deployment, dry_run } = self;
         let path = Path::new(UNITS).join(UNIT);
-        let (old, new) = (fs::read_to_string(&path).unwrap_or_default(), text(&place));
+        let (old, new) = (fs::read_to_string(&path).unwrap_or_default(), text(&deployment));
         if old == new {
             return Ok(false);
         }
-        if !old.is_empty() && !old.contains(&format!("# {}\n", owner(&place))) {
+        if !old.is_empty() && !old.contains(&format!("# {}\n", owner(&deployment))) {
             let message = format!("{} belongs to another kqd deployment", path.display());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("UNIT", message) }
                 .hint("remove it, or set service = \"process\" in the topology"));
@@ -118,9 +123,9 @@ impl Install {
     ///
     /// # Errors
     /// `systemctl` fails or the file cannot be removed.
-    pub fn uninstall(place: &Deployment) -> Result<(), Failure> {
+    pub fn uninstall(deployment: &Deployment) -> Result<(), Failure> {
         let path = Path::new(UNITS).join(UNIT);
-        if !is_ours(place) {
+        if !is_ours(deployment) {
             return Ok(());
         }
         systemctl(&["disable", UNIT])?;
@@ -146,13 +151,13 @@ impl AgentRequest for Boot {
     type Response = bool;
 
     fn handle(self, _: &mut Link) -> Result<bool, Failure> {
-        let Boot { place, wanted, dry_run } = self;
-        if !place.systemd {
-            return super::boot::with_cron(&place, wanted, dry_run);
+        let Boot { place: deployment, wanted, dry_run } = self;
+        if !deployment.systemd {
+            return super::boot::with_cron(&deployment, wanted, dry_run);
         }
         // Remove any crontab line from before the switch to systemd.
-        let _ = super::boot::with_cron(&place, false, dry_run);
-        if !is_ours(&place) {
+        let _ = super::boot::with_cron(&deployment, false, dry_run);
+        if !is_ours(&deployment) {
             return if wanted { Err(missing()) } else { Ok(true) };
         }
         if !dry_run {
@@ -167,8 +172,8 @@ impl AgentRequest for Boot {
 ///
 /// # Errors
 /// The unit is missing, the drop-in cannot be written or removed, or `systemctl` fails.
-pub fn start_unit(place: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
-    if !is_ours(place) {
+pub fn start_unit(deployment: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
+    if !is_ours(deployment) {
         return Err(missing());
     }
     // Clear earlier failures so that they are not attributed to this start.
@@ -179,7 +184,7 @@ pub fn start_unit(place: &Deployment, flag: Option<&str>) -> Result<(), Failure>
         return systemctl(&["start", "--no-block", UNIT]);
     };
     // With `Restart=no`, a crash cannot repeat the flag while the drop-in exists.
-    let text = format!("[Service]\nExecStart=\nExecStart={} {flag}\nRestart=no\n", command_line(place));
+    let text = format!("[Service]\nExecStart=\nExecStart={} {flag}\nRestart=no\n", command_line(deployment));
     let started = Path::new(SINGLE_START)
         .parent()
         .map_or(Ok(()), fs::create_dir_all)
@@ -200,21 +205,21 @@ fn remove_single_start() -> Result<(), Failure> {
 }
 
 /// Whether the unit exists and belongs to this cluster. A host has only one kqd unit.
-pub fn is_ours(place: &Deployment) -> bool {
+pub fn is_ours(deployment: &Deployment) -> bool {
     let text = fs::read_to_string(Path::new(UNITS).join(UNIT));
-    text.is_ok_and(|text| text.contains(&format!("# {}\n", owner(place))))
+    text.is_ok_and(|text| text.contains(&format!("# {}\n", owner(deployment))))
 }
 
 /// Whether the unit runs kqd as the cluster's user.
-pub fn runs_as_wanted(place: &Deployment) -> bool {
+pub fn runs_as_wanted(deployment: &Deployment) -> bool {
     let text = fs::read_to_string(Path::new(UNITS).join(UNIT)).unwrap_or_default();
     let user = text.lines().find_map(|line| line.strip_prefix("User="));
-    user == place.user.as_deref()
+    user == deployment.user.as_deref()
 }
 
 /// Whether the unit is active or in transition.
-pub fn is_active(place: &Deployment) -> bool {
-    if !is_ours(place) {
+pub fn is_active(deployment: &Deployment) -> bool {
+    if !is_ours(deployment) {
         return false;
     }
     let output = Command::new("systemctl").args(["is-active", UNIT]).output();
@@ -264,7 +269,7 @@ mod tests {
         let program = deploy_dir.join("current/bin/kqd");
         fs::create_dir_all(program.parent().unwrap()).unwrap();
         fs::copy("/bin/true", &program).unwrap();
-        let place = Deployment {
+        let deployment = Deployment {
             cluster: "prod".into(),
             deploy_dir,
             data_dirs: vec!["/var/lib/kq".into(), "/data 2/100%".into()],
@@ -272,7 +277,7 @@ mod tests {
             user: Some("root".into()),
             systemd: true,
         };
-        let unit = text(&place);
+        let unit = text(&deployment);
         for line in [
             r#"ReadWritePaths=/var/lib/kq /var/log/kq "-/data 2/100%%""#,
             "RequiresMountsFor=/var/lib/kq /var/log/kq",
@@ -286,8 +291,8 @@ mod tests {
         let Ok(output) = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output() else {
             return;
         };
-        let complaints = String::from_utf8_lossy(&output.stderr).into_owned();
-        let complaints: Vec<&str> = complaints.lines().filter(|line| line.contains(UNIT)).collect();
-        assert!(complaints.is_empty(), "{complaints:#?}\n{unit}");
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        let stderr: Vec<&str> = stderr.lines().filter(|line| line.contains(UNIT)).collect();
+        assert!(stderr.is_empty(), "{stderr:#?}\n{unit}");
     }
 }

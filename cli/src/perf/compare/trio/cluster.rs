@@ -64,10 +64,10 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if one of them does not become ready.
-    pub fn start(bench: &Bench<'_>, kind: Kind, promise: Durability) -> Result<LocalCluster, Failure> {
-        let seats = allocate_ports(BROKERS)?;
-        let site = |at| BrokerSetup::in_cluster(bench, kind, promise, "fleet", (&seats, at));
-        let sites = (0..seats.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
+    pub fn start(bench: &Bench<'_>, kind: Kind, durability: Durability) -> Result<LocalCluster, Failure> {
+        let all_ports = allocate_ports(BROKERS)?;
+        let site = |at| BrokerSetup::in_cluster(bench, kind, durability, "fleet", (&all_ports, at));
+        let sites = (0..all_ports.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
         if kind == Kind::Kafka {
             sites.iter().try_for_each(|setup| setup.add_settings(KAFKA_SETTINGS))?;
         }

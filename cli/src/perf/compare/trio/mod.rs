@@ -56,8 +56,8 @@ pub fn sample(
         *jvms = None;
     }
     match work {
-        ClusterWorkload::Produce(plan, promise) if kind == Kind::Kqd => {
-            measure_produce(bench, &LocalCluster::start(bench, kind, promise)?, &plan, None)
+        ClusterWorkload::Produce(plan, durability) if kind == Kind::Kqd => {
+            measure_produce(bench, &LocalCluster::start(bench, kind, durability)?, &plan, None)
         }
         // Kafka always runs with its default durability.
         ClusterWorkload::Produce(plan, _) => {
