@@ -98,7 +98,7 @@ impl Cluster {
     fn deliver_request(&mut self, at: usize) -> bool {
         let node = &mut self.nodes[at];
         let (Some(session), Some(request)) = (node.session, node.requests.pop_front()) else { return false };
-        if !self.tree.lives(session) {
+        if !self.tree.is_alive(session) {
             return true;
         }
         let event = self.tree.ask(session, &request);
@@ -122,7 +122,7 @@ impl Cluster {
 
     /// Connects to ZooKeeper, resuming the previous session if it is still alive.
     fn connect(&mut self, at: usize) {
-        let session = match self.nodes[at].session.filter(|session| self.tree.lives(*session)) {
+        let session = match self.nodes[at].session.filter(|session| self.tree.is_alive(*session)) {
             Some(session) => session,
             None => {
                 if self.nodes[at].session.is_some() {

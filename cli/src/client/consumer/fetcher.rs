@@ -140,7 +140,7 @@ impl Fetcher {
     /// # Errors
     /// Fails if a leader cannot be reached.
     pub fn add(&mut self, kafka: &mut Kafka, partitions: &[TopicPartition], point: Point) -> Result<(), Failure> {
-        if resolver.is_empty() {
+        if partitions.is_empty() {
             return Ok(());
         }
         let from = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(partitions, point)?;
