@@ -303,8 +303,8 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             break
         }
         'kq;console-producer' {
-            [CompletionResult]::new('-t', '-t', [CompletionResultType]::ParameterName, 'Topic to write to')
-            [CompletionResult]::new('--topic', '--topic', [CompletionResultType]::ParameterName, 'Topic to write to')
+            [CompletionResult]::new('-t', '-t', [CompletionResultType]::ParameterName, 'Topic to write to; the flag may be left out, as in `kq produce orders`')
+            [CompletionResult]::new('--topic', '--topic', [CompletionResultType]::ParameterName, 'Topic to write to; the flag may be left out, as in `kq produce orders`')
             [CompletionResult]::new('-k', '-k', [CompletionResultType]::ParameterName, 'Key for every record')
             [CompletionResult]::new('--key', '--key', [CompletionResultType]::ParameterName, 'Key for every record')
             [CompletionResult]::new('-H', '-H ', [CompletionResultType]::ParameterName, 'Header to add to every record; may be repeated')
@@ -362,13 +362,13 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             break
         }
         'kq;console-consumer' {
-            [CompletionResult]::new('-t', '-t', [CompletionResultType]::ParameterName, 'Topic to read')
-            [CompletionResult]::new('--topic', '--topic', [CompletionResultType]::ParameterName, 'Topic to read')
+            [CompletionResult]::new('-t', '-t', [CompletionResultType]::ParameterName, 'Topic to read; the flag may be left out, as in `kq consume orders`')
+            [CompletionResult]::new('--topic', '--topic', [CompletionResultType]::ParameterName, 'Topic to read; the flag may be left out, as in `kq consume orders`')
             [CompletionResult]::new('--include', '--include', [CompletionResultType]::ParameterName, 'Read every topic whose entire name matches this regular expression')
             [CompletionResult]::new('-p', '-p', [CompletionResultType]::ParameterName, 'Read only these partitions')
             [CompletionResult]::new('--partition', '--partition', [CompletionResultType]::ParameterName, 'Read only these partitions')
-            [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME')
-            [CompletionResult]::new('--offset', '--offset', [CompletionResultType]::ParameterName, 'Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME')
+            [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME. With the name of a format, as in `-o json`, -o is short for --output')
+            [CompletionResult]::new('--offset', '--offset', [CompletionResultType]::ParameterName, 'Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME. With the name of a format, as in `-o json`, -o is short for --output')
             [CompletionResult]::new('--tail', '--tail', [CompletionResultType]::ParameterName, 'Read the last N records of each partition, then exit')
             [CompletionResult]::new('-n', '-n', [CompletionResultType]::ParameterName, 'Exit after this many records')
             [CompletionResult]::new('--max-messages', '--max-messages', [CompletionResultType]::ParameterName, 'Exit after this many records')

@@ -276,7 +276,7 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand console-producer" -s t -l topic -d 'Topic to write to' -r
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -s t -l topic -d 'Topic to write to; the flag may be left out, as in `kq produce orders`' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s k -l key -d 'Key for every record' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s H -l header -d 'Header to add to every record; may be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s p -l partition -d 'Partition for every record [default: by key hash, or sticky partitioning for records without a key]' -r
@@ -323,10 +323,10 @@ complete -c kq -n "__fish_kq_using_subcommand console-producer" -l sync -d 'Send
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s t -l topic -d 'Topic to read' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s t -l topic -d 'Topic to read; the flag may be left out, as in `kq consume orders`' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l include -d 'Read every topic whose entire name matches this regular expression' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s p -l partition -d 'Read only these partitions' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s o -l offset -d 'Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s o -l offset -d 'Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME. With the name of a format, as in `-o json`, -o is short for --output' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l tail -d 'Read the last N records of each partition, then exit' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s n -l max-messages -d 'Exit after this many records' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l timeout-ms -d 'Exit if no record arrives for this many milliseconds' -r
