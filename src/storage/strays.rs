@@ -47,6 +47,7 @@ impl<D: Disk> LogManager<D> {
     /// Call once, when the node becomes ready: its metadata is now at least as new as its logs.
     pub fn metadata_caught_up(&mut self) {
         self.metadata_is_current = true;
+        self.rename_duplicate_logs();
         // A log that could not be opened for lack of space is tried again.
         let closed = self.entries.iter().flatten().filter(|entry| entry.log.is_none());
         let wanted: BTreeSet<String> = closed.map(|entry| aside_dir_name(&entry.name)).collect();
@@ -62,6 +63,31 @@ impl<D: Disk> LogManager<D> {
             if dir.online {
                 let scan = StrayScan { disk: dir.disk.clone(), path: dir.path.clone(), wanted: wanted.clone() };
                 self.spawn(Worker::Recovery(index), Work::ScanStrays(scan));
+            }
+        }
+    }
+
+    /// Renames the second copy of an open log, which a crash at the end of a move between log directories leaves. It
+    /// falls behind from now on, and would be served whenever the other disk is missing. Blocks, so that no write
+    /// comes first.
+    fn rename_duplicate_logs(&mut self) {
+        for entry in self.entries.iter().flatten().filter(|entry| entry.log.is_some()) {
+            let name = entry.name.dir_name();
+            for dir in self.dirs.iter_mut().filter(|dir| dir.online && dir.unopened.contains(&name)) {
+                if topic_id_of(&dir.disk, &name).is_ok_and(|id| id != Some(entry.name.topic_id)) {
+                    continue;
+                }
+                let path = dir.path.join(&name).display().to_string();
+                let message = match dir.rename_to_stray(&name) {
+                    Ok(stray) => format!(
+                        "{path} is a second copy of a log, and was renamed to {stray} (hint: delete it to free its space)"
+                    ),
+                    Err(error) => format!(
+                        "{path} is a second copy of a log, and could not be renamed: {error} (hint: move it out of the \
+                         log directory)"
+                    ),
+                };
+                self.out.log_events.push((Level::Warn, message));
             }
         }
     }

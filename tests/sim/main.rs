@@ -329,6 +329,7 @@ fn a_recreated_topic_gets_a_leader() {
 ///   inherit that topic's checkpoint entries.
 /// - 3328, 9452: a leftover directory has the name of a log that is in another log directory, which may be missing.
 /// - 7316: a loading coordinator reports success to the heartbeat of a classic member that has expired.
+/// - 394: a power cut leaves a moving log in both directories, and later the disk with the one in use is unmounted.
 /// - 1322: one shard loads so slowly that the silent members of another expire during the audit.
 /// - 4750, 5958: a replica moves to a disk that is then replaced. It recovers with `--accept-lost-logs`.
 #[test]
@@ -336,7 +337,7 @@ fn seeds_that_failed_once() {
     for seed in [6_674, 35_619, 62_192, 77_346] {
         run_seed(CLUSTER, seed, Verbosity::Quiet);
     }
-    for seed in [1_467, 3_328, 4_291, 4_370, 6_319, 7_995, 9_452] {
+    for seed in [394, 1_467, 3_328, 4_291, 4_370, 6_319, 7_995, 9_452] {
         run_seed(DATA, seed, Verbosity::Quiet);
     }
     for seed in [1_322, 7_316] {
