@@ -65,17 +65,17 @@ fn assert_detected(flaw: Flaw, kind: Kind, recorded: u64) {
 
 #[test]
 fn flaw_old_epoch_resumed() {
-    assert_detected(Flaw::OldEpochResumed, CLUSTER, 6);
+    assert_detected(Flaw::OldEpochResumed, CLUSTER, 33);
 }
 
 #[test]
 fn flaw_earlier_fetch_counted() {
-    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH, 19);
+    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH, 25);
 }
 
 #[test]
 fn flaw_joining_not_counted() {
-    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 150);
+    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 112);
 }
 
 #[test]
@@ -85,12 +85,12 @@ fn flaw_late_answer_taken() {
 
 #[test]
 fn flaw_cut_at_high_watermark() {
-    assert_detected(Flaw::CutAtHighWatermark, CLUSTER, 269);
+    assert_detected(Flaw::CutAtHighWatermark, CLUSTER, 485);
 }
 
 #[test]
 fn flaw_too_few_commit() {
-    assert_detected(Flaw::TooFewCommit, CLUSTER, 1);
+    assert_detected(Flaw::TooFewCommit, CLUSTER, 23);
 }
 
 #[test]
@@ -100,12 +100,12 @@ fn flaw_damage_untold() {
 
 #[test]
 fn flaw_unclean_stop_trusted() {
-    assert_detected(Flaw::UncleanStopTrusted, CLUSTER, 616);
+    assert_detected(Flaw::UncleanStopTrusted, CLUSTER, 298);
 }
 
 #[test]
 fn flaw_checkpoint_before_sync() {
-    assert_detected(Flaw::CheckpointBeforeSync, DATA, 38);
+    assert_detected(Flaw::CheckpointBeforeSync, DATA, 107);
 }
 
 #[test]
@@ -120,12 +120,12 @@ fn flaw_verification_skipped() {
 
 #[test]
 fn flaw_markers_not_resent() {
-    assert_detected(Flaw::MarkersNotResent, TRANSACTIONS, 0);
+    assert_detected(Flaw::MarkersNotResent, TRANSACTIONS, 1);
 }
 
 #[test]
 fn flaw_marker_not_retried() {
-    assert_detected(Flaw::MarkerNotRetried, TRANSACTIONS, 7);
+    assert_detected(Flaw::MarkerNotRetried, TRANSACTIONS, 1);
 }
 
 #[test]
@@ -135,5 +135,5 @@ fn flaw_accept_answered_before_write() {
 
 #[test]
 fn flaw_unstored_offsets_skipped() {
-    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 21);
+    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 9);
 }
