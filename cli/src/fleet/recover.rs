@@ -153,7 +153,7 @@ fn no_source(survey: &Survey<'_>, name: &str) -> Failure {
             .hint("name the one to keep with --cluster-id; `kq xcall ls DATA_DIR` shows the partitions of each")
     } else {
         refusal("NO_METADATA", format!("no reachable host has the metadata of cluster {name}"))
-            .hint("bring back a host that has its data; to give up all data and begin anew, run `kq cluster destroy`")
+            .hint("bring back a host that has its data; to give up all data and start over, run `kq cluster destroy`")
     };
     failure.causes = conflicts;
     failure.causes.extend(survey.hosts.iter().filter_map(problem));

@@ -8,7 +8,7 @@ use crate::output::Ui;
 
 /// The hint for hosts that have lost the metadata or disagree about it.
 pub const RECOVER_HINT: &str = "`kq cluster recover` restores the cluster from the hosts that have its data; to give \
-     up all data and begin anew, run `kq cluster destroy`";
+     up all data and start over, run `kq cluster destroy`";
 
 /// Checks that the nodes with the IDs in `starting` may start, and records the cluster's ID. Returns true if they form
 /// the cluster for the first time.

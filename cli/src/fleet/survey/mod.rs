@@ -192,7 +192,7 @@ impl<'a> Survey<'a> {
     pub fn new_cluster_warning(&self) -> Option<String> {
         let (old, new) = (self.recorded.as_ref()?, self.cluster_id.as_ref()?);
         let name = &self.topology.name;
-        (old != new).then(|| format!("cluster {name} was formed anew: its ID is {new}, and no host has data of {old}"))
+        (old != new).then(|| format!("cluster {name} was recreated: its ID is {new}, and no host has data of {old}"))
     }
 
     fn is_complete(&self) -> bool {
