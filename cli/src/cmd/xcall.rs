@@ -4,7 +4,7 @@ use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::host::quoted;
 use crate::fleet::topology::HostArgs;
-use crate::fleet::xcall::call::{Event, Plan, shell_text, start_all};
+use crate::fleet::xcall::call::{Event, Plan, Stream, shell_text, start_all};
 use crate::fleet::xcall::screen::{Screen, ScreenOptions};
 use crate::fleet::xcall::tally;
 use crate::fleet::xcall::tally::{Call, End, tally};
@@ -60,7 +60,7 @@ pub struct Args {
 
 /// How long to wait for a terminated command. The remote shell sends SIGKILL after 2 s.
 const TERMINATE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long to wait for more output after a command exits, because background processes may hold its output open.
+/// How long to read the output of background processes after the command's own output has arrived.
 const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Poll interval for interrupts and timeouts.
 const TICK: Duration = Duration::from_millis(50);
@@ -95,6 +95,7 @@ fn run_on_hosts(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool)
         reach: args.hosts.connect_options(),
         concurrency: args.hosts.concurrency.map(usize::from),
     };
+    let response_timeout = plan.reach.response_timeout();
     start_all(plan, &sender)?;
     drop(sender);
     while calls.iter().any(|call| !call.closed) {
@@ -113,7 +114,12 @@ fn run_on_hosts(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool)
             Err(RecvTimeoutError::Disconnected) => break,
         }
         let interrupted = stop.load(Ordering::Relaxed);
-        calls.iter_mut().for_each(|call| enforce_timeouts(call, args.timeout, interrupted, quiet));
+        for call in calls.iter_mut().filter(|call| !call.closed) {
+            match call.end {
+                Some(End::Code(_)) => limit_drain(ui, call, response_timeout, interrupted, quiet),
+                _ => enforce_timeouts(call, args.timeout, interrupted, quiet),
+            }
+        }
         // Do not wait for hosts that are not connected yet.
         if interrupted && calls.iter().all(|call| call.closed || call.began.is_none()) {
             break;
@@ -126,8 +132,17 @@ fn run_on_hosts(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool)
 
 fn handle_event(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize, event: Event) -> Result<(), Failure> {
     let call = &mut calls[at];
+    if call.closed {
+        return Ok(());
+    }
     match event {
-        Event::Began(line) => (call.began, call.control_pipe) = (Some(Instant::now()), Some(line)),
+        Event::Began(control_pipe, session) => {
+            (call.began, call.control_pipe, call.session) = (Some(Instant::now()), Some(control_pipe), session);
+        }
+        Event::Delivered(stream) => {
+            call.last_activity = Instant::now();
+            call.delivered.push(stream);
+        }
         Event::Lines(stream, lines) => {
             call.last_activity = Instant::now();
             screen.lines(ui, call, at, stream, &lines)?;
@@ -142,25 +157,45 @@ fn handle_event(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize,
                 call.end = Some(End::Lost(failure));
             }
         }
-        Event::Closed => call.close(),
+        Event::Closed => {
+            // A failure may come from sudo, before the wrapper that prints the markers has started.
+            if matches!(call.end, Some(End::Code(0))) && !call.delivered.contains(&Stream::Out) {
+                ui.warn(format!("the output of {} may be incomplete: the connection closed early", call.host));
+            }
+            call.close();
+        }
     }
     Ok(())
 }
 
 /// Terminates a command on timeout or interrupt, and stops waiting for output that does not arrive.
 fn enforce_timeouts(call: &mut Call, limit: Option<Duration>, interrupted: bool, quiet: bool) {
-    let (Some(began), false) = (call.began, call.closed) else { return };
+    let Some(began) = call.began else { return };
     if call.end.is_none() && (interrupted || limit.is_some_and(|limit| began.elapsed() > limit)) {
         call.end = Some(if interrupted { End::Interrupted } else { End::TimedOut });
         call.control_pipe = None;
         call.last_activity = Instant::now();
     }
-    let idle_timeout = match call.end {
-        None => return,
-        Some(End::Code(_)) => OUTPUT_DRAIN_TIMEOUT,
-        Some(_) => TERMINATE_TIMEOUT,
-    };
-    if quiet && call.last_activity.elapsed() > idle_timeout {
+    if call.end.is_some() && quiet && call.last_activity.elapsed() > TERMINATE_TIMEOUT {
+        call.close();
+    }
+}
+
+/// Decides when to stop reading the output of a command that has exited. Its own output is awaited for as long as the
+/// host responds, and that of its background processes only briefly.
+fn limit_drain(ui: &Ui, call: &mut Call, response_timeout: Duration, interrupted: bool, quiet: bool) {
+    if call.delivered.len() >= 2 {
+        let deadline = *call.completed.get_or_insert_with(Instant::now) + OUTPUT_DRAIN_TIMEOUT;
+        // Without an empty queue or late output, the streams may have closed in time behind a slow terminal.
+        if call.last_activity > deadline || (quiet && Instant::now() > deadline) {
+            ui.warn(format!("a background process on {} holds the output open; the rest is not shown", call.host));
+            call.close();
+        }
+    } else if interrupted {
+        call.end = Some(End::Interrupted);
+        call.close();
+    } else if quiet && call.last_activity.elapsed() > response_timeout {
+        ui.warn(format!("the output of {} may be incomplete: nothing arrived for {response_timeout:?}", call.host));
         call.close();
     }
 }

@@ -11,6 +11,7 @@ pub const STORIES: &[Story] = &[
     ("xcall_words", 2, words),
     ("xcall_outcomes", 3, outcomes),
     ("xcall_ends", 2, ends),
+    ("xcall_output", 1, output),
     ("xcall_many", 1, many),
     ("bench_xcall", 3, fast),
 ];
@@ -118,6 +119,41 @@ fn ends(stage: &mut Stage) {
     let said = stage.kq(&["xcall", "-N", "kq[1-2]", "-c", "1", "sleep 4325 &"]).exits_with(0).prints("2 ok");
     assert!(said.took < HANG, "{:?}", said.took);
     assert!(stage.machines.iter().all(|machine| machine.signal("sleep 4325", Signal::KILL) == 1));
+}
+
+/// Output in transit when the command exits arrives whole, and background processes cannot keep kq waiting.
+fn output(stage: &mut Stage) {
+    // Nothing reads kq's stdout, so every buffer on the way is full when dd is stopped and reports its byte count.
+    let fill = "yes 0123456789abcde | timeout --foreground -s INT 2 dd bs=4096 iflag=fullblock 2>/root/report; true";
+    let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+    command.args(["xcall", "-N", "kq1", "--no-prefix", fill]);
+    let kq = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
+    let started = Instant::now();
+    let written: usize = loop {
+        let report = stage.machines[0].read("/root/report");
+        if let Some((bytes, _)) = report.lines().find_map(|line| line.split_once(" bytes")) {
+            break bytes.parse().expect("a byte count");
+        }
+        assert!(started.elapsed() < HANG, "dd did not report: {report}");
+        std::thread::sleep(Duration::from_millis(20));
+    };
+    // Longer than kq waits for background processes.
+    std::thread::sleep(Duration::from_millis(2_500));
+    let said = kq.wait_with_output().expect("the process exits");
+    let stderr = String::from_utf8_lossy(&said.stderr);
+    assert!(said.status.success() && !stderr.contains("warning"), "{stderr}");
+    assert_eq!(said.stdout.len(), written);
+    assert!(said.stdout.chunks(16).all(|line| line == b"0123456789abcde\n"));
+
+    // Output that follows the exit status.
+    let late = "{ sleep 0.2; echo late; echo later >&2; } &";
+    stage.kq(&["xcall", "-N", "kq1", late]).exits_with(0).prints("kq1 | late").prints("kq1 ! later");
+
+    // A background process that never stops printing, after a last line without a newline.
+    let endless = "printf last; while echo tick >&2; do sleep 0.01; done &";
+    let said = stage.kq(&["xcall", "-N", "kq1,local", endless]).exits_with(0);
+    let said = said.prints("kq1   | last").prints("local | last");
+    said.prints("a background process on kq1 holds the output open").prints("a background process on local");
 }
 
 /// Measures the latency of a call with new and with reused ssh connections.

@@ -3,7 +3,7 @@
 
 use super::strip_elf::strip_debug_data;
 use super::timeout_io::{IdleTimeout, TimeoutPipe};
-use super::{Host, Process, ProcessExit, quoted};
+use super::{Host, MuxSession, Process, ProcessExit, Wait, quoted};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::facts::Facts;
 use crate::fleet::agent::link::HELLO;
@@ -57,7 +57,8 @@ pub struct Agent {
     /// The name of the latest request.
     last_request: &'static str,
     stderr: TimeoutPipe<PipeReader>,
-    wait: Option<Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>>,
+    wait: Option<Wait>,
+    _session: Option<MuxSession>,
     pub facts: Facts,
 }
 
@@ -83,7 +84,7 @@ impl Agent {
         let (name, _) = program().map_err(|failure| failure.on(host.name()))?;
         let words: Vec<String> = std::iter::once(name.as_str()).chain(before.iter().copied()).map(quoted).collect();
         let script = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
-        let (stdin, stdout, stderr, ended) = host.start(&script).map(Process::into_parts)?;
+        let Process { stdin, stdout, stderr, wait, session } = host.start(&script)?;
         let idle_timeout = IdleTimeout::new(host.response_timeout());
         let failed = |error: io::Error| Failure::new("AGENT", "cannot configure a pipe").because(error).on(host.name());
         let stdout = TimeoutPipe::new(stdout, &idle_timeout).map_err(failed)?;
@@ -94,7 +95,8 @@ impl Agent {
             stderr: TimeoutPipe::new(stderr, &idle_timeout).map_err(failed)?,
             timeout: idle_timeout,
             last_request: "handshake",
-            wait: Some(ended),
+            wait: Some(wait),
+            _session: session,
             facts: Facts::local(),
         };
         let mut line = agent.link.line().map_err(|error| agent.connection_failure(error))?;

@@ -28,10 +28,10 @@ impl Host for Local {
             command.current_dir(home);
         }
         let mut child = command.spawn().map_err(failed)?;
-        let ended = move || {
+        let wait = move || {
             let status = child.wait().map_err(failed)?;
             Ok(status.code().map_or(ProcessExit::Killed, ProcessExit::Code))
         };
-        Ok(Process { stdin, stdout, stderr, ended: Box::new(ended) })
+        Ok(Process { stdin, stdout, stderr, wait: Box::new(wait), session: None })
     }
 }

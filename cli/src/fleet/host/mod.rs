@@ -5,6 +5,7 @@ mod agent;
 mod local;
 mod login;
 mod login_shell;
+mod mux;
 mod parallel;
 mod quote;
 mod ssh;
@@ -13,6 +14,7 @@ mod timeout_io;
 
 pub use agent::Agent;
 pub use login::SshArgs;
+pub use mux::MuxSession;
 pub use parallel::each;
 pub use quote::quoted;
 pub use strip_elf::strip_debug_data;
@@ -45,8 +47,14 @@ pub struct Process {
     pub stdin: PipeWriter,
     pub stdout: PipeReader,
     pub stderr: PipeReader,
-    ended: Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>,
+    /// Output can still arrive after this returns.
+    pub wait: Wait,
+    /// Keeps the streams of a remote process open. Hold it until the output has been read or is no longer wanted.
+    pub session: Option<MuxSession>,
 }
+
+/// Waits for the exit of a process.
+pub type Wait = Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>;
 
 /// How a process ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,16 +63,6 @@ pub enum ProcessExit {
     Code(i32),
     /// Killed by a signal or disconnected; ssh does not distinguish the two.
     Killed,
-}
-
-impl Process {
-    /// Returns stdin, stdout, stderr and a function that waits for the exit.
-    #[allow(clippy::type_complexity, reason = "callers destructure the tuple into named parts")]
-    pub fn into_parts(
-        self,
-    ) -> (PipeWriter, PipeReader, PipeReader, Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>) {
-        (self.stdin, self.stdout, self.stderr, self.ended)
-    }
 }
 
 /// Options for connecting to hosts.
@@ -78,7 +76,7 @@ pub struct ConnectOptions {
 
 impl ConnectOptions {
     /// Longer than the connect timeout, because a busy host may be slow to send its first response.
-    fn response_timeout(self) -> Duration {
+    pub fn response_timeout(self) -> Duration {
         2 * self.connect_timeout + Duration::from_secs(5)
     }
 }

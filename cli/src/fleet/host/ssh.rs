@@ -4,19 +4,19 @@
 
 use super::login::Login;
 use super::login_shell::{await_start, command_line};
-use super::{ConnectOptions, Host, Process, ProcessExit};
+use super::{ConnectOptions, Host, MuxSession, Process};
 use crate::failure::{Failure, Kind};
 use aws_lc_rs::digest::{Context, SHA256};
-use openssh::{Error, Session, Stdio};
+use openssh::Session;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::ffi::OsString;
 use std::fs;
-use std::io::{self, pipe};
+use std::io::{self, ErrorKind, pipe};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -33,13 +33,14 @@ const STALE_AGE: Duration = Duration::from_secs(600);
 /// A host and its master connection.
 pub struct Ssh {
     name: String,
-    session: Arc<Session>,
+    /// The master's control socket.
+    socket: PathBuf,
     options: ConnectOptions,
     /// The command that hints suggest.
     test_command: String,
 }
 
-/// The runtime that drives all master sockets.
+/// The runtime on which masters are launched and checked.
 fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     RUNTIME.get_or_init(|| {
@@ -56,16 +57,16 @@ impl Ssh {
         let login = options.ssh.resolve()?;
         let dir = control_dir()?;
         let record = dir.join(record_name(name, &login));
-        let session = match resume_master(&record) {
-            Some(session) => session,
+        let socket = match resume_master(&record) {
+            Some(socket) => socket,
             None => {
                 remove_stale_masters(&dir);
                 let socket = launch_master(name, &login, options, &dir)?;
                 remember(&record, &socket);
-                session_at(socket)
+                socket
             }
         };
-        Ok(Ssh { name: name.to_owned(), session: Arc::new(session), options, test_command: login.test_command(name) })
+        Ok(Ssh { name: name.to_owned(), socket, options, test_command: login.test_command(name) })
     }
 }
 
@@ -117,11 +118,6 @@ fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Pa
     }
 }
 
-fn session_at(socket: PathBuf) -> Session {
-    let log = socket.with_file_name("log");
-    Session::resume_mux(socket.into_boxed_path(), Some(log.into_boxed_path()))
-}
-
 impl Host for Ssh {
     fn name(&self) -> &str {
         &self.name
@@ -131,27 +127,16 @@ impl Host for Ssh {
         let failed = |error: io::Error| Failure::new("SSH", "cannot create a pipe").because(error).on(&self.name);
         let ((its_stdin, stdin), (stdout, its_stdout), (stderr, its_stderr)) =
             (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
-        let mut command = Arc::clone(&self.session).arc_raw_command(command_line(script));
-        command
-            .stdin(Stdio::from(std::os::fd::OwnedFd::from(its_stdin)))
-            .stdout(Stdio::from(std::os::fd::OwnedFd::from(its_stdout)))
-            .stderr(Stdio::from(std::os::fd::OwnedFd::from(its_stderr)));
-        let spawned = runtime().block_on(async { timeout(self.options.connect_timeout, command.spawn()).await });
-        let child = spawned
-            .map_err(|_| timeout_failure(&self.name, &self.test_command, self.options))?
-            .map_err(|error| ssh_failure(&self.name, &self.test_command, &root_cause(&error)))?;
-        // The command holds the child's ends of the pipes, which would prevent EOF.
-        drop(command);
+        let streams = [its_stdin.into(), its_stdout.into(), its_stderr.into()];
+        let opened = MuxSession::open(&self.socket, &command_line(script), streams, self.options.connect_timeout);
+        let session = opened.map_err(|error| match error.kind() {
+            ErrorKind::WouldBlock => timeout_failure(&self.name, &self.test_command, self.options),
+            _ => ssh_failure(&self.name, &self.test_command, &error.to_string()),
+        })?;
         await_start(&self.name, &stdout, &stderr, self.response_timeout())?;
-        let (name, test_command) = (self.name.clone(), self.test_command.clone());
-        let ended = move || match runtime().block_on(child.wait()) {
-            Ok(status) => Ok(status.code().map_or(ProcessExit::Killed, ProcessExit::Code)),
-            // The library reports exit code 127 as its own "command not found" error.
-            Err(Error::Remote(_)) => Ok(ProcessExit::Code(127)),
-            Err(Error::RemoteProcessTerminated) => Ok(ProcessExit::Killed),
-            Err(error) => Err(ssh_failure(&name, &test_command, &root_cause(&error))),
-        };
-        Ok(Process { stdin, stdout, stderr, ended: Box::new(ended) })
+        let (name, test_command, waiter) = (self.name.clone(), self.test_command.clone(), session.waiter());
+        let wait = move || waiter().map_err(|error| ssh_failure(&name, &test_command, &error.to_string()));
+        Ok(Process { stdin, stdout, stderr, wait: Box::new(wait), session: Some(session) })
     }
 
     fn response_timeout(&self) -> Duration {
@@ -164,11 +149,6 @@ fn timeout_failure(name: &str, test_command: &str, options: ConnectOptions) -> F
     Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", message) }
         .hint(format!("check that `{test_command}` works, or raise --connect-timeout"))
         .on(name)
-}
-
-fn root_cause(error: &Error) -> String {
-    let cause = std::iter::successors(std::error::Error::source(error), |error| error.source()).last();
-    cause.map_or_else(|| error.to_string(), ToString::to_string)
 }
 
 fn ssh_failure(name: &str, test_command: &str, output: &str) -> Failure {
@@ -233,14 +213,15 @@ fn record_name(name: &str, login: &Login) -> String {
     hash.finish().as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn resume_master(record: &Path) -> Option<Session> {
+/// The control socket of the recorded master, if that is still running.
+fn resume_master(record: &Path) -> Option<PathBuf> {
     let socket = PathBuf::from(fs::read_to_string(record).ok()?);
     if !socket.exists() {
         return None;
     }
-    let session = session_at(socket);
+    let session = Session::resume_mux(socket.clone().into_boxed_path(), None);
     let alive = runtime().block_on(async { timeout(Duration::from_secs(1), session.check()).await });
-    matches!(alive, Ok(Ok(()))).then_some(session)
+    matches!(alive, Ok(Ok(()))).then_some(socket)
 }
 
 /// Best effort: without this file, the next command opens a new connection.

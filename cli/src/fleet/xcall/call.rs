@@ -1,8 +1,10 @@
 //! Runs a command on one host, without an agent. A wrapper shell watches a control pipe from kq. If the pipe closes for
 //! any reason, the wrapper kills the command's whole process group.
 
+use super::lines::{Piece, Splitter};
 use crate::failure::{Failure, Kind};
-use crate::fleet::host::{ConnectOptions, Process, ProcessExit, connect, quoted};
+use crate::fleet::host::{ConnectOptions, MuxSession, Process, ProcessExit, connect, quoted};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{PipeReader, PipeWriter, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,7 +12,7 @@ use std::sync::mpsc::{Receiver, SyncSender, channel};
 use std::thread::{Builder, JoinHandle};
 
 /// The wrapper script. `$1` is the command, which gets an empty stdin. The wrapper's own stdin is the control pipe.
-/// Background processes survive if the command exits on its own.
+/// Background processes survive if the command exits on its own. `$2` is the end marker, as a format for `printf`.
 const RUN: &str = r#"
 exec 3<&0 </dev/null
 { read -r _ <&3; trap '' TERM; kill -s TERM 0; sleep 2; kill -s KILL 0; } >/dev/null 2>&1 &
@@ -18,9 +20,9 @@ line=$!
 sh -c "$1" 3<&-
 code=$?
 kill "$line" 2>/dev/null
+printf "$2" 2>/dev/null
+printf "$2" >&2
 exit "$code""#;
-/// Maximum bytes buffered while waiting for the end of a line.
-const LINE_MAX: usize = 64 << 10;
 /// A small stack is enough, because these threads only read a pipe.
 const STACK_BYTES: usize = 256 << 10;
 /// Default limit on concurrent connection attempts, because ssh handshakes cost CPU at both ends.
@@ -35,10 +37,12 @@ pub enum Stream {
 
 /// An event from the command on one host.
 pub enum Event {
-    /// The command started. Dropping this control pipe kills it.
-    Began(PipeWriter),
+    /// The command started. Dropping the control pipe kills it, and dropping the session ends its output.
+    Began(PipeWriter, Option<MuxSession>),
     /// Complete lines of output.
     Lines(Stream, Vec<u8>),
+    /// An end marker arrived: any later output on this stream is from background processes.
+    Delivered(Stream),
     /// The command exited with this code. More output may follow.
     Exited(i32),
     /// The last event for this host.
@@ -57,8 +61,10 @@ pub fn shell_text(words: &[String]) -> String {
 }
 
 /// Wraps the command in [`RUN`], as root if `sudo` is set.
-fn wrap_command(text: &str, sudo: bool) -> String {
-    let run = format!("set -- {}{RUN}", quoted(text));
+fn wrap_command(text: &str, marker: &str, sudo: bool) -> String {
+    // Escaped, so that the output of `ps` does not contain the marker.
+    let marker: String = marker.bytes().map(|byte| format!("\\{byte:03o}")).collect();
+    let run = format!("set -- {} {}{RUN}", quoted(text), quoted(&marker));
     match sudo {
         false => run,
         true => {
@@ -82,17 +88,19 @@ type Sender = SyncSender<(usize, Event)>;
 /// Starts the command on all hosts. Each event carries the host's index in the plan, and `Closed` comes last.
 pub fn start_all(plan: Plan, events: &Sender) -> Result<(), Failure> {
     let workers = plan.concurrency.unwrap_or(CONNECTING_MAX).min(plan.hosts.len());
-    let script = wrap_command(&plan.text, plan.sudo);
-    let shared = Arc::new((plan, script, AtomicUsize::new(0)));
+    // Random, so that no output contains it by accident.
+    let marker = format!("\x1e{:016x}\n", RandomState::new().hash_one(&plan.text));
+    let script = wrap_command(&plan.text, &marker, plan.sudo);
+    let shared = Arc::new((plan, script, marker, AtomicUsize::new(0)));
     for _ in 0..workers {
         let (shared, events) = (Arc::clone(&shared), events.clone());
         thread(move || {
-            let (plan, script, next) = &*shared;
+            let (plan, script, marker, next) = &*shared;
             loop {
                 let at = next.fetch_add(1, Ordering::Relaxed);
                 let Some(host) = plan.hosts.get(at) else { return };
                 let began = connect(host, plan.reach).and_then(|host| host.start(script));
-                let attended = began.and_then(|process| monitor(process, host, at, &events));
+                let attended = began.and_then(|process| monitor(process, marker, host, at, &events));
                 match attended {
                     Err(failure) => {
                         let _ = events.send((at, Event::Lost(failure)));
@@ -115,17 +123,17 @@ fn thread(work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Failur
 
 /// Forwards a process's output and exit as events. The returned channel signals the exit, because background processes
 /// can hold the output open for much longer.
-fn monitor(process: Process, host: &str, at: usize, events: &Sender) -> Result<Receiver<()>, Failure> {
-    let (line, stdout, stderr, ended) = process.into_parts();
-    let _ = events.send((at, Event::Began(line)));
-    let sender = events.clone();
-    let errors = thread(move || forward_output(stderr, Stream::Err, at, &sender))?;
-    let sender = events.clone();
-    let output = thread(move || forward_output(stdout, Stream::Out, at, &sender))?;
+fn monitor(process: Process, marker: &str, host: &str, at: usize, events: &Sender) -> Result<Receiver<()>, Failure> {
+    let Process { stdin, stdout, stderr, wait, session } = process;
+    let _ = events.send((at, Event::Began(stdin, session)));
+    let (splitter, sender) = (Splitter::new(marker), events.clone());
+    let errors = thread(move || forward_output(stderr, splitter, Stream::Err, at, &sender))?;
+    let (splitter, sender) = (Splitter::new(marker), events.clone());
+    let output = thread(move || forward_output(stdout, splitter, Stream::Out, at, &sender))?;
     let (sender, host) = (events.clone(), host.to_owned());
     let (end, end_receiver) = channel();
     thread(move || {
-        let event = match ended() {
+        let event = match wait() {
             Ok(ProcessExit::Code(code)) => Event::Exited(code),
             Ok(ProcessExit::Killed) => Event::Lost(connection_lost(&host)),
             Err(failure) => Event::Lost(failure),
@@ -146,21 +154,18 @@ fn connection_lost(host: &str) -> Failure {
         .on(host)
 }
 
-fn forward_output(mut stream: PipeReader, kind: Stream, at: usize, events: &Sender) {
-    let mut held = Vec::new();
+fn forward_output(mut stream: PipeReader, mut splitter: Splitter, kind: Stream, at: usize, events: &Sender) {
     let mut buffer = [0; 8 << 10];
     loop {
         let read = stream.read(&mut buffer).unwrap_or(0);
-        held.extend_from_slice(&buffer[..read]);
-        let whole = match held.iter().rposition(|byte| *byte == b'\n') {
-            _ if read == 0 || held.len() >= LINE_MAX => held.len(),
-            Some(last) => last + 1,
-            None => 0,
-        };
-        let rest = held.split_off(whole);
-        let lines = std::mem::replace(&mut held, rest);
-        if !lines.is_empty() && events.send((at, Event::Lines(kind, lines))).is_err() {
-            return;
+        for piece in splitter.push(&buffer[..read]) {
+            let event = match piece {
+                Piece::Lines(lines) => Event::Lines(kind, lines),
+                Piece::Marker => Event::Delivered(kind),
+            };
+            if events.send((at, event)).is_err() {
+                return;
+            }
         }
         if read == 0 {
             return;

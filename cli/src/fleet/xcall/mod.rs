@@ -2,5 +2,6 @@
 
 pub mod call;
 pub mod fold;
+mod lines;
 pub mod screen;
 pub mod tally;

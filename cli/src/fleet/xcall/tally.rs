@@ -1,6 +1,8 @@
 //! Per-host results and the final summary.
 
+use super::call::Stream;
 use crate::failure::{Failure, Kind};
+use crate::fleet::host::MuxSession;
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::io::PipeWriter;
@@ -13,6 +15,12 @@ pub struct Call {
     pub began: Option<Instant>,
     /// The control pipe. Dropping it terminates the command.
     pub control_pipe: Option<PipeWriter>,
+    /// Dropping it discards further output, which ends the threads that read it.
+    pub session: Option<MuxSession>,
+    /// The streams on which the two end markers arrived. Both are stdout if the login shell redirects stderr there.
+    pub delivered: Vec<Stream>,
+    /// When the command had exited and its own output had arrived.
+    pub completed: Option<Instant>,
     /// Time of the last output or state change.
     pub last_activity: Instant,
     pub end: Option<End>,
@@ -44,6 +52,9 @@ impl Call {
             host: host.to_owned(),
             began: None,
             control_pipe: None,
+            session: None,
+            delivered: Vec::new(),
+            completed: None,
             last_activity: Instant::now(),
             end: None,
             closed: false,
@@ -55,6 +66,7 @@ impl Call {
     pub fn close(&mut self) {
         self.closed = true;
         self.control_pipe = None;
+        self.session = None;
         self.took = self.began.map(|began| began.elapsed()).unwrap_or_default();
     }
 
