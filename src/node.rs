@@ -13,7 +13,7 @@ use crate::record::ValidationSummary;
 use crate::security::principal::Principal;
 use crate::security::sasl::TokenValidator;
 use crate::share::SHARE_STATE_TOPIC;
-use crate::types::{ConnId, Epoch, Millis, Partition, TopicId, Uuid};
+use crate::types::{ConnId, Epoch, Millis, NodeId, Partition, TopicId, Uuid};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -313,6 +313,22 @@ impl Node {
         self.broker.connections.set_summary(conn, slot, summary);
         self.step(now, Input::Frame { conn, slot, peer, bytes }, out);
         self.broker.connections.drop_unused_summary(conn, slot);
+    }
+
+    /// Like [`Node::step`] for a response from `node` on the fetch channel, with the result of
+    /// [`api::verify_fetch_response`] for the same bytes. The effects are the same, but no checksum is computed.
+    pub fn step_verified_fetch<'a>(
+        &mut self,
+        now: Millis,
+        node: NodeId,
+        bytes: &'a [u8],
+        verified: api::VerifiedFetch,
+        out: &mut Vec<Effect<'a>>,
+    ) {
+        self.broker.state.now = now;
+        let earlier = out.len();
+        api::peer::fetch::reply(&mut self.broker, now, node, bytes, Some(verified), out);
+        self.finish_step(now, earlier, out);
     }
 
     /// Runs the work that follows every input. The effects of this step begin at `out[earlier]`.

@@ -104,6 +104,7 @@ pub mod write_txn_markers;
 
 pub(crate) use dispatch::finish_replies;
 pub use dispatch::{Context, Frame, dispatch};
+pub use peer::fetch::{VerifiedFetch, verify_fetch_response};
 pub(crate) use throttle::read_throttle_time_ms;
 
 /// Bit set of all group operations (KIP-430): READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.

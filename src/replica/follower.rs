@@ -234,6 +234,17 @@ impl Follower {
         requested: &Position,
         response: &FetchPartitionResponse<'a>,
     ) -> Step<'a> {
+        self.handle_fetched(now, requested, response, false)
+    }
+
+    /// Like [`Follower::handle_response`]. `is_verified`: every complete batch has already passed [`batch::check`].
+    pub(crate) fn handle_fetched<'a>(
+        &mut self,
+        now: Millis,
+        requested: &Position,
+        response: &FetchPartitionResponse<'a>,
+        is_verified: bool,
+    ) -> Step<'a> {
         let open = self.current_position().map(|position| (position.offset, position.last_epoch, position.epoch));
         let is_open = open == Some((requested.offset, requested.last_epoch, requested.epoch));
         if !is_open && !Flaw::LateAnswerTaken.is_planted() {
@@ -263,14 +274,14 @@ impl Follower {
         if let Some(base) = self.begins_within_a_batch(response.batches) {
             return Step::Restart(base, response.batches);
         }
-        let step = self.copy(now, response.batches);
+        let step = self.copy(now, response.batches, is_verified);
         self.local.commit(self.leader_high_watermark.min(self.local.safe()));
         step
     }
 
     /// Handles the batches of a [`Step::Restart`] after the log has been recreated.
     pub fn resume<'a>(&mut self, now: Millis, batches: &'a [u8]) -> Step<'a> {
-        self.copy(now, batches)
+        self.copy(now, batches, false)
     }
 
     /// The new log start offset, if the leader's has advanced. It is capped at the high watermark, and each value is
@@ -377,11 +388,13 @@ impl Follower {
 
     /// Validates fetched batches and advances the log end. Gaps left by compaction are filled with empty batches, so
     /// that crash recovery can tell them from a torn write.
-    fn copy<'a>(&mut self, now: Millis, bytes: &'a [u8]) -> Step<'a> {
+    fn copy<'a>(&mut self, now: Millis, bytes: &'a [u8], is_verified: bool) -> Step<'a> {
         let (mut copied, mut new_epoch) = (Vec::new(), false);
         for found in batch::batches(bytes) {
-            let Ok((_, bytes)) = found else { break };
-            let Ok(header) = batch::check(bytes) else { break };
+            let Ok((header, bytes)) = found else { break };
+            if !is_verified && batch::check(bytes).is_err() {
+                break;
+            }
             let (end, epoch) = (self.local.end, header.leader_epoch);
             let gap = header.base_offset.saturating_sub(end);
             let in_order = epoch >= self.local.epochs.latest() && epoch <= self.epoch;

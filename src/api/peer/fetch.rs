@@ -8,11 +8,34 @@ use crate::api::fetch::{
 use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, cx};
 use crate::error::ErrorCode;
 use crate::event::{Effect, PeerChannel};
+use crate::record::batch;
 use crate::replica::FetchPartitionResponse;
 use crate::types::{Millis, NodeId};
-use crate::wire::Records;
+use crate::wire::{Reader, Records};
 use std::borrow::Cow;
-use std::sync::Arc;
+
+/// Proof that every complete batch of one fetch response is intact, from [`verify_fetch_response`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VerifiedFetch {
+    /// These two identify the response, so that a proof that is passed with another one is ignored.
+    correlation_id: i32,
+    frame_bytes: usize,
+}
+
+/// Checks the batches of a response on [`PeerChannel::Fetch`], for `Node::step_verified_fetch`. It needs no state, so
+/// any thread can run it. `frame` has no length prefix. Returns `None` if the frame is not a Fetch response, or if a
+/// batch is damaged.
+pub fn verify_fetch_response(frame: &[u8]) -> Option<VerifiedFetch> {
+    let correlation_id = Reader::new(frame).i32().ok()?;
+    let fetched = response::<Fetch>(correlation_id, frame).ok()?;
+    let partitions = fetched.responses.iter().flat_map(|topic| &topic.partitions);
+    for records in partitions.filter_map(|data| data.records.as_ref()) {
+        for found in batch::batches(records.bytes()) {
+            batch::check(found.ok()?.1).ok()?;
+        }
+    }
+    Some(VerifiedFetch { correlation_id, frame_bytes: frame.len() })
+}
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((node, frame)) = next(broker, out) {
@@ -21,11 +44,10 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
 }
 
 fn next(broker: &mut Broker, out: &mut Vec<Effect<'_>>) -> Option<(NodeId, Vec<u8>)> {
-    let settings = Arc::clone(&broker.state.settings);
-    let settings = &settings.cluster.replica;
     let replica_state = ReplicaState { replica_id: broker.state.node, replica_epoch: broker.status().broker_epoch };
     let (node, sent, parts) =
         broker.fetch.fetcher.next_fetch(cx!(broker, out), &broker.replicas, &broker.cluster.peers)?;
+    let settings = &broker.state.settings.cluster.replica;
     // The first response carries the session id, so it must not wait for data.
     let begins = sent.session.0 == 0;
     let body = FetchRequest {
@@ -64,11 +86,19 @@ fn by_topic(parts: &[FetchPart]) -> Vec<FetchTopic<'static>> {
     topics
 }
 
-pub(super) fn reply<'a>(broker: &mut Broker, now: Millis, node: NodeId, bytes: &'a [u8], out: &mut Vec<Effect<'a>>) {
+pub(crate) fn reply<'a>(
+    broker: &mut Broker,
+    now: Millis,
+    node: NodeId,
+    bytes: &'a [u8],
+    verified: Option<VerifiedFetch>,
+    out: &mut Vec<Effect<'a>>,
+) {
     let Some(sent) = broker.fetch.fetcher.take_sent_fetch(now, node) else {
         return broker.on_invalid_response(node, PeerChannel::Fetch, "no request is in flight", out);
     };
-    if let Err(reason) = handle_response(broker, now, node, &sent, bytes, out) {
+    let is_verified = verified == Some(VerifiedFetch { correlation_id: sent.correlation_id, frame_bytes: bytes.len() });
+    if let Err(reason) = handle_response(broker, now, node, &sent, bytes, is_verified, out) {
         broker.on_invalid_response(node, PeerChannel::Fetch, &reason, out);
     }
 }
@@ -79,6 +109,7 @@ fn handle_response<'a>(
     node: NodeId,
     sent: &SentFetch,
     bytes: &'a [u8],
+    is_verified: bool,
     out: &mut Vec<Effect<'a>>,
 ) -> Result<(), String> {
     let fetched = response::<Fetch>(sent.correlation_id, bytes)?;
@@ -95,7 +126,9 @@ fn handle_response<'a>(
         for data in topic.partitions {
             let key = (topic.topic_id, data.partition_index);
             match broker.fetch.fetcher.match_fetch_response(node, sent, key) {
-                Some(ResponseFreshness::Current(part)) => handle_partition(broker, now, node, &part, data, out),
+                Some(ResponseFreshness::Current(part)) => {
+                    handle_partition(broker, now, node, &part, data, is_verified, out)
+                }
                 Some(ResponseFreshness::Stale) => {}
                 None => return Err(format!("partition {} of {} was not requested", key.1, key.0)),
             }
@@ -110,6 +143,7 @@ fn handle_partition<'a>(
     node: NodeId,
     part: &FetchPart,
     data: PartitionData<'a>,
+    is_verified: bool,
     out: &mut Vec<Effect<'a>>,
 ) {
     let ends = completes_fetch(&data);
@@ -135,7 +169,7 @@ fn handle_partition<'a>(
         State::Following(follower) => follower.position(now).is_some(),
         _ => false,
     });
-    broker.replicas.apply_fetch_response(cx!(broker, out), part.log, part.position, partition);
+    broker.replicas.apply_fetch_response(cx!(broker, out), part.log, part.position, partition, is_verified);
     if ends || !is_accepted {
         broker.fetch.fetcher.reschedule_fetch(now, &broker.replicas, node, part, ends);
     }

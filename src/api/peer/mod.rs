@@ -6,7 +6,7 @@
 mod control;
 mod dead_letters;
 mod end_offsets;
-mod fetch;
+pub(crate) mod fetch;
 mod share;
 mod txn;
 
@@ -48,7 +48,7 @@ pub fn reply<'a>(
         PeerChannel::Quorum => broker.on_invalid_response(node, channel, "no request is in flight", out),
         PeerChannel::Observe => observe_quorum::reply(broker, node, bytes, out),
         PeerChannel::Control => control::reply(broker, now, node, bytes, out),
-        PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, out),
+        PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, None, out),
         PeerChannel::Share => share::reply(broker, node, bytes, out),
         PeerChannel::DeadLetters => dead_letters::reply(broker, node, bytes, out),
         PeerChannel::Markers if end_offsets::is_response(bytes) => end_offsets::reply(broker, node, bytes, out),

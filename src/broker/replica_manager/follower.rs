@@ -10,13 +10,14 @@ use crate::types::{LogId, ProducerId};
 use std::borrow::Cow;
 
 impl ReplicaManager {
-    /// Applies a leader's fetch response for one partition.
+    /// Applies a leader's fetch response for one partition. `is_verified`: its batches have already been checked.
     pub fn apply_fetch_response<'a>(
         &mut self,
         cx: &mut Cx<'_, 'a>,
         log: LogId,
         position: Position,
         response: FetchPartitionResponse<'a>,
+        is_verified: bool,
     ) {
         let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         self.traffic.replication_bytes_in += response.batches.len() as u64;
@@ -26,7 +27,7 @@ impl ReplicaManager {
         }
         let State::Following(follower) = &mut hosted.state else { return };
         let (epoch, known) = (follower.epoch, follower.high_watermark());
-        match follower.handle_response(cx.now, &position, &response) {
+        match follower.handle_fetched(cx.now, &position, &response, is_verified) {
             Step::Append { batches, new_epoch } => self.append_as_follower(cx, log, batches, new_epoch),
             Step::Truncate(to) => return self.truncate_follower_log(cx, log, Truncation::From(to)),
             Step::Restart(start, batches) => {
