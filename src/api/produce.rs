@@ -193,7 +193,9 @@ fn append_and_respond<'a>(
                     let appended = checked.map_err(BatchRejection::from).and_then(|()| {
                         let validation = checks.validated.remove(&(t, p));
                         match checks.summary {
-                            Some(_) => broker.replicas.append_summarized(cx, log, acks, bytes, validation),
+                            Some(summary) => {
+                                broker.replicas.append_summarized(cx, log, acks, bytes, validation, summary)
+                            }
                             None => broker.replicas.append_produced(cx, log, acks, bytes, validation),
                         }
                     });

@@ -90,7 +90,6 @@ pub(super) fn validate_and_append<'a>(
                 continue;
             }
             if let Some(summary) = checks.summary.filter(|summary| summary.satisfies(&rules, &header)) {
-                checks.validated.insert((t, p), Ok(None));
                 if rules.need_codec(&header) {
                     checks.decompressed_bytes = summary.decompressed_bytes;
                 }

@@ -7,7 +7,7 @@ use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::record::batch::{self, BatchHeader};
 use crate::record::inspect::{ValidationError, ValidationResult, ValidationRules};
-use crate::record::{Codec, RecordError};
+use crate::record::{Codec, RecordError, ValidationSummary};
 use crate::replica::{Accepted, Leader};
 use crate::types::{LogId, Millis, Offset};
 use std::borrow::Cow;
@@ -73,10 +73,11 @@ impl ReplicaManager {
         batch: Option<Cow<'a, [u8]>>,
         validation: Option<ValidationResult>,
     ) -> Result<AppendInfo, BatchRejection> {
-        self.check_and_append(cx, log, acks, batch, validation, batch::check_produced)
+        self.check_and_append(cx, log, acks, batch, validation, None)
     }
 
     /// Like [`ReplicaManager::append_produced`], for a batch whose checksum and header were checked for its summary.
+    /// Its records are not read if the summary shows that they meet the topic's rules.
     pub(crate) fn append_summarized<'a>(
         &mut self,
         cx: &mut Cx<'_, 'a>,
@@ -84,8 +85,9 @@ impl ReplicaManager {
         acks: i16,
         batch: Option<Cow<'a, [u8]>>,
         validation: Option<ValidationResult>,
+        summary: ValidationSummary,
     ) -> Result<AppendInfo, BatchRejection> {
-        self.check_and_append(cx, log, acks, batch, validation, BatchHeader::peek)
+        self.check_and_append(cx, log, acks, batch, validation, Some(summary))
     }
 
     fn check_and_append<'a>(
@@ -95,7 +97,7 @@ impl ReplicaManager {
         acks: i16,
         batch: Option<Cow<'a, [u8]>>,
         validation: Option<ValidationResult>,
-        check: fn(&[u8]) -> Result<BatchHeader, RecordError>,
+        summary: Option<ValidationSummary>,
     ) -> Result<AppendInfo, BatchRejection> {
         let now = cx.now;
         let next_producer_id = cx.image.next_producer_id();
@@ -116,7 +118,7 @@ impl ReplicaManager {
         let Some(bytes) = batch else {
             return Err(BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
         };
-        let header = check(&bytes)?;
+        let header = if summary.is_some() { BatchHeader::peek(&bytes)? } else { batch::check_produced(&bytes)? };
         if header.is_transactional() && !header.has_producer() {
             return Err(BatchRejection::new(ErrorCode::InvalidRecord, "a transactional batch needs a producer id"));
         }
@@ -128,6 +130,8 @@ impl ReplicaManager {
             return Err(too_large(bytes.len(), &settings));
         }
         let rules = validation_rules(&settings, &header, (earliest, latest));
+        let is_covered = summary.is_some_and(|summary| summary.satisfies(&rules, &header));
+        let validation = validation.or(is_covered.then_some(Ok(None)));
         if validation.is_none() && rules.need_codec(&header) {
             hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
             return Err(BatchRejection::new(
