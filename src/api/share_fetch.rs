@@ -4,7 +4,7 @@
 
 use super::{Api, Context};
 use crate::broker::{Broker, FetchLimits, LiveBroker, PartitionResult, Requester, ShareRequest, ShareResult};
-use crate::broker::{WAIT_MS_MAX, cx, respond};
+use crate::broker::{ReplyTo, WAIT_MS_MAX, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -12,8 +12,8 @@ use crate::meta::feature;
 use crate::share::ShareError;
 use crate::share::partition::{self, AcquireLimits, AcquireMode, AcquiredRange};
 use crate::share::session::{ShareSessionKey, TopicPartition};
-use crate::types::Uuid;
-use crate::wire::{Records, Str};
+use crate::types::{FileRange, LogId, Uuid};
+use crate::wire::{Chunk, Records, Str};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -140,7 +140,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRe
         fetch: Some(limits),
     };
     let operation =
-        respond(move |broker, result: ShareResult, out| to.send(&response(broker, listener, &group, result), out));
+        respond(move |broker, result: ShareResult, out| send(to, response(broker, listener, &group, result), out));
     broker.share_partitions.submit(cx!(broker, out), &mut broker.replicas, request, operation);
 }
 
@@ -231,6 +231,27 @@ fn response(broker: &Broker, listener: usize, group: &str, result: ShareResult) 
     }
 }
 
+/// Sends a response without copying its records: each buffer that a storage worker has read becomes a chunk. The
+/// encoder splits a message only at file ranges, so a range of the same length holds each buffer's place.
+fn send(to: ReplyTo, mut response: ShareFetchResponse<'_>, out: &mut Vec<Effect<'_>>) {
+    let mut buffers = Vec::new();
+    for data in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        if let Some(Records::Bytes(bytes)) = data.records.take_if(|records| !records.bytes().is_empty()) {
+            let len = bytes.len() as u32;
+            let placeholder = FileRange { log: LogId(u32::MAX), segment: 0, position: 0, len, more: false };
+            data.records = Some(Records::Range(placeholder));
+            buffers.push(bytes.into_owned());
+        }
+    }
+    let position = out.len();
+    to.send(&response, out);
+    if let Some(Effect::Reply { chunks, .. }) = out.get_mut(position) {
+        for (chunk, buffer) in chunks.iter_mut().filter(|chunk| matches!(chunk, Chunk::Range(_))).zip(buffers) {
+            *chunk = Chunk::Bytes(buffer);
+        }
+    }
+}
+
 fn acquired_records(range: AcquiredRange) -> AcquiredRecords {
     let AcquiredRange { first_offset, last_offset, delivery_count } = range;
     AcquiredRecords { first_offset, last_offset, delivery_count }
@@ -239,4 +260,31 @@ fn acquired_records(range: AcquiredRange) -> AcquiredRecords {
 fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
     let LiveBroker { id, endpoint, rack, .. } = of;
     NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::ConnId;
+
+    #[test]
+    fn records_become_chunks_without_a_copy() {
+        let buffers = [vec![1u8; 300], Vec::new(), vec![2; 5]];
+        let addresses = [buffers[0].as_ptr(), buffers[2].as_ptr()];
+        let data = |bytes: Vec<u8>| PartitionData { records: Some(Records::Bytes(bytes.into())), ..Default::default() };
+        let topic = ShareFetchableTopicResponse { topic_id: Uuid([7; 16]), partitions: buffers.map(data).into() };
+        let response = ShareFetchResponse { responses: vec![topic], ..Default::default() };
+        let to = ReplyTo { conn: ConnId(1), slot: 0, version: 2, correlation_id: 7 };
+        let copied = to.encode(&response);
+        let mut out = Vec::new();
+        send(to, response, &mut out);
+        let [Effect::Reply { chunks, .. }] = &out[..] else { panic!("{out:?}") };
+        let mut parts: Vec<&[u8]> = Vec::new();
+        for chunk in chunks {
+            let Chunk::Bytes(bytes) = chunk else { panic!("a placeholder is left: {chunk:?}") };
+            parts.push(bytes);
+        }
+        assert_eq!([parts[1].as_ptr(), parts[3].as_ptr()], addresses);
+        assert_eq!(copied, [Chunk::Bytes(parts.concat())]);
+    }
 }
