@@ -7,6 +7,7 @@ mod elections;
 mod failover;
 mod full;
 mod monitoring;
+mod offloaded;
 mod producers;
 mod rules;
 mod share;

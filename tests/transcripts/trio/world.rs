@@ -2,7 +2,8 @@
 
 use super::disk::Disk;
 use crate::node::{new_node, parse_settings};
-use kq::api::Api;
+use kq::api::produce::summarize;
+use kq::api::{Api, Frame, verify_fetch_response};
 use kq::event::*;
 use kq::node::Node;
 use kq::types::*;
@@ -20,6 +21,7 @@ enum InFlight {
     Gone { to: NodeId, conn: ConnId },
     Reply { to: NodeId, node: NodeId, lane: PeerChannel, bytes: Vec<u8> },
     Lost { to: NodeId, node: NodeId, lane: PeerChannel, loss: DisconnectReason },
+    Completion { to: NodeId, input: Box<Input<'static>> },
 }
 
 /// A connection between two nodes, or of a client.
@@ -40,11 +42,13 @@ enum Caller {
     Node(NodeId, PeerChannel),
 }
 
-/// Messages between nodes that are delayed until [`World::release`].
+/// Messages that are delayed until [`World::release`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Hold {
     RequestsTo(NodeId, PeerChannel),
     RepliesFrom(NodeId, PeerChannel),
+    /// The results of a node's appends to partitions.
+    Appends(NodeId),
 }
 
 #[derive(Default)]
@@ -75,6 +79,10 @@ pub struct World {
     pub client_id: &'static str,
     /// How long the last response on each connection has muted it, in milliseconds.
     pub throttle_ms: BTreeMap<ConnId, u32>,
+    /// Batches are checked before a node gets them, as on a network thread.
+    pub checks_ahead: bool,
+    /// Every effect since this was set.
+    pub trace: Option<Vec<String>>,
 }
 
 fn default_peer(listener: usize) -> Peer {
@@ -109,6 +117,8 @@ impl World {
             control_user: "node",
             client_id: "c",
             throttle_ms: BTreeMap::new(),
+            checks_ahead: false,
+            trace: None,
         };
         ids.iter().for_each(|id| world.start(*id));
         world
@@ -152,6 +162,7 @@ impl World {
             InFlight::Frame { to, .. }
             | InFlight::Gone { to, .. }
             | InFlight::Reply { to, .. }
+            | InFlight::Completion { to, .. }
             | InFlight::Lost { to, .. } => *to != id,
         });
         let conns: Vec<ConnId> = self.connections.keys().copied().collect();
@@ -209,8 +220,15 @@ impl World {
                 _ => false,
             },
             InFlight::Reply { node, lane, .. } => self.holds.contains(&Hold::RepliesFrom(*node, *lane)),
-            InFlight::Gone { .. } | InFlight::Lost { .. } => false,
+            InFlight::Gone { .. } | InFlight::Lost { .. } | InFlight::Completion { .. } => false,
         }
+    }
+
+    /// Removes the first response to a node that is being held.
+    pub fn take_held_reply(&mut self, id: NodeId) -> Vec<u8> {
+        let at = self.held.iter().position(|message| matches!(message, InFlight::Reply { to, .. } if *to == id));
+        let Some(InFlight::Reply { bytes, .. }) = at.map(|at| self.held.remove(at)) else { panic!("none is held") };
+        bytes
     }
 
     pub fn disk(&mut self, id: NodeId) -> &mut Disk {
@@ -368,17 +386,33 @@ impl World {
             InFlight::Gone { to, conn } => self.step(to, Input::Disconnected { conn }),
             InFlight::Reply { to, node, lane, bytes } => self.step(to, Input::PeerReply { node, lane, bytes: &bytes }),
             InFlight::Lost { to, node, lane, loss } => self.step(to, Input::PeerLost { node, lane, loss }),
+            InFlight::Completion { to, input } => self.step(to, *input),
         }
     }
 
     fn step(&mut self, id: NodeId, input: Input<'_>) {
         let mut effects = Vec::new();
         let Some(node) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.node.as_mut()) else { return };
-        node.step(self.now, input, &mut effects);
+        if self.checks_ahead
+            && let Input::Frame { conn, slot, peer, bytes } = input
+            && let Some(summary) = summarize(bytes, &mut (1 << 20))
+        {
+            node.step_summarized(self.now, Frame { conn, slot, peer, bytes }, summary, &mut effects);
+        } else if self.checks_ahead
+            && let Input::PeerReply { node: leader, lane: PeerChannel::Fetch, bytes } = input
+        {
+            let verified = verify_fetch_response(bytes).expect("an intact response");
+            node.step_verified_fetch(self.now, leader, bytes, verified, &mut effects);
+        } else {
+            node.step(self.now, input, &mut effects);
+        }
         self.perform(id, effects);
     }
 
     pub fn perform(&mut self, id: NodeId, effects: Vec<Effect<'_>>) {
+        if let Some(trace) = &mut self.trace {
+            trace.extend(effects.iter().map(|effect| format!("{id} {effect:?}")));
+        }
         for effect in effects {
             let node_slot = self.nodes.get_mut(&id).expect("a known node");
             let Some(effect) = node_slot.disk.perform(self.now, effect) else { continue };
@@ -409,9 +443,14 @@ impl World {
                 _ => {}
             }
         }
-        // Storage completions are delivered immediately, in order.
+        // Storage completions are delivered immediately, in order, unless they are held.
         while let Some(done) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.disk.next_completion()) {
-            self.step(id, done);
+            if matches!(done, Input::Appended { log, .. } if log != META_LOG) && self.holds.contains(&Hold::Appends(id))
+            {
+                self.held.push(InFlight::Completion { to: id, input: Box::new(done) });
+            } else {
+                self.step(id, done);
+            }
         }
     }
 
