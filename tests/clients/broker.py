@@ -55,6 +55,13 @@ def new_cluster_id():
     return base64.urlsafe_b64encode(b"\1" + uuid.uuid4().bytes[1:]).decode().rstrip("=")
 
 
+def cores(node_id):
+    """The KQD_CORES of a node: that of the environment, or else 8 for every other node and 2 for the rest.
+    KQ_THREADED_NODES says whether the odd or the even IDs get 8. A single broker has the ID 1."""
+    parity = "odd" if node_id % 2 else "even"
+    return os.environ.get("KQD_CORES") or ("8" if parity == os.environ.get("KQ_THREADED_NODES", "even") else "2")
+
+
 class Broker:
     """`kind` is kqd or kafka; `settings` are extra lines of server.properties; `host` is listened on and advertised."""
 
@@ -94,6 +101,7 @@ class Broker:
         if kind == "kqd":
             lines["http.listener"] = f"127.0.0.1:{free_port()}"
         lines.update(settings or {})
+        self.environment = os.environ | {"KQD_CORES": cores(int(lines["node.id"]))}
         self.config = self.dir / "server.properties"
         self.config.write_text("".join(f"{k}={v}\n" for k, v in lines.items()))
 
@@ -114,7 +122,8 @@ class Broker:
                 command = java(self.heap, "kafka.Kafka", self.config)
             else:
                 command = [str(BIN / "kqd"), "--config", str(self.config)]
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir)
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir,
+                                            env=self.environment)
 
     def wait_ready(self):
         deadline = time.monotonic() + READY_SECONDS

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from broker import Broker
+from broker import Broker, cores
 from scripts import shared_jvm
 
 KIND = os.environ.get("KQ_BROKER", "kqd")
@@ -69,6 +69,7 @@ def pytest_runtest_makereport(item, call):
     if report.failed and b is not None:
         report.sections.append((f"{b.kind} said last", b.tail()))
     if report.failed:
+        report.sections.append(("KQD_CORES", ", ".join(f"node {n}: {cores(n)}" for n in (1, 2, 3))))
         servers = [value for value in getattr(item, "funcargs", {}).values() if hasattr(value, "log_report")]
         report.sections += [("server log", server.log_report()) for server in servers]
     return report

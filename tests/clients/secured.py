@@ -234,7 +234,8 @@ class SecuredBroker(Broker):
                                         self.config, *self.format_options), check=True, stdout=out, stderr=out)
                 command = java(self.heap, "kafka.Kafka", self.config)
                 command.insert(1, f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={identity_provider.url('jwks')}")
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir)
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir,
+                                            env=self.environment)
 
     @property
     def start_timeout_s(self):

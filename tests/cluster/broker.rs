@@ -10,6 +10,12 @@ use std::time::{Duration, Instant};
 
 /// Timeout for any operation, long enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// Overrides the number of cores that kqd detects.
+pub const CORES_VARIABLE: &str = "KQD_CORES";
+/// With this many cores, the event loop performs appends and serves small requests itself.
+pub const INLINE: u32 = 2;
+/// With this many cores, network threads own the connections and writer threads perform the appends.
+pub const THREADED: u32 = 8;
 
 pub struct Broker {
     child: Child,
@@ -39,10 +45,27 @@ fn arguments(dir: &Path, settings: &[&str]) -> Vec<String> {
     arguments
 }
 
+/// The cores of a broker whose test names none: those in the environment, or else by node ID, so that a cluster has
+/// nodes of both kinds on any machine. Node 1, and with it a single broker, runs inline.
+fn default_cores(command: &Command) -> String {
+    let id = command.get_args().filter_map(|argument| argument.to_str()?.split_once('=')).find_map(|(name, value)| {
+        if matches!(name, "node.id" | "broker.id") { value.parse::<u32>().ok() } else { None }
+    });
+    let by_id = if id.unwrap_or(1) % 3 == 1 { INLINE } else { THREADED };
+    std::env::var(CORES_VARIABLE).ok().filter(|cores| !cores.is_empty()).unwrap_or_else(|| by_id.to_string())
+}
+
 impl Broker {
     /// Starts a broker and waits until it is ready.
     pub fn start(dir: &Path, settings: &[&str]) -> Broker {
         Broker::spawn(command(dir, settings), dir)
+    }
+
+    /// Starts a broker for a test that depends on the number of cores.
+    pub fn start_with_cores(dir: &Path, settings: &[&str], cores: u32) -> Broker {
+        let mut command = command(dir, settings);
+        command.env(CORES_VARIABLE, cores.to_string());
+        Broker::spawn(command, dir)
     }
 
     /// Starts a broker under a resource limit, given as arguments to `ulimit`.
@@ -59,6 +82,11 @@ impl Broker {
     }
 
     fn spawn(mut command: Command, dir: &Path) -> Broker {
+        let named = command.get_envs().find(|(name, _)| *name == CORES_VARIABLE).and_then(|(_, cores)| cores);
+        let cores = named.map_or_else(|| default_cores(&command), |cores| cores.to_string_lossy().into_owned());
+        // The test runner shows this line if the test fails.
+        eprintln!("starting kqd in {} with {CORES_VARIABLE}={cores}", dir.display());
+        command.env(CORES_VARIABLE, cores);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut ready_line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut ready_line).unwrap();
@@ -142,9 +170,20 @@ impl Broker {
         line.trim_start_matches(':').split_whitespace().next().unwrap().parse().unwrap()
     }
 
-    /// The number of open file descriptors.
+    /// The number of open files and sockets. It leaves out epoll and eventfd descriptors, which come with each network
+    /// thread.
     pub fn open_files(&self) -> usize {
-        std::fs::read_dir(format!("/proc/{}/fd", self.pid())).unwrap().count()
+        let descriptors = std::fs::read_dir(format!("/proc/{}/fd", self.pid())).unwrap().flatten();
+        let targets = descriptors.filter_map(|descriptor| std::fs::read_link(descriptor.path()).ok());
+        targets.filter(|target| !target.to_string_lossy().starts_with("anon_inode:")).count()
+    }
+
+    /// The directories in `/proc` of the threads whose names start with `prefix`.
+    pub fn threads(&self, prefix: &str) -> Vec<PathBuf> {
+        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).unwrap().flatten().map(|task| task.path());
+        tasks
+            .filter(|task| std::fs::read_to_string(task.join("comm")).is_ok_and(|name| name.starts_with(prefix)))
+            .collect()
     }
 }
 

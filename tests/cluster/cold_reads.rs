@@ -1,4 +1,4 @@
-//! Worker threads, not the event loop, read a log that is not in the page cache.
+//! Worker threads, not the event loop or the network threads, read a log that is not in the page cache.
 
 use crate::broker::Broker;
 use crate::client::batch_at;
@@ -12,9 +12,18 @@ const VALUE_BYTES: usize = 16_000;
 const LOG_BYTES: u64 = BATCHES as u64 * VALUE_BYTES as u64;
 
 /// The bytes that a process or thread has requested from a disk, readahead included. 0 without I/O accounting.
-fn disk_bytes(task: &str) -> u64 {
-    let io = std::fs::read_to_string(format!("/proc/{task}/io")).unwrap_or_default();
+fn disk_bytes(task: &Path) -> u64 {
+    let io = std::fs::read_to_string(task.join("io")).unwrap_or_default();
     io.lines().find_map(|line| line.strip_prefix("read_bytes: ")).map_or(0, |bytes| bytes.parse().unwrap())
+}
+
+/// The disk bytes of the threads that serve connections, and of the whole process.
+fn serving_and_total_bytes(broker: &Broker) -> [u64; 2] {
+    let process = Path::new("/proc").join(broker.pid().to_string());
+    let mut serving = broker.threads("kqd-net-");
+    // The main thread runs the event loop.
+    serving.push(process.join(format!("task/{}", broker.pid())));
+    [serving.iter().map(|task| disk_bytes(task)).sum(), disk_bytes(&process)]
 }
 
 /// Drops a partition's files from the page cache: whole, or only the second MiB of every two.
@@ -53,9 +62,7 @@ fn the_event_loop_leaves_an_uncached_log_to_other_threads() {
         let broker = Broker::start(dir.path(), &[]);
         let mut client = broker.client();
         evict(&partition, is_partial);
-        // The main thread runs the event loop.
-        let tasks = [format!("{0}/task/{0}", broker.pid()), broker.pid().to_string()];
-        let before = tasks.each_ref().map(|task| disk_bytes(task));
+        let before = serving_and_total_bytes(&broker);
         let mut offset: i64 = 0;
         while offset < BATCHES {
             if fetch_bytes == 0 {
@@ -67,9 +74,10 @@ fn the_event_loop_leaves_an_uncached_log_to_other_threads() {
                 offset += (fetched.bytes.len() / batch_bytes) as i64;
             }
         }
-        let [event_loop, total] = [0, 1].map(|i| disk_bytes(&tasks[i]) - before[i]);
+        let after = serving_and_total_bytes(&broker);
+        let [serving, total] = [0, 1].map(|i| after[i] - before[i]);
         // Where nothing can be evicted, as on tmpfs, both are zero.
-        assert!(event_loop * 50 <= total.max(LOG_BYTES / 4), "{fetch_bytes}: the loop read {event_loop} of {total}");
+        assert!(serving * 50 <= total.max(LOG_BYTES / 4), "{fetch_bytes}: serving threads read {serving} of {total}");
         assert!(index.metadata().unwrap().len() > 0, "the index is rebuilt");
         if fetch_bytes == 50_000 {
             // There were over 600 fetches. Prefetching serves most of them, also where RWF_NOWAIT is rejected.

@@ -1,6 +1,6 @@
 //! The observable effect of each broker setting.
 
-use crate::broker::{Broker, eventually};
+use crate::broker::{Broker, INLINE, eventually};
 use crate::client::{Client, batch, batch_at, fetch, frame, keyed_batch, produce};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
@@ -290,13 +290,6 @@ fn configured_socket_buffer_sizes_are_applied() {
     assert!(small * 2 <= tuned, "{small} bytes with a small buffer, {tuned} with the kernel's default");
 }
 
-/// The number of broker threads with this name.
-fn threads(broker: &Broker, name: &str) -> usize {
-    let tasks = std::fs::read_dir(format!("/proc/{}/task", broker.pid())).unwrap();
-    let names = tasks.filter_map(|task| std::fs::read_to_string(task.ok()?.path().join("comm")).ok());
-    names.filter(|comm| comm.trim() == name).count()
-}
-
 #[test]
 fn num_recovery_threads_limits_the_threads_that_open_logs() {
     for wanted in [1, 3] {
@@ -305,9 +298,9 @@ fn num_recovery_threads_limits_the_threads_that_open_logs() {
             let mut topics = (0..).map(|number| format!("t{number}"));
             eventually("all threads have started", || {
                 assert_eq!(client.create(&topics.next().unwrap(), 60, &[]), 0);
-                threads(broker, "kqd-open-0") >= wanted
+                broker.threads("kqd-open-0").len() >= wanted
             });
-            assert_eq!(threads(broker, "kqd-open-0"), wanted);
+            assert_eq!(broker.threads("kqd-open-0").len(), wanted);
         });
     }
 }
@@ -332,7 +325,7 @@ fn num_io_threads_limits_the_threads_for_cold_reads() {
         }
         readers.iter_mut().for_each(|reader| assert!(reader.receive().unwrap().len() > 1_500_000));
         assert!(broker.metric("kqd_cold_reads_total").unwrap() > 1.0, "the reads were not cold");
-        assert_eq!(threads(broker, "kqd-read"), 1);
+        assert_eq!(broker.threads("kqd-read").len(), 1);
     });
 }
 
@@ -341,19 +334,18 @@ fn queued_max_requests_limits_the_requests_per_write() {
     // Requests that arrive together are appended in one write, up to `queued.max.requests` of them.
     const FRAMES: i32 = 40;
     let writes = |settings: &[&str]| {
-        let mut writes = 0.0;
-        with(settings, |broker, client, _| {
-            assert_eq!(client.create("t", 1, &[]), 0);
-            let batch = batch(&["v"]);
-            let frames = (1..=FRAMES).flat_map(|id| frame::<Produce>(7, &produce("t", 0, -1, &batch), id));
-            let before = broker.metric("kqd_append_writes_total").unwrap();
-            let mut stream = TcpStream::connect(broker.address).unwrap();
-            stream.write_all(&frames.collect::<Vec<u8>>()).unwrap();
-            let mut client = Client::new(stream);
-            (0..FRAMES).for_each(|_| assert!(!client.receive().unwrap().is_empty()));
-            writes = broker.metric("kqd_append_writes_total").unwrap() - before;
-        });
-        writes
+        let dir = tempfile::tempdir().unwrap();
+        // A writer thread also merges the appends that arrive during a write.
+        let broker = Broker::start_with_cores(dir.path(), settings, INLINE);
+        assert_eq!(broker.client().create("t", 1, &[]), 0);
+        let batch = batch(&["v"]);
+        let frames = (1..=FRAMES).flat_map(|id| frame::<Produce>(7, &produce("t", 0, -1, &batch), id));
+        let before = broker.metric("kqd_append_writes_total").unwrap();
+        let mut stream = TcpStream::connect(broker.address).unwrap();
+        stream.write_all(&frames.collect::<Vec<u8>>()).unwrap();
+        let mut client = Client::new(stream);
+        (0..FRAMES).for_each(|_| assert!(!client.receive().unwrap().is_empty()));
+        broker.metric("kqd_append_writes_total").unwrap() - before
     };
     assert_eq!(writes(&["queued.max.requests=1"]), f64::from(FRAMES));
     assert!(writes(&[]) < f64::from(FRAMES));

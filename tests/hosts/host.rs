@@ -18,12 +18,20 @@ const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 /// An unused MAC address. Packets sent to it are dropped.
 const BLACKHOLE_MAC: &str = "02:00:00:00:00:ff";
 
+/// The `KQD_CORES` of a broker: that of the environment, or else by seed and ID. Of three brokers, at least one has
+/// network and writer threads, and at least one does that work on its event loop.
+pub fn cores(seed: u64, id: i32) -> String {
+    let by_seed = ["1", "2", "8", "8"][(seed.wrapping_add(id as u64) % 4) as usize];
+    std::env::var("KQD_CORES").ok().filter(|cores| !cores.is_empty()).unwrap_or_else(|| by_seed.to_owned())
+}
+
 /// One host and its broker.
 pub struct Host {
     /// The broker id, starting at 1.
     pub id: i32,
     /// The directory for all of the broker's files.
     pub dir: PathBuf,
+    cores: String,
     child: Option<Child>,
     starts: u32,
     paused: bool,
@@ -36,12 +44,13 @@ pub struct Host {
 
 impl Host {
     /// Creates the host's directory. The host must already be connected to the bridge.
-    pub fn new(id: i32, dir: &Path) -> Host {
+    pub fn new(id: i32, dir: &Path, seed: u64) -> Host {
         let dir = dir.join(format!("host{id}"));
         std::fs::create_dir_all(&dir).expect("a directory for the host");
         Host {
             id,
             dir,
+            cores: cores(seed, id),
             child: None,
             starts: 0,
             paused: false,
@@ -70,7 +79,7 @@ impl Host {
         ];
         let kqd = std::env::var("KQ_FAULT_KQD").unwrap_or_else(|_| env!("CARGO_BIN_EXE_kqd").to_owned());
         let mut command = Command::new("ip");
-        command.env("PATH", crate::private::path());
+        command.env("PATH", crate::private::path()).env("KQD_CORES", &self.cores);
         command.args(["netns", "exec", &netns(self.id), &kqd, "--ready", "--exit-with-parent"]);
         for setting in all.iter().chain(settings) {
             command.args(["--override", setting]);

@@ -8,6 +8,7 @@
 //! - `KQ_FAULT_SECONDS`: duration of a run
 //! - `KQ_FAULT_SEED`: the first seed
 //! - `KQ_FAULT_AT_ONCE`: concurrent runs
+//! - `KQD_CORES`: the cores of every broker, which otherwise depend on the seed
 //!
 //! The result table goes to stdout and the event logs to stderr. The exit code is 1 if there was a violation or a
 //! prerequisite is missing, otherwise 0.
@@ -212,11 +213,13 @@ fn run_in_namespaces(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict
     let verdict = verdict
         .unwrap_or_else(|| Verdict::not_started(ended.err().unwrap_or_else(|| "the run wrote no result".to_owned())));
     // Print in one piece, so that the output of concurrent runs does not interleave.
-    let mut told = format!("row {}: {}, {seconds} s, seed {seed}\n{story}", row.number, row.name);
+    let cores = (1..=BROKERS).map(|id| host::cores(seed, id)).collect::<Vec<_>>().join(", ");
+    let mut told = format!("row {}: {}, {seconds} s, seed {seed}, cores {cores}\n{story}", row.number, row.name);
     if verdict.violations.is_empty() || interrupted.load(Ordering::Relaxed) {
         let _ = std::fs::remove_dir_all(&dir);
     } else {
-        let again = format!("KQ_FAULT_ROWS={} KQ_FAULT_SEED={seed} KQ_FAULT_RUNS=1", row.number);
+        let forced = std::env::var("KQD_CORES").map(|cores| format!("KQD_CORES={cores} ")).unwrap_or_default();
+        let again = format!("{forced}KQ_FAULT_ROWS={} KQ_FAULT_SEED={seed} KQ_FAULT_RUNS=1", row.number);
         let wrong = verdict.violations.len();
         told += &format!("  {wrong} violations; to repeat: {again}; files in {}\n", dir.display());
     }
@@ -225,7 +228,7 @@ fn run_in_namespaces(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict
 }
 
 fn execute_run(row: &Row, dir: &Path, seed: u64, time: Duration, foreign: &[Kind]) -> Result<Verdict, String> {
-    let mut stage = Stage::open(dir, row, foreign)?;
+    let mut stage = Stage::open(dir, row, seed, foreign)?;
     let mut rng = Rng::new(seed);
     stage.log("all brokers are ready");
     (row.script)(&mut stage, &mut rng, time);

@@ -128,10 +128,10 @@ impl Stage {
     ///
     /// # Errors
     /// Fails if the cluster does not come up. No fault has been injected at that point.
-    pub fn open(dir: &Path, row: &Row, foreign: &[Kind]) -> Result<Stage, String> {
+    pub fn open(dir: &Path, row: &Row, seed: u64, foreign: &[Kind]) -> Result<Stage, String> {
         let mut settings = settings();
         settings.extend(row.settings.iter().map(|setting| (*setting).to_owned()));
-        let hosts = (1..=BROKERS).map(|id| Host::new(id, dir)).collect();
+        let hosts = (1..=BROKERS).map(|id| Host::new(id, dir, seed)).collect();
         let history = Arc::new(History::new(PARTITIONS));
         let (threads, slowest_recovery) = (Vec::new(), Duration::ZERO);
         let mut stage = Stage {
