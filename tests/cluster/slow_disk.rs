@@ -1,18 +1,32 @@
-//! A log directory in which every sync, and every call that opens, renames or removes a file, takes 200 ms.
+//! A slow log directory: its syncs and file operations take 200 ms each, or its writes block for two seconds.
 //!
 //! strace delays the system calls that refer to the directory `stalled`. It looks a descriptor's path up at each call,
 //! so the delays begin when a running node's log directory gets that name.
 
-use crate::broker::{Broker, command, eventually};
-use crate::client::{Client, batch, batch_at};
-use crate::roles::{ports, scratch};
+use crate::broker::{Broker, CORES_VARIABLE, THREADED, command, eventually};
+use crate::client::{Client, batch, batch_at, produce};
+use crate::roles::{combined_settings, ports, scratch};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, TopicData};
+use kq::api::metadata::{Metadata, MetadataRequest};
+use kq::api::produce::Produce;
 use kq::error::ErrorCode;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-const DELAYED_CALLS: &str =
-    "openat,mkdirat,?renameat,renameat2,unlinkat,fsync,fdatasync,syncfs,sync_file_range,ftruncate,fallocate";
+/// The system calls that strace delays.
+struct Delay {
+    calls: &'static str,
+    duration: &'static str,
+    /// The broker's cores, if the test depends on them.
+    cores: Option<u32>,
+}
+
+const SLOW_FILE_OPERATIONS: Delay = Delay {
+    calls: "openat,mkdirat,?renameat,renameat2,unlinkat,fsync,fdatasync,syncfs,sync_file_range,ftruncate,fallocate",
+    duration: "200ms",
+    cores: None,
+};
+const BLOCKED_WRITES: Delay = Delay { calls: "pwrite64,pwritev,pwritev2", duration: "2s", cores: Some(THREADED) };
 /// The descriptors of the directory through which the delayed calls go.
 const DELAYED_PATHS: [&str; 5] = [
     "__cluster_metadata-0",
@@ -22,31 +36,109 @@ const DELAYED_PATHS: [&str; 5] = [
     "slow-0/00000000000000000001.log",
 ];
 const TOPIC_RESOURCE: i8 = 2;
+/// On a busy machine, a request may outlast a blocked write without waiting for it.
+const ATTEMPTS: usize = 5;
 
-fn start(dir: &Path, id: usize, at: [u16; 3]) -> Broker {
+/// Starts a broker with the log directories `data` and `more`.
+fn start(dir: &Path, delay: &Delay, settings: &[&str]) -> Broker {
     std::fs::create_dir_all(dir).unwrap();
-    let voters: Vec<String> = (1..).zip(at).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
-    let kqd = command(
-        dir,
-        &[
-            &format!("node.id={id}"),
-            &format!("log.dirs={},{}", dir.join("data").display(), dir.join("more").display()),
-            &format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[id - 1]),
-            &format!("controller.quorum.voters={}", voters.join(",")),
-            "controller.quorum.fetch.timeout.ms=1500",
-            "default.replication.factor=3",
-        ],
-    );
-    // With -D, kqd is this process's child, and strace exits when kqd does.
+    let log_dirs = format!("log.dirs={},{}", dir.join("data").display(), dir.join("more").display());
+    let kqd = command(dir, &[&[log_dirs.as_str()], settings].concat());
+    // With -D, kqd is this process's child, and strace exits when kqd does. -y prints the paths of descriptors.
     let mut strace = Command::new("strace");
-    strace.args(["-D", "-f", "-qq", "--seccomp-bpf", "--signal=none", "-o"]).arg(dir.join("trace"));
-    strace.arg(format!("--trace={DELAYED_CALLS}")).arg(format!("--inject={DELAYED_CALLS}:delay_enter=200ms"));
+    strace.args(["-D", "-f", "-qq", "-y", "-s0", "--seccomp-bpf", "--signal=none", "-o"]).arg(dir.join("trace"));
+    strace.arg(format!("--trace={}", delay.calls));
+    strace.arg(format!("--inject={}:delay_enter={}", delay.calls, delay.duration));
     strace.arg("-P").arg(dir.join("stalled"));
     for path in DELAYED_PATHS {
         strace.arg("-P").arg(dir.join("stalled").join(path));
     }
     strace.arg(kqd.get_program()).args(kqd.get_args()).stdin(Stdio::null());
+    if let Some(cores) = delay.cores {
+        strace.env(CORES_VARIABLE, cores.to_string());
+    }
     Broker::run(strace, dir)
+}
+
+/// Starts three nodes, and returns them with their directories.
+fn start_cluster(name: &str, delay: &Delay) -> ([Broker; 3], [PathBuf; 3]) {
+    let (root, at) = (scratch(name).canonicalize().unwrap(), ports::<3>());
+    let dirs = [1, 2, 3].map(|id| root.join(format!("node{id}")));
+    let nodes = std::thread::scope(|scope| {
+        let starting = [1, 2, 3].map(|id: i32| {
+            let (dir, settings) = (&dirs[id as usize - 1], combined_settings(at, id));
+            scope.spawn(move || start(dir, delay, &settings.iter().map(String::as_str).collect::<Vec<_>>()))
+        });
+        starting.map(|node| node.join().unwrap())
+    });
+    (nodes, dirs)
+}
+
+/// Creates the topics `fast`, in `more`, and `slow`, beside the metadata log in `data`. Returns a client of each
+/// leader.
+fn create_topics(nodes: &[Broker], dirs: &[PathBuf], slow_configs: &[(&str, &str)]) -> (Client, Client) {
+    let mut admin = nodes[0].client();
+    assert_eq!(admin.create("fast", 1, &[]), 0);
+    let fast = leader_of(nodes, "fast");
+    assert_eq!(admin.create("slow", 1, slow_configs), 0);
+    let slow = leader_of(nodes, "slow");
+    for dir in dirs {
+        assert!(["data/__cluster_metadata-0", "data/slow-0", "more/fast-0"].iter().all(|log| dir.join(log).exists()));
+    }
+    (fast, slow)
+}
+
+/// Starts a single broker with both topics, whose directory `data` blocks writes.
+fn start_blocked(name: &str, settings: &[&str]) -> (Broker, PathBuf) {
+    let dir = scratch(name).canonicalize().unwrap();
+    let broker = start(&dir, &BLOCKED_WRITES, settings);
+    create_topics(std::slice::from_ref(&broker), std::slice::from_ref(&dir), &[]);
+    rename_data(&dir, "stalled");
+    (broker, dir)
+}
+
+/// Renames the log directory `data`, and leaves a link in its place. Calls are delayed while its name is `stalled`.
+fn rename_data(dir: &Path, name: &str) {
+    let link = dir.join("link");
+    std::os::unix::fs::symlink(name, &link).unwrap();
+    std::fs::rename(dir.join("data").canonicalize().unwrap(), dir.join(name)).unwrap();
+    std::fs::rename(link, dir.join("data")).unwrap();
+}
+
+/// The delayed calls. strace prints a call's name and arguments before the delay, and `(DELAYED)` after it.
+fn read_trace(dir: &Path) -> String {
+    std::fs::read_to_string(dir.join("trace")).unwrap()
+}
+
+/// The numbers of delayed writes that have begun, and that have returned.
+fn delayed_writes(dir: &Path) -> (usize, usize) {
+    let trace = read_trace(dir);
+    (trace.matches("/stalled/").count(), trace.matches("(DELAYED)").count())
+}
+
+/// Waits for a blocked write and runs `action`. Returns true if no delayed write has returned meanwhile.
+fn finishes_during_a_blocked_write(dir: &Path, action: impl FnOnce()) -> bool {
+    let mut before = (0, 0);
+    eventually("a write is blocked", || {
+        before = delayed_writes(dir);
+        before.0 > before.1
+    });
+    action();
+    delayed_writes(dir).1 == before.1
+}
+
+fn assert_event_loop_was_not_delayed(node: &Broker, dir: &Path) {
+    // A line starts with the ID of the thread. The event loop runs on the main thread.
+    let (trace, event_loop) = (read_trace(dir), format!("{} ", node.pid()));
+    assert_eq!(trace.lines().find(|line| line.starts_with(&event_loop)), None);
+}
+
+/// The leader and leader epoch of each topic's first partition.
+fn leaders(client: &mut Client) -> Vec<(i32, i32)> {
+    let request = MetadataRequest { topics: None, ..Default::default() };
+    client.call::<Metadata, _>(12, &request, |response| {
+        response.topics.iter().map(|topic| (topic.partitions[0].leader_id, topic.partitions[0].leader_epoch)).collect()
+    })
 }
 
 /// The controller and its epoch.
@@ -72,26 +164,11 @@ fn leader_of(nodes: &[Broker], topic: &str) -> Client {
 
 #[test]
 fn a_stalled_directory_delays_no_other_client_and_causes_no_election() {
-    let (root, at) = (scratch("slow-disk").canonicalize().unwrap(), ports::<3>());
-    let dirs: [PathBuf; 3] = [1, 2, 3].map(|id| root.join(format!("node{id}")));
-    let nodes = std::thread::scope(|scope| {
-        let starting = [1, 2, 3].map(|id: usize| {
-            let dir = &dirs[id - 1];
-            scope.spawn(move || start(dir, id, at))
-        });
-        starting.map(|node| node.join().unwrap())
-    });
+    let (nodes, dirs) = start_cluster("slow-disk", &SLOW_FILE_OPERATIONS);
+    let (mut fast, mut slow) = create_topics(&nodes, &dirs, &[("segment.ms", "60000")]);
     let mut admin = nodes[0].client();
-    assert_eq!(admin.create("fast", 1, &[]), 0);
-    let mut fast = leader_of(&nodes, "fast");
-    assert_eq!(admin.create("slow", 1, &[("segment.ms", "60000")]), 0);
-    let mut slow = leader_of(&nodes, "slow");
     let before = controller(&mut admin);
-    for dir in &dirs {
-        assert!(["data/__cluster_metadata-0", "data/slow-0", "more/fast-0"].iter().all(|log| dir.join(log).exists()));
-        std::fs::rename(dir.join("data"), dir.join("stalled")).unwrap();
-        std::os::unix::fs::symlink("stalled", dir.join("data")).unwrap();
-    }
+    dirs.iter().for_each(|dir| rename_data(dir, "stalled"));
 
     let mut served = 0;
     std::thread::scope(|scope| {
@@ -123,10 +200,126 @@ fn a_stalled_directory_delays_no_other_client_and_causes_no_election() {
 
     assert_eq!(controller(&mut admin), before);
     for (node, dir) in nodes.iter().zip(&dirs) {
-        // A line starts with the ID of the thread. The event loop runs on the main thread.
-        let (trace, event_loop) = (std::fs::read_to_string(dir.join("trace")).unwrap(), format!("{} ", node.pid()));
-        assert_eq!(trace.lines().find(|line| line.starts_with(&event_loop)), None);
-        let delayed = trace.matches("(DELAYED)").count();
+        assert_event_loop_was_not_delayed(node, dir);
+        let delayed = read_trace(dir).matches("(DELAYED)").count();
         assert!(delayed >= 10 && served >= 2 * delayed, "{served} requests were served during {delayed} delayed calls");
+    }
+}
+
+#[test]
+fn clients_of_another_directory_are_served_during_a_blocked_write() {
+    let (broker, dir) = start_blocked("blocked-write", &[]);
+    let (mut slow, mut producer, mut consumer) = (broker.client(), broker.client(), broker.client());
+    let was_served = (1..).take(ATTEMPTS).any(|offset: i64| {
+        let blocked = slow.send::<Produce>(7, &produce("slow", 0, 1, &batch(&["blocked"]))).unwrap();
+        let was_served = finishes_during_a_blocked_write(&dir, || {
+            assert_eq!(producer.produce_values("fast", &["served"]), (0, offset));
+            assert_eq!(consumer.read_all("fast", 0).pop(), Some((offset, "served".to_owned())));
+        });
+        let result = slow.read_response::<Produce, _>(7, blocked, |response| {
+            let partition = &response.responses[0].partition_responses[0];
+            (partition.error_code, partition.base_offset)
+        });
+        assert_eq!(result, (0, offset));
+        was_served
+    });
+    assert!(was_served, "the clients waited for each blocked write");
+    assert_event_loop_was_not_delayed(&broker, &dir);
+}
+
+#[test]
+fn producers_without_acks_are_pushed_back_by_a_blocked_directory() {
+    const BUDGET_BYTES: usize = 8 << 20;
+    /// Per producer. It exceeds a connection's limit of unwritten requests plus its socket buffers.
+    const FLOOD_BYTES: usize = 16_000_000;
+    /// One size per producer. Several of the small requests share a read buffer.
+    const VALUE_BYTES: [usize; 6] = [16_000, 16_000, 16_000, 320_000, 320_000, 320_000];
+    fn values(producer: usize) -> impl Iterator<Item = String> {
+        let size = VALUE_BYTES[producer];
+        (0..FLOOD_BYTES / size).map(move |number| format!("{producer} {number} {}", "x".repeat(size)))
+    }
+
+    let budget = format!("queued.max.request.bytes={BUDGET_BYTES}");
+    let (broker, dir) = start_blocked("blocked-flood", &[&budget, "socket.receive.buffer.bytes=262144"]);
+    let mut client = broker.client();
+    let memory_before = broker.status("VmRSS");
+    // These threads are not scoped: after a failed assertion they end only when the broker is killed.
+    let flood = |producer: usize| {
+        let mut client = broker.client();
+        std::thread::spawn(move || {
+            for value in values(producer) {
+                client.send::<Produce>(7, &produce("slow", 0, 0, &batch(&[&value]))).unwrap();
+            }
+        })
+    };
+    let producers: Vec<_> = (0..VALUE_BYTES.len()).map(flood).collect();
+
+    eventually("the first blocked write returns", || delayed_writes(&dir).1 > 0);
+    let read_bytes = broker.metric("kqd_bytes_in_total").unwrap() as usize;
+    // A write releases at most the whole budget.
+    let (_, returned) = delayed_writes(&dir);
+    assert!(read_bytes <= (returned + 1) * BUDGET_BYTES, "{read_bytes} bytes were read during {returned} writes");
+    assert!(producers.iter().all(|producer| !producer.is_finished()), "a producer was not pushed back");
+    let large = "x".repeat(900_000);
+    let was_served = (1..).take(ATTEMPTS).any(|offset: i64| {
+        finishes_during_a_blocked_write(&dir, || assert_eq!(client.produce_values("fast", &[&large]), (0, offset)))
+    });
+    assert!(was_served, "the large request waited for each blocked write");
+    let grown = broker.status("VmHWM").saturating_sub(memory_before) as usize * 1024;
+    assert!(grown < 4 * BUDGET_BYTES, "memory grew by {grown} bytes");
+
+    rename_data(&dir, "recovered");
+    let mut expected: Vec<_> = (0..VALUE_BYTES.len()).map(values).collect();
+    let records: usize = VALUE_BYTES.iter().map(|size| FLOOD_BYTES / size).sum();
+    eventually("all records are appended", || client.offset("slow", 0, -1) == 1 + records as i64);
+    producers.into_iter().for_each(|producer| producer.join().unwrap());
+    for (offset, value) in client.read_all("slow", 0).into_iter().skip(1) {
+        let producer: usize = value[..1].parse().unwrap();
+        assert!(expected[producer].next() == Some(value), "producer {producer} is out of order at offset {offset}");
+    }
+    assert!(expected.iter_mut().all(|rest| rest.next().is_none()), "records are missing");
+    assert_event_loop_was_not_delayed(&broker, &dir);
+}
+
+/// A blocked write outlasts the quorum's fetch timeout.
+#[test]
+fn blocked_writes_cause_no_election_and_no_leader_change() {
+    let (nodes, dirs) = start_cluster("blocked-cluster", &BLOCKED_WRITES);
+    let (_, mut slow) = create_topics(&nodes, &dirs, &[]);
+    let elected = controller(&mut nodes[0].client());
+    let active = elected.0 as usize - 1;
+    let mut admin = nodes[active].client();
+    let before = leaders(&mut admin);
+    assert_eq!(before.len(), 2);
+    let mut write_to_both_logs = |offset: i64| {
+        let value = (86_400_000 + offset).to_string();
+        std::thread::scope(|scope| {
+            scope.spawn(|| assert_eq!(slow.produce_values("slow", &["more"]), (0, offset)));
+            let change = [("retention.ms", Some(value.as_str()))];
+            assert_eq!(admin.alter_configs(TOPIC_RESOURCE, "fast", &change).0, ErrorCode::None);
+        });
+    };
+
+    // While only the controller's directory blocks, the other two nodes are able to replace it.
+    rename_data(&dirs[active], "stalled");
+    write_to_both_logs(1);
+    for other in [1, 2] {
+        rename_data(&dirs[(active + other) % 3], "stalled");
+    }
+    write_to_both_logs(2);
+    for dir in &dirs {
+        eventually("writes to both logs have blocked", || {
+            let trace = read_trace(dir);
+            trace.contains("/stalled/__cluster_metadata-0/") && trace.contains("/stalled/slow-0/")
+        });
+        rename_data(dir, "recovered");
+    }
+    // This also commits any leader change that the controller has decided on.
+    write_to_both_logs(3);
+
+    assert_eq!(controller(&mut admin), elected);
+    assert_eq!(leaders(&mut admin), before);
+    for (node, dir) in nodes.iter().zip(&dirs) {
+        assert_event_loop_was_not_delayed(node, dir);
     }
 }
