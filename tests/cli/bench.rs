@@ -4,6 +4,7 @@ use crate::broker::brokers;
 use crate::transcript::{check_without_broker, kq, scratch};
 use expect_test::expect;
 use serde_json::Value;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 fn run(address: &str, line: &str) -> (Option<i32>, String, String) {
@@ -175,6 +176,51 @@ fn a_row_of_three_brokers_runs() {
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0, "files were left behind");
 }
 
+/// Runs a short kqd-only comparison, and returns its rows.
+fn compare_briefly(name: &str, flags: &str) -> Vec<Value> {
+    let dir = scratch(name);
+    std::fs::create_dir_all(&dir).unwrap();
+    let short = format!("--rounds 1 --seconds 0.2 --warm-seconds 0 --warm-bytes 0 --data-dir {}", dir.display());
+    let (code, out, err) = run("", &format!("bench compare --only kqd {flags} {short} -o json"));
+    assert_eq!(code, Some(0), "{err}");
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0, "files were left behind");
+    let value: Value = serde_json::from_str(&out).expect("JSON");
+    value["data"]["rows"].as_array().expect("rows").clone()
+}
+
+fn kqd_value(row: &Value, name: &str) -> Option<f64> {
+    row["measures"].as_array()?.iter().find(|measure| measure["measure"] == name)?["kqd"].as_f64()
+}
+
+#[test]
+fn the_serial_rows_run_without_kafka() {
+    let mut rows = compare_briefly("compare-serial", "--row serial-tiny --row serial-fetch-64k");
+    rows.extend(compare_briefly("compare-serial", "--brokers 3 --row serial-16k"));
+    assert_eq!(rows.len(), 3);
+    for row in &rows {
+        for name in ["loop_cpu_us_per_request", "inline_cpu_us_per_request", "thread_overhead_factor"] {
+            assert!(kqd_value(row, name).is_some_and(|value| value > 0.0), "{name}: {row}");
+        }
+        for name in ["state_thread_percent", "busiest_thread_percent"] {
+            assert!(kqd_value(row, name).is_some_and(|value| value > 0.0 && value < 100.0), "{name}: {row}");
+        }
+        assert_eq!(kqd_value(row, "serial_figure_cores"), None, "{row}");
+        assert!(row["notes"][0].as_str().is_some_and(|note| note.contains("event loop: kqd")), "{row}");
+    }
+}
+
+#[test]
+fn kqd_is_compared_with_the_bare_server() {
+    let dir = scratch("bare-server");
+    std::fs::create_dir_all(&dir).unwrap();
+    let (source, program) = (concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/bench/bare_server.c"), dir.join("server"));
+    assert!(Command::new("cc").arg("-o").arg(&program).arg(source).status().unwrap().success());
+    let rows = compare_briefly("compare-bare", &format!("--row 1m-4 --bare-server {}", program.display()));
+    let [kqd, bare, percent] = ["requests_per_sec", "bare_requests_per_sec", "share_of_bare_percent"]
+        .map(|name| kqd_value(&rows[0], name).expect(name));
+    assert!(bare > 0.0 && (percent - 100.0 * kqd / bare).abs() < 1e-6, "{}", rows[0]);
+}
+
 #[test]
 fn a_comparison_reports_missing_prerequisites() {
     check_without_broker(
@@ -185,11 +231,12 @@ fn a_comparison_reports_missing_prerequisites() {
          bench compare --rounds 0
          bench compare --seconds 0
          bench compare --kafka-jars nowhere --row tiny
+         bench compare --bare-server nowhere
          bench curves --curve tall",
         expect![[r#"
             $ kq bench compare --row nonsense
             ! error: invalid value 'nonsense' for '--row <NAME>'
-            !   [possible values: tiny, tiny-synced, 16k-1, 16k-16, 16k-16-lz4, 16k-16-zstd, 16k-16-synced, 1m-4, fetch-64k, fetch-1m, cold-read, open-loop, tls-16k, tls-zstd, tls-fetch, tls-fetch-16k, acls, producer-tool, producer-tool-1000, partitions-5000, partitions-50000, compaction, memory, start, kill, topic-list, group-join, group-commits, group-load, consumer-tool, txn, share, 1m-2, leader, coordinator, create, idle]
+            !   [possible values: tiny, tiny-synced, 16k-1, 16k-16, 16k-16-lz4, 16k-16-zstd, 16k-16-synced, 1m-4, fetch-64k, fetch-1m, serial-tiny, serial-16k, serial-1m, serial-fetch-64k, serial-fetch-1m, cold-read, open-loop, tls-16k, tls-zstd, tls-fetch, tls-fetch-16k, acls, producer-tool, producer-tool-1000, partitions-5000, partitions-50000, compaction, memory, start, kill, topic-list, group-join, group-commits, group-load, consumer-tool, txn, share, 1m-2, leader, coordinator, create, idle]
             ! 
             ! For more information, try '--help'.
             exit 2
@@ -200,7 +247,7 @@ fn a_comparison_reports_missing_prerequisites() {
             exit 2
             $ kq bench compare --brokers 3 --row fetch-1m
             ! error: there is no row fetch-1m for --brokers 3
-            !   hint:  available rows: tiny, 16k-16, 16k-16-synced, 1m-2, open-loop, leader, coordinator, start, create, kill, idle
+            !   hint:  available rows: tiny, 16k-16, 16k-16-synced, serial-16k, 1m-2, open-loop, leader, coordinator, start, create, kill, idle
             exit 2
             $ kq bench compare --rounds 0
             ! error: invalid value '0' for '--rounds <N>': 0 is not in 1..=100
@@ -216,6 +263,11 @@ fn a_comparison_reports_missing_prerequisites() {
             ! error: cannot find the Apache Kafka 4.3.1 jars in nowhere
             !   hint:  download them with `tests/run golden`, set --kafka-jars DIR (or KAFKA_JARS), or skip Kafka with --only kqd
             exit 1
+            $ kq bench compare --bare-server nowhere
+            ! error: invalid value 'nowhere' for '--bare-server <FILE>': No such file or directory (os error 2)
+            ! 
+            ! For more information, try '--help'.
+            exit 2
             $ kq bench curves --curve tall
             ! error: invalid value 'tall' for '--curve <NAME>'
             !   [possible values: partitions, idle-partitions, connections, producers, log]

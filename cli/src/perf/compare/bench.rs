@@ -49,6 +49,8 @@ pub struct Bench<'a> {
     pub program: PathBuf,
     /// The binary given with `--kqd`.
     pub kqd: Option<PathBuf>,
+    /// The program given with `--bare-server`.
+    pub bare_server: Option<PathBuf>,
     /// Set by Ctrl-C.
     pub stop: Arc<AtomicBool>,
     /// See [`RunArgs`].
@@ -78,6 +80,7 @@ impl<'a> Bench<'a> {
             work: base.join(format!("kq-compare-{}", std::process::id())),
             program: std::env::current_exe().map_err(failed)?,
             kqd: args.kqd.as_ref().map(absolute),
+            bare_server: None,
             stop: stop_flag()?,
             seconds: args.seconds,
             warm_seconds: args.warm_seconds,

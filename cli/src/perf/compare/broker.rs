@@ -5,7 +5,7 @@ use super::child::{KillOnDrop, last_lines, run, wait};
 use super::disk::{copy, recreate_dir};
 use super::load::LoadTarget;
 use super::plan::Durability;
-use super::process::{compiler_ticks, field, ticks};
+use super::process::{ThreadTime, compiler_ticks, field, process_seconds, thread_times};
 use super::readiness;
 use super::readiness::ReadinessCheck;
 use crate::failure::Failure;
@@ -50,6 +50,8 @@ pub struct BrokerSetup {
     pub id: i32,
     /// The client listener address.
     pub address: SocketAddr,
+    /// The number of cores that kqd assumes, instead of the machine's.
+    pub cores: Option<u32>,
     dir: PathBuf,
 }
 
@@ -87,7 +89,8 @@ impl BrokerSetup {
         let ports = all_ports[at];
         let dir = bench.work.join(format!("{kind}-{name}-{}", ports.id));
         recreate_dir(&dir)?;
-        let site = BrokerSetup { kind, id: ports.id, address: (Ipv4Addr::LOCALHOST, ports.port).into(), dir };
+        let site =
+            BrokerSetup { kind, id: ports.id, address: (Ipv4Addr::LOCALHOST, ports.port).into(), cores: None, dir };
         let text = properties(kind, all_ports, at, &site.data(), durability);
         std::fs::write(site.config(), text).map_err(cannot_write(&site.config()))?;
         if kind == Kind::Kafka {
@@ -144,6 +147,7 @@ impl BrokerSetup {
         };
         if self.kind == Kind::Kqd {
             command.arg("--config").arg(self.config()).args(["--quiet", "--exit-with-parent"]);
+            command.envs(self.cores.map(|cores| ("KQD_CORES", cores.to_string())));
         }
         Ok(command)
     }
@@ -243,7 +247,11 @@ impl LoadTarget for Broker {
     }
 
     fn cpu_seconds(&self) -> f64 {
-        ticks(&self.proc("stat")).unwrap_or(0.0) / rustix::param::clock_ticks_per_second() as f64
+        process_seconds(self.child.0.id())
+    }
+
+    fn threads(&self) -> Vec<ThreadTime> {
+        if self.kind == Kind::Kqd { thread_times(self.child.0.id()) } else { Vec::new() }
     }
 
     fn compiler_seconds(&self) -> f64 {
@@ -267,12 +275,6 @@ impl Broker {
     /// Lowers the peak resident memory to the current value. See `clear_refs` in proc(5).
     pub fn reset_peak_memory(&self) {
         let _ = std::fs::write(format!("/proc/{}/clear_refs", self.child.0.id()), "5");
-    }
-
-    /// CPU time of the process's first thread so far, in seconds.
-    pub fn main_thread_seconds(&self) -> f64 {
-        let stat = self.proc(&format!("task/{}/stat", self.child.0.id()));
-        ticks(&stat).unwrap_or(0.0) / rustix::param::clock_ticks_per_second() as f64
     }
 
     /// Bytes read from the disk so far, if the kernel counts them.

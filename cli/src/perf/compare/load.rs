@@ -5,6 +5,7 @@ use super::child::{last_lines, run};
 use super::events;
 use super::measure::Measure::*;
 use super::plan::Produce;
+use super::process::{ThreadTime, used_since};
 use super::target::Sample;
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
@@ -34,9 +35,9 @@ pub trait LoadTarget {
     fn cpu_seconds(&self) -> f64;
     /// The part of that CPU time spent in JIT compiler threads.
     fn compiler_seconds(&self) -> f64;
-    /// The part of that CPU time spent on kqd's state thread, if it is measured.
-    fn state_thread_seconds(&self) -> Option<f64> {
-        None
+    /// The CPU time of each of kqd's threads so far, if it is measured.
+    fn threads(&self) -> Vec<ThreadTime> {
+        Vec::new()
     }
     /// The number of broker processes.
     fn broker_count(&self) -> u16 {
@@ -53,8 +54,8 @@ pub struct CpuUsage {
     pub seconds: f64,
     /// The percentage of it that went to JIT compilation. Only Kafka has one.
     pub compiling_percent: Option<f64>,
-    /// The percentage of it that kqd's state thread used.
-    state_thread_percent: Option<f64>,
+    /// The time of each of kqd's threads.
+    pub threads: Vec<ThreadTime>,
 }
 
 /// Runs `work` and measures the brokers' CPU time meanwhile.
@@ -66,15 +67,14 @@ pub fn measure_cpu<T>(
     work: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<(T, CpuUsage), Failure> {
     let (cpu_before, compilers_before) = (brokers.cpu_seconds(), brokers.compiler_seconds());
-    let state_thread_before = brokers.state_thread_seconds();
+    let threads_before = brokers.threads();
     let result = work()?;
-    let state_thread = brokers.state_thread_seconds().zip(state_thread_before).map(|(after, before)| after - before);
+    let threads = used_since(&threads_before, brokers.threads());
     let seconds = brokers.cpu_seconds() - cpu_before;
     // The difference can be negative, because compiler threads that have exited are no longer counted.
     let compilers = (brokers.compiler_seconds() - compilers_before).max(0.0);
     let compiling_percent = (brokers.kind() == Kind::Kafka && seconds > 0.0).then(|| 100.0 * compilers / seconds);
-    let state_thread_percent = state_thread.filter(|_| seconds > 0.0).map(|part| 100.0 * part / seconds);
-    Ok((result, CpuUsage { seconds, compiling_percent, state_thread_percent }))
+    Ok((result, CpuUsage { seconds, compiling_percent, threads }))
 }
 
 /// When a workload stops.
@@ -134,14 +134,13 @@ fn run_kq_bench(
         failure.causes.extend(last_lines(&ended.stderr));
         return Err(failure);
     }
-    let mut sample = sample(&document["data"], cpu.seconds);
+    let mut sample = sample(&document["data"], &cpu);
     sample.extend(cpu.compiling_percent.map(|percent| (Compiling, percent)));
-    sample.extend(cpu.state_thread_percent.map(|percent| (StateThread, percent)));
     Ok(sample)
 }
 
 /// Builds a sample from the JSON output of `kq bench` and the CPU time that the broker used.
-fn sample(data: &Value, cpu_seconds: f64) -> Sample {
+fn sample(data: &Value, cpu: &CpuUsage) -> Sample {
     let names = [
         (RequestsPerSec, "requests_per_sec"),
         (MbPerSec, "mb_per_sec"),
@@ -153,10 +152,16 @@ fn sample(data: &Value, cpu_seconds: f64) -> Sample {
         names.into_iter().filter_map(|(measure, name)| Some((measure, data[name].as_f64()?))).collect();
     let (requests, bytes) = (data["requests"].as_f64().unwrap_or(0.0), data["bytes"].as_f64().unwrap_or(0.0));
     if requests > 0.0 {
-        sample.insert(CpuPerRequest, cpu_seconds * 1e6 / requests);
+        sample.insert(CpuPerRequest, cpu.seconds * 1e6 / requests);
     }
     if bytes > 0.0 {
-        sample.insert(CpuPerGb, cpu_seconds * GB / bytes);
+        sample.insert(CpuPerGb, cpu.seconds * GB / bytes);
+    }
+    let loop_seconds: f64 = cpu.threads.iter().filter(|thread| thread.is_main()).map(|thread| thread.seconds).sum();
+    if loop_seconds > 0.0 && requests > 0.0 {
+        let all_seconds: f64 = cpu.threads.iter().map(|thread| thread.seconds).sum();
+        sample.insert(StateThread, 100.0 * loop_seconds / all_seconds);
+        sample.insert(LoopCpuPerRequest, loop_seconds * 1e6 / requests);
     }
     sample
 }
@@ -251,7 +256,13 @@ mod tests {
     #[test]
     fn cpu_time_is_reported_per_request_and_per_gigabyte() {
         let data = json!({"requests": 2_000_000, "bytes": 536_870_912, "requests_per_sec": 5.0, "p50_ms": 0.25});
-        let got = sample(&data, 3.0);
+        let mut cpu = CpuUsage { seconds: 3.0, compiling_percent: None, threads: Vec::new() };
+        let got = sample(&data, &cpu);
         assert_eq!(got, Sample::from([(RequestsPerSec, 5.0), (P50, 0.25), (CpuPerRequest, 1.5), (CpuPerGb, 6.0)]));
+        // The event loops of two brokers count together.
+        let thread = |process_id, id, seconds| ThreadTime { process_id, id, name: "kqd".into(), seconds };
+        cpu.threads = vec![thread(1, 1, 0.5), thread(1, 2, 2.25), thread(3, 3, 0.25)];
+        let got = sample(&data, &cpu);
+        assert_eq!((got[&StateThread], got[&LoopCpuPerRequest]), (25.0, 0.375));
     }
 }

@@ -79,12 +79,28 @@ pub enum Measure {
     RestartGrowth,
     /// The same for [`Measure::PeakMemory`].
     MemoryGrowth,
+    /// CPU time of kqd's event loop per request, in microseconds.
+    LoopCpuPerRequest,
+    /// [`Measure::CpuPerRequest`] of a kqd that assumes one core.
+    InlineCpuPerRequest,
+    /// [`Measure::CpuPerRequest`] as a multiple of [`Measure::InlineCpuPerRequest`].
+    ThreadOverhead,
+    /// The largest percentage of a kqd's CPU time that one thread other than the event loop used.
+    BusiestThread,
+    /// Kafka's CPU time per request divided by the event loop's. It estimates the cores that Kafka needs to catch up.
+    SerialFigure,
+    /// [`Measure::RequestsPerSec`] of the bare server.
+    BareRequestsPerSec,
+    /// [`Measure::CpuPerRequest`] of the bare server.
+    BareCpuPerRequest,
+    /// kqd's throughput in percent of the bare server's.
+    ShareOfBare,
 }
 
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 38] = [
+pub const MEASURES: [Measure; 46] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -123,6 +139,14 @@ pub const MEASURES: [Measure; 38] = [
     WriteGrowth,
     RestartGrowth,
     MemoryGrowth,
+    LoopCpuPerRequest,
+    InlineCpuPerRequest,
+    ThreadOverhead,
+    BusiestThread,
+    SerialFigure,
+    BareRequestsPerSec,
+    BareCpuPerRequest,
+    ShareOfBare,
 ];
 
 impl Measure {
@@ -167,6 +191,14 @@ impl Measure {
             WriteGrowth => "write_growth_factor",
             RestartGrowth => "restart_growth_factor",
             MemoryGrowth => "memory_growth_factor",
+            LoopCpuPerRequest => "loop_cpu_us_per_request",
+            InlineCpuPerRequest => "inline_cpu_us_per_request",
+            ThreadOverhead => "thread_overhead_factor",
+            BusiestThread => "busiest_thread_percent",
+            SerialFigure => "serial_figure_cores",
+            BareRequestsPerSec => "bare_requests_per_sec",
+            BareCpuPerRequest => "bare_cpu_us_per_request",
+            ShareOfBare => "share_of_bare_percent",
         }
     }
 
@@ -211,6 +243,14 @@ impl Measure {
             WriteGrowth => ("growth of write time", "×"),
             RestartGrowth => ("growth of restart time", "×"),
             MemoryGrowth => ("growth of peak memory", "×"),
+            LoopCpuPerRequest => ("event loop CPU per request", "µs"),
+            InlineCpuPerRequest => ("CPU per request, inline", "µs"),
+            ThreadOverhead => ("CPU with threads ÷ inline", "×"),
+            BusiestThread => ("CPU on the busiest other thread", "%"),
+            SerialFigure => ("serial figure (estimate)", "cores"),
+            BareRequestsPerSec => ("requests of the bare server", "/s"),
+            BareCpuPerRequest => ("CPU per request of the bare server", "µs"),
+            ShareOfBare => ("share of the bare server's throughput", "%"),
         }
     }
 

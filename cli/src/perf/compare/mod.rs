@@ -1,5 +1,6 @@
 //! The comparison of kqd with Apache Kafka.
 
+pub mod bare;
 pub mod bench;
 pub mod broker;
 pub mod broker_config;
@@ -19,6 +20,7 @@ pub mod report;
 pub mod rows;
 pub mod scaling;
 pub mod secure;
+pub mod serial;
 pub mod share;
 pub mod shared;
 pub mod svg;

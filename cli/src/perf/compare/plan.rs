@@ -65,6 +65,15 @@ pub struct ShareConsumers {
     pub records_per_batch: u16,
 }
 
+/// A workload for the serial figure.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum SerialLoad {
+    /// Pipelined Produce requests, to the page cache.
+    Produce(Produce),
+    /// One connection for each partition reads from the page cache with the given fetch size.
+    Fetch(u32),
+}
+
 /// The workload of a row.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Workload {
@@ -74,6 +83,8 @@ pub enum Workload {
     OpenLoop(Produce),
     /// One connection reads from the page cache with the given fetch size.
     Fetch(u32),
+    /// The event loop's CPU time when kqd assumes many cores.
+    Serial(SerialLoad),
     /// Produce requests at a fixed rate, while a consumer reads another topic from the disk.
     ColdRead(Produce),
     /// Compaction of the given number of keys, each written twice.
@@ -118,6 +129,7 @@ impl Workload {
         match self {
             Workload::Produce(_, Durability::PageCache)
             | Workload::Fetch(_)
+            | Workload::Serial(_)
             | Workload::ColdRead(_)
             | Workload::ProducerTool(..)
             | Workload::ConsumerTool(..)
@@ -146,6 +158,8 @@ impl Workload {
 pub enum ClusterWorkload {
     /// Pipelined Produce requests. The durability setting applies to kqd; Kafka uses its default.
     Produce(Produce, Durability),
+    /// Like [`Workload::Serial`], for the three event loops together.
+    Serial(Produce),
     /// A producer's partition leader is killed in one run and shut down cleanly in another.
     LeaderFailover,
     /// The coordinator of a group with the given number of members is killed.

@@ -1,8 +1,8 @@
 //! The single-broker rows of the comparison, each with its workload and targets.
 
 use super::measure::Measure::{self, *};
-use super::plan::{Baseline, Durability, Produce, ShareConsumers, Transactions, Workload};
-use super::target::Goal::{self, AtLeast, AtMost, Within};
+use super::plan::{Baseline, Durability, Produce, SerialLoad, ShareConsumers, Transactions, Workload};
+use super::target::Goal::{self, AtLeast, AtMost, Minimum, Within};
 use kq::record::Codec;
 
 /// One benchmark of the comparison.
@@ -13,10 +13,23 @@ pub struct Row {
     pub about: &'static str,
     pub work: Workload,
     pub targets: &'static [(Measure, Goal)],
+    /// The metrics that are shown although they have no target.
+    pub headline: &'static [Measure],
     /// Maximum number of Kafka runs: low if a run is slow or the targets are absolute, zero to leave Kafka out.
     pub kafka_rounds_max: u32,
     /// The hardware baseline and the metric in which it is expressed.
     pub baseline: Option<(Baseline, Measure)>,
+}
+
+impl Row {
+    pub fn has_target(&self, measure: Measure) -> bool {
+        self.targets.iter().any(|target| target.0 == measure)
+    }
+
+    /// Whether the metric is one of the row's main results.
+    pub fn features(&self, measure: Measure) -> bool {
+        self.has_target(measure) || self.headline.contains(&measure)
+    }
 }
 
 /// One small record per request.
@@ -62,6 +75,10 @@ pub const PACED: Produce = Produce {
 pub const MANY: u32 = 1_000;
 /// Partition count of the `partitions-5000` row.
 pub const VERY_MANY: u32 = 5_000;
+/// Partition count of the rows that measure the serial figure.
+pub const SERIAL_PARTITIONS: u32 = 8;
+/// Handing work to other threads must not cost much more CPU time than doing it inline.
+pub const THREAD_OVERHEAD_TARGET: (Measure, Goal) = (ThreadOverhead, Within(1.4));
 const ALWAYS: u32 = u32::MAX;
 /// Approximate wire size of a request with one small record.
 const TINY_BYTES: u32 = 210;
@@ -69,7 +86,17 @@ const BATCH_BYTES: u32 = 16_640;
 
 /// A row with the same number of runs for Kafka and kqd.
 pub const fn row(name: &'static str, about: &'static str, work: Workload, targets: &'static [(Measure, Goal)]) -> Row {
-    Row { name, about, work, targets, kafka_rounds_max: ALWAYS, baseline: None }
+    Row { name, about, work, targets, headline: &[], kafka_rounds_max: ALWAYS, baseline: None }
+}
+
+/// A row that measures the serial figure.
+pub const fn serial_row(
+    name: &'static str,
+    about: &'static str,
+    work: Workload,
+    targets: &'static [(Measure, Goal)],
+) -> Row {
+    Row { headline: &[CpuPerRequest, StateThread, LoopCpuPerRequest, BusiestThread], ..row(name, about, work, targets) }
 }
 
 /// All rows, in output order.
@@ -79,11 +106,12 @@ pub const ROWS: &[Row] = &[
             Baseline::Echo { request_bytes: TINY_BYTES, answer_bytes: 60, connections: 64, in_flight: 2 },
             RequestsPerSec,
         )),
+        headline: &[RequestsPerSec, CpuPerRequest],
         ..row(
             "tiny",
             "1 record of 100 B a request, 64 connections × 2 in flight, page cache",
             Workload::Produce(TINY, Durability::PageCache),
-            &[(RequestsPerSec, AtLeast(5.0)), (CpuPerRequest, AtMost(0.15))],
+            &[(ShareOfBare, Minimum(85.0))],
         )
     },
     Row {
@@ -106,11 +134,12 @@ pub const ROWS: &[Row] = &[
     },
     Row {
         baseline: Some((Baseline::Copy(BATCH_BYTES), MbPerSec)),
+        headline: &[MbPerSec, CpuPerGb],
         ..row(
             "16k-16",
             "16 KB batches, 16 connections × 5 in flight, page cache",
             Workload::Produce(SIXTEEN, Durability::PageCache),
-            &[(MbPerSec, AtLeast(3.0)), (CpuPerGb, AtMost(0.2))],
+            &[(ShareOfBare, Minimum(90.0))],
         )
     },
     row(
@@ -136,11 +165,12 @@ pub const ROWS: &[Row] = &[
     },
     Row {
         baseline: Some((Baseline::Copy(1 << 20), MbPerSec)),
+        headline: &[MbPerSec, CpuPerGb],
         ..row(
             "1m-4",
             "1 MB batches, 4 connections × 5 in flight, page cache",
             Workload::Produce(LARGE, Durability::PageCache),
-            &[(MbPerSec, AtLeast(1.6)), (CpuPerGb, AtMost(0.45))],
+            &[(ShareOfBare, Minimum(95.0))],
         )
     },
     Row {
@@ -161,6 +191,37 @@ pub const ROWS: &[Row] = &[
             &[(MbPerSec, AtLeast(1.3)), (CpuPerGb, AtMost(0.75))],
         )
     },
+    // Kafka has compiled the code for these workloads in the rows above.
+    serial_row(
+        "serial-tiny",
+        "1 record of 100 B a request, 64 connections × 2 in flight, 8 partitions",
+        Workload::Serial(SerialLoad::Produce(Produce { partitions: SERIAL_PARTITIONS, ..TINY })),
+        &[(SerialFigure, Minimum(12.0)), THREAD_OVERHEAD_TARGET],
+    ),
+    serial_row(
+        "serial-16k",
+        "16 KB batches, 16 connections × 5 in flight, 8 partitions",
+        Workload::Serial(SerialLoad::Produce(Produce { partitions: SERIAL_PARTITIONS, ..SIXTEEN })),
+        &[(SerialFigure, Minimum(24.0)), THREAD_OVERHEAD_TARGET],
+    ),
+    serial_row(
+        "serial-1m",
+        "1 MB batches, 4 connections × 5 in flight, 8 partitions",
+        Workload::Serial(SerialLoad::Produce(Produce { partitions: SERIAL_PARTITIONS, ..LARGE })),
+        &[(SerialFigure, Minimum(24.0)), THREAD_OVERHEAD_TARGET],
+    ),
+    serial_row(
+        "serial-fetch-64k",
+        "fetch from cache, 64 KB at a time, 8 connections, 8 partitions",
+        Workload::Serial(SerialLoad::Fetch(64 << 10)),
+        &[(SerialFigure, Minimum(16.0)), THREAD_OVERHEAD_TARGET],
+    ),
+    serial_row(
+        "serial-fetch-1m",
+        "fetch from cache, 1 MB at a time, 8 connections, 8 partitions",
+        Workload::Serial(SerialLoad::Fetch(1 << 20)),
+        &[(SerialFigure, Minimum(16.0)), THREAD_OVERHEAD_TARGET],
+    ),
     // This evicts the topic of the fetch rows from the page cache, so it follows them.
     row(
         "cold-read",

@@ -8,6 +8,7 @@ use super::child::pause;
 use super::load::{Length, LoadTarget, produce};
 use super::measure::Measure::PeakMemory;
 use super::plan::{Durability, Preset, Produce};
+use super::process::ThreadTime;
 use super::readiness::{TEMPORARY_PREFIX, client, end_offsets, make_topic};
 use super::secure;
 use super::target::Sample;
@@ -67,8 +68,8 @@ impl LoadTarget for SharedBroker {
         self.process.compiler_seconds()
     }
 
-    fn state_thread_seconds(&self) -> Option<f64> {
-        (self.kind() == Kind::Kqd).then(|| self.process.main_thread_seconds())
+    fn threads(&self) -> Vec<ThreadTime> {
+        self.process.threads()
     }
 
     fn settle(&self, bench: &Bench<'_>) -> Result<(), Failure> {
@@ -126,14 +127,25 @@ impl SharedBroker {
         Ok(SharedBroker { process, setup, previous: None, client_config: None })
     }
 
-    /// Creates a topic with one partition and `records` records, unless an earlier turn did. It is never deleted.
+    /// Starts a kqd that acknowledges from the page cache and assumes `cores` cores. It serves only one run.
+    ///
+    /// # Errors
+    /// Fails if it does not start.
+    pub fn start_with_cores(bench: &Bench<'_>, cores: u32) -> Result<SharedBroker, Failure> {
+        let mut setup = BrokerSetup::new(bench, Kind::Kqd, Durability::PageCache, "cores")?;
+        setup.cores = Some(cores);
+        let process = setup.start(bench, PROBE, 0)?;
+        Ok(SharedBroker { process, setup, previous: None, client_config: None })
+    }
+
+    /// Creates a topic with `records` records, unless an earlier turn did. It is never deleted.
     ///
     /// # Errors
     /// Fails if the broker rejects a request.
     pub fn fill_once(&self, bench: &Bench<'_>, topic: &str, plan: &Produce, records: u64) -> Result<(), Failure> {
         let mut kafka = client(self.bootstrap())?;
-        make_topic(&mut kafka, topic, 1)?;
-        if end_offsets(&mut kafka, topic)? == [0] {
+        make_topic(&mut kafka, topic, plan.partitions)?;
+        if end_offsets(&mut kafka, topic)?.iter().all(|end| *end == 0) {
             produce(bench, &self.process, topic, plan, Length::Records(records))?;
         }
         Ok(())

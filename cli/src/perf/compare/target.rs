@@ -13,6 +13,8 @@ pub enum Goal {
     AtMost(f64),
     /// An absolute upper limit, independent of Kafka's value.
     Within(f64),
+    /// An absolute lower limit.
+    Minimum(f64),
 }
 
 impl Goal {
@@ -22,6 +24,7 @@ impl Goal {
             Goal::AtLeast(times) => format!("≥ {times} ×"),
             Goal::AtMost(times) => format!("≤ {times} ×"),
             Goal::Within(most) => format!("≤ {}", measure.show(most)),
+            Goal::Minimum(least) => format!("≥ {}", measure.show(least)),
         }
     }
 }
@@ -80,6 +83,7 @@ impl Finding {
             Some(Goal::AtLeast(times)) => self.ratio().map(|ratio| ratio >= times),
             Some(Goal::AtMost(times)) => self.ratio().map(|ratio| ratio <= times),
             Some(Goal::Within(most)) => median(&self.kqd).map(|kqd| kqd <= most),
+            Some(Goal::Minimum(least)) => median(&self.kqd).map(|kqd| kqd >= least),
             None => None,
         };
         match reached {
@@ -134,6 +138,8 @@ mod tests {
             (finding(&[0.6], &[2.0], Some(Goal::AtMost(0.25))), Verdict::Missed),
             (finding(&[10.0], &[], Some(Goal::Within(10.0))), Verdict::Reached),
             (finding(&[10.1], &[1.0], Some(Goal::Within(10.0))), Verdict::Missed),
+            (finding(&[12.0], &[], Some(Goal::Minimum(12.0))), Verdict::Reached),
+            (finding(&[11.9], &[], Some(Goal::Minimum(12.0))), Verdict::Missed),
             (finding(&[6.0], &[], Some(Goal::AtLeast(3.0))), Verdict::NotApplicable),
             (finding(&[6.0], &[0.0], Some(Goal::AtLeast(3.0))), Verdict::NotApplicable),
             (finding(&[], &[1.0], Some(Goal::Within(10.0))), Verdict::NotApplicable),

@@ -144,7 +144,7 @@ fn produce_during_cold_read(
         consumer.join().unwrap_or_else(|_| Err(Failure::new("LOAD", "the consumer's thread panicked")))?;
         let mut sample = produced?;
         // The CPU time includes the consumer's requests, so it says nothing about the producer's.
-        sample.retain(|measure, _| !matches!(measure, CpuPerRequest | CpuPerGb));
+        sample.retain(|measure, _| !matches!(measure, CpuPerRequest | CpuPerGb | LoopCpuPerRequest));
         sample.extend(read_rate.map(|rate| (DiskRead, rate)));
         Ok(sample)
     })

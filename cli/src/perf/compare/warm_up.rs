@@ -6,6 +6,7 @@ use super::load::{Length, LoadTarget, produce};
 use super::measure::Measure::Compiling;
 use super::plan::Produce;
 use super::readiness::with_new_topic;
+use super::rows::SERIAL_PARTITIONS;
 use super::target::Sample;
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
@@ -62,10 +63,14 @@ pub fn warm_up(
 /// Fails if the workload fails.
 pub fn warm_up_producing(bench: &Bench<'_>, brokers: &dyn LoadTarget, plan: &Produce) -> Result<Sample, Failure> {
     let paced = plan.rate.map(|_| *plan);
+    // Several partitions make every broker of a cluster a leader. Thousands would take long to create.
+    let partitions = plan.partitions.min(SERIAL_PARTITIONS);
     let mut last = Sample::new();
     for plan in [Produce { rate: None, ..*plan }].into_iter().chain(paced) {
         last = warm_up(bench, brokers, |seconds| {
-            with_new_topic(bench, brokers, 1, |topic| produce(bench, brokers, topic, &plan, Length::Time(seconds)))
+            with_new_topic(bench, brokers, partitions, |topic| {
+                produce(bench, brokers, topic, &plan, Length::Time(seconds))
+            })
         })?;
     }
     Ok(last)

@@ -1,5 +1,6 @@
 //! Executes one run of one row, on a shared broker or on brokers that the run starts itself.
 
+use super::bare;
 use super::broker::{Broker, BrokerSetup, Kind, PROBE};
 use super::child::pause;
 use super::compaction;
@@ -13,6 +14,7 @@ use super::readiness::{client, make_topic};
 use super::rows::{MEMORY_LOADS, ONE as FILL, Row};
 use super::scaling;
 use super::secure;
+use super::serial;
 use super::share;
 use super::shared::{SharedBroker, SharedBrokers};
 use super::target::Sample;
@@ -50,6 +52,8 @@ pub struct RunningBrokers {
     pub shared: SharedBrokers,
     /// The Kafka cluster of the three-broker produce rows.
     cluster: Option<WarmCluster>,
+    /// Remarks on the runs of the current row.
+    pub notes: Vec<String>,
 }
 
 /// Runs the row once. Returns `None` if the broker does not support its workload.
@@ -70,8 +74,20 @@ pub fn sample(
     };
     match row.work {
         Workload::Produce(plan, _) | Workload::SecureProduce(plan) => {
-            turn(&|broker| measure_produce(bench, broker, &plan).map(Some))
+            let mut sample = turn(&|broker| measure_produce(bench, broker, &plan).map(Some))?;
+            if kind == Kind::Kqd
+                && row.has_target(ShareOfBare)
+                && let (Some(program), Some(sample)) = (&bench.bare_server, &mut sample)
+            {
+                bare::compare(bench, program, &plan, sample)?;
+            }
+            Ok(sample)
         }
+        Workload::Serial(load) if kind == Kind::Kqd => {
+            let run = |cores: u32| serial::run(bench, &SharedBroker::start_with_cores(bench, cores)?, load);
+            serial::measure_kqd(&mut running.notes, run).map(Some)
+        }
+        Workload::Serial(load) => turn(&|broker| serial::run(bench, broker, load).map(|run| Some(run.sample))),
         Workload::OpenLoop(plan) => measure_open_loop(bench, kind, &plan, brokers).map(Some),
         Workload::Fetch(bytes) => turn(&|broker| measure_fetch(bench, broker, &FOUR_IN_64K, bytes, 1).map(Some)),
         Workload::SecureFetch(bytes, connections) => {
@@ -97,7 +113,7 @@ pub fn sample(
             let site = || BrokerSetup::new(bench, kind, Durability::PageCache, row.name);
             groups::load(bench, (row.name, kind), site, groups, kept)
         }
-        Workload::Cluster(work) => trio::sample(bench, kind, work, &mut running.cluster).map(Some),
+        Workload::Cluster(work) => trio::sample(bench, kind, work, &mut running.cluster, &mut running.notes).map(Some),
     }
 }
 

@@ -33,6 +33,9 @@ pub struct Args {
     /// Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]
     #[arg(long, value_name = "DIR")]
     pub kafka_jars: Option<PathBuf>,
+    /// Also run the rows tiny, 16k-16 and 1m-4 on this build of tests/bench/bare_server.c, and compare kqd with it
+    #[arg(long, value_name = "FILE", value_parser = existing_file)]
+    pub bare_server: Option<PathBuf>,
     /// Write an SVG chart of the results to this file
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
@@ -48,6 +51,10 @@ fn names() -> Vec<&'static str> {
     let mut names: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
     names.extend(trio::rows::ROWS.iter().map(|row| row.name).filter(|name| ROWS.iter().all(|row| row.name != *name)));
     names
+}
+
+fn existing_file(text: &str) -> Result<PathBuf, String> {
+    std::fs::canonicalize(text).map_err(|error| error.to_string())
 }
 
 fn brokers(text: &str) -> Result<u16, String> {

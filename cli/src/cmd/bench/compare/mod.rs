@@ -5,6 +5,7 @@ mod args;
 
 use crate::perf::compare::limits;
 use crate::perf::compare::report;
+use crate::perf::compare::serial;
 use crate::perf::compare::svg;
 use crate::perf::compare::trio;
 use crate::perf::compare::work;
@@ -15,6 +16,7 @@ use crate::output::{Format, Ui};
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Kind;
 use crate::perf::compare::child::check_interrupt;
+use crate::perf::compare::measure::Measure;
 use crate::perf::compare::plan::Workload;
 use crate::perf::compare::report::Outcome;
 use crate::perf::compare::rows::{ROWS, Row, execution_order};
@@ -26,7 +28,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         return ui.text(report::SCHEMA);
     }
     let rows = selected_rows(args)?;
-    let bench = Bench::new(&args.site, args.kafka_jars.as_deref())?;
+    let mut bench = Bench::new(&args.site, args.kafka_jars.as_deref())?;
+    bench.bare_server.clone_from(&args.bare_server);
     if args.only != Some(Kind::Kqd) {
         bench.jars()?;
     }
@@ -148,6 +151,10 @@ fn run_row(
             Err(failure) => failed = Some(failure),
         }
     }
+    if row.has_target(Measure::SerialFigure) {
+        serial::add_figure(&mut kqd, &kafka);
+    }
+    notes.append(&mut running.notes);
     let findings = findings(&kqd, &kafka, row.targets);
     notes.extend(report::caveats(&findings));
     (Outcome { row, findings, limit, notes }, failed)

@@ -33,9 +33,11 @@ pub struct ReportLine<'a> {
     finding: &'a Finding,
 }
 
-/// The lines of the table. Unless `all` is set, a row that has targets shows only the metrics with a target.
+/// The lines of the table. Unless `all` is set, a row that has targets shows only its main metrics.
 pub fn lines(outcomes: &[Outcome], all: bool) -> Vec<ReportLine<'_>> {
-    let shown = |outcome: &Outcome, finding: &Finding| all || finding.goal.is_some() || outcome.row.targets.is_empty();
+    let shown = |outcome: &Outcome, finding: &Finding| {
+        all || outcome.row.features(finding.measure) || outcome.row.targets.is_empty()
+    };
     let line = |outcome, finding| ReportLine { outcome, finding };
     outcomes
         .iter()
@@ -85,7 +87,7 @@ rows                    array, one object per row
     measure             string: the metric name, ending in its unit
     kqd, kafka          number or null: medians
     ratio               number or null: kqd's median divided by Kafka's
-    target              object or null: kind (at_least or at_most: a multiple of Kafka's; within: absolute), value
+    target              object or null: value, kind (at_least, at_most: times Kafka's; within, minimum: absolute)
     verdict             string: reached, missed, or - if there is no target to check
     kqd_runs, kafka_runs  array of numbers: one per run
   limit                 object or null: the hardware baseline for the same bytes: about, measure, value
@@ -99,6 +101,7 @@ fn goal_json(goal: Goal) -> Value {
         Goal::AtLeast(value) => ("at_least", value),
         Goal::AtMost(value) => ("at_most", value),
         Goal::Within(value) => ("within", value),
+        Goal::Minimum(value) => ("minimum", value),
     };
     json!({ "kind": kind, "value": value })
 }
@@ -132,7 +135,7 @@ pub fn document(outcomes: &[Outcome], seconds: f64, rounds: u32, notes: &[String
     json!({ "rows": rows, "seconds": seconds, "rounds": rounds, "notes": notes })
 }
 
-/// A Markdown table of the metrics that have a target.
+/// A Markdown table of each row's main metrics.
 pub fn markdown(outcomes: &[Outcome]) -> String {
     let mut text = "| measure | kqd | Kafka | ratio | target | |\n|---|---|---|---|---|---|\n".to_string();
     let mut last = "";

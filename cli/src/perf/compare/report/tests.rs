@@ -6,7 +6,7 @@ use crate::perf::compare::rows::ROWS;
 use crate::perf::compare::target::{Sample, findings};
 use expect_test::expect;
 
-fn outcome(name: &str, kqd: &[Sample], kafka: &[Sample]) -> Outcome {
+pub fn outcome(name: &str, kqd: &[Sample], kafka: &[Sample]) -> Outcome {
     let row = ROWS.iter().find(|row| row.name == name).unwrap();
     Outcome { row, findings: findings(kqd, kafka, row.targets), limit: None, notes: Vec::new() }
 }
@@ -33,17 +33,17 @@ fn the_table_shows_goals_and_with_wide_everything() {
     let table = |all| crate::output::text_table(&section(all), all, false);
     expect![[r#"
         ROW         MEASURE          KQD        KAFKA     RATIO   TARGET     VERDICT
-        tiny        requests         200,000/s  55,000/s  3.64 ×  ≥ 5 ×      missed
-        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  ≤ 0.15 ×   missed
+        tiny        requests         200,000/s  55,000/s  3.64 ×  -          -
+        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  -          -
         16k-1       throughput       100 MB/s   200 MB/s  0.50 ×  ≥ 3 ×      missed
         topic-list  whole process    12.0 ms    -         -       ≤ 15.0 ms  reached
     "#]]
     .assert_eq(&table(false));
     expect![[r#"
         ROW         MEASURE          KQD        KAFKA     RATIO   TARGET     VERDICT  RUNS
-        tiny        requests         200,000/s  55,000/s  3.64 ×  ≥ 5 ×      missed   3+2
+        tiny        requests         200,000/s  55,000/s  3.64 ×  -          -        3+2
         tiny        p50              0.50 ms    1.50 ms   0.33 ×  -          -        3+2
-        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  ≤ 0.15 ×   missed   3+2
+        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  -          -        3+2
         16k-1       throughput       100 MB/s   200 MB/s  0.50 ×  ≥ 3 ×      missed   1+1
         topic-list  whole process    12.0 ms    -         -       ≤ 15.0 ms  reached  1+0
     "#]]
@@ -55,8 +55,8 @@ fn markdown_is_a_table() {
     expect![[r#"
         | measure | kqd | Kafka | ratio | target | |
         |---|---|---|---|---|---|
-        | 1 record of 100 B a request, 64 connections × 2 in flight, page cache: requests | 200,000/s | 55,000/s | 3.64 × | ≥ 5 × | missed |
-        | … CPU per request | 3.50 µs | 20.5 µs | 0.17 × | ≤ 0.15 × | missed |
+        | 1 record of 100 B a request, 64 connections × 2 in flight, page cache: requests | 200,000/s | 55,000/s | 3.64 × | - | - |
+        | … CPU per request | 3.50 µs | 20.5 µs | 0.17 × | - | - |
         | 16 KB batches, 1 connection × 5 in flight, page cache: throughput | 100 MB/s | 200 MB/s | 0.50 × | ≥ 3 × | missed |
         | `kq topic list`, whole process: whole process | 12.0 ms | - | - | ≤ 15.0 ms | reached |
     "#]].assert_eq(&markdown(&outcomes()));

@@ -8,6 +8,7 @@ use crate::perf::compare::broker_config::allocate_ports;
 use crate::perf::compare::child::pause;
 use crate::perf::compare::load::LoadTarget;
 use crate::perf::compare::plan::Durability;
+use crate::perf::compare::process::ThreadTime;
 use crate::perf::compare::readiness::{ReadinessCheck, client};
 use crate::perf::compare::shared::{KAFKA_SETTINGS, await_idle};
 use kq::client::Partition;
@@ -49,25 +50,36 @@ impl LoadTarget for LocalCluster {
         self.up().map(Broker::compiler_seconds).sum()
     }
 
+    fn threads(&self) -> Vec<ThreadTime> {
+        self.up().flat_map(Broker::threads).collect()
+    }
+
     fn broker_count(&self) -> u16 {
         BROKERS
     }
 
-    /// Only Kafka's cluster outlives a run.
     fn settle(&self, bench: &Bench<'_>) -> Result<(), Failure> {
-        if self.kind == Kind::Kafka { await_idle(bench, self, &self.setups) } else { Ok(()) }
+        await_idle(bench, self, &self.setups)
     }
 }
 
 impl LocalCluster {
-    /// Starts three new brokers concurrently and waits until they are ready.
+    /// Starts three new brokers concurrently and waits until they are ready. See [`BrokerSetup::cores`].
     ///
     /// # Errors
     /// Fails if one of them does not become ready.
-    pub fn start(bench: &Bench<'_>, kind: Kind, durability: Durability) -> Result<LocalCluster, Failure> {
+    pub fn start(
+        bench: &Bench<'_>,
+        kind: Kind,
+        durability: Durability,
+        cores: Option<u32>,
+    ) -> Result<LocalCluster, Failure> {
         let all_ports = allocate_ports(BROKERS)?;
         let site = |at| BrokerSetup::in_cluster(bench, kind, durability, "fleet", (&all_ports, at));
-        let sites = (0..all_ports.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
+        let mut sites = (0..all_ports.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
+        for setup in &mut sites {
+            setup.cores = cores;
+        }
         if kind == Kind::Kafka {
             sites.iter().try_for_each(|setup| setup.add_settings(KAFKA_SETTINGS))?;
         }

@@ -15,6 +15,7 @@ use super::load::{Length, produce};
 use super::measure::Measure::*;
 use super::plan::{ClusterWorkload, Durability, Produce};
 use super::readiness::{make_topic, with_new_topic};
+use super::serial;
 use super::target::Sample;
 use super::throughput::{prepare_page_cache, prepare_produce};
 use super::warm_up::measure_warm;
@@ -41,7 +42,8 @@ pub struct WarmCluster {
     sample: Sample,
 }
 
-/// Runs the row once. `jvms` holds the Kafka cluster that is reused between produce runs.
+/// Runs the row once. `jvms` holds the Kafka cluster that is reused between produce runs. Remarks on the run
+/// are added to `notes`.
 ///
 /// # Errors
 /// Fails if a broker or the workload fails.
@@ -50,17 +52,22 @@ pub fn sample(
     kind: Kind,
     work: ClusterWorkload,
     jvms: &mut Option<WarmCluster>,
+    notes: &mut Vec<String>,
 ) -> Result<Sample, Failure> {
-    let cached = || LocalCluster::start(bench, kind, Durability::PageCache);
-    if !matches!(work, ClusterWorkload::Produce(..) | ClusterWorkload::LeaderFailover) {
+    let cached = || LocalCluster::start(bench, kind, Durability::PageCache, None);
+    if !matches!(work, ClusterWorkload::Produce(..) | ClusterWorkload::Serial(_) | ClusterWorkload::LeaderFailover) {
         *jvms = None;
     }
     match work {
         ClusterWorkload::Produce(plan, durability) if kind == Kind::Kqd => {
-            measure_produce(bench, &LocalCluster::start(bench, kind, durability)?, &plan, None)
+            measure_produce(bench, &LocalCluster::start(bench, kind, durability, None)?, &plan, None)
         }
+        ClusterWorkload::Serial(plan) if kind == Kind::Kqd => serial::measure_kqd(notes, |cores| {
+            let cluster = LocalCluster::start(bench, kind, Durability::PageCache, Some(cores))?;
+            serial::run_produce(bench, &cluster, &plan, None)
+        }),
         // Kafka always runs with its default durability.
-        ClusterWorkload::Produce(plan, _) => {
+        ClusterWorkload::Produce(plan, _) | ClusterWorkload::Serial(plan) => {
             let (cluster, previous) = match jvms.take() {
                 Some(warm) => (warm.cluster, (warm.plan == plan).then_some(warm.sample)),
                 None => (cached()?, None),

@@ -2,8 +2,10 @@
 
 use crate::perf::compare::measure::Measure::*;
 use crate::perf::compare::plan::{ClusterWorkload, Durability, Produce, Workload};
-use crate::perf::compare::rows::{LARGE, MANY, PACED, Row, SIXTEEN, TINY, row};
-use crate::perf::compare::target::Goal::{AtLeast, AtMost, Within};
+use crate::perf::compare::rows::{
+    LARGE, MANY, PACED, Row, SERIAL_PARTITIONS, SIXTEEN, THREAD_OVERHEAD_TARGET, TINY, row, serial_row,
+};
+use crate::perf::compare::target::Goal::{AtLeast, AtMost, Minimum, Within};
 
 /// Partition count of the `kill` row.
 const VERY_MANY: u32 = 3_000;
@@ -28,6 +30,12 @@ pub const ROWS: &[Row] = &[
         "3 replicas: 16 KB batches, 16 connections × 5 in flight, kqd on disk, Kafka in its page cache",
         Workload::Cluster(ClusterWorkload::Produce(SIXTEEN, Durability::Synced)),
         &[(MbPerSec, AtLeast(1.0))],
+    ),
+    serial_row(
+        "serial-16k",
+        "3 replicas: 16 KB batches, 16 connections × 5 in flight, 8 partitions",
+        Workload::Cluster(ClusterWorkload::Serial(Produce { partitions: SERIAL_PARTITIONS, ..SIXTEEN })),
+        &[(SerialFigure, Minimum(16.0)), THREAD_OVERHEAD_TARGET],
     ),
     row(
         "1m-2",
