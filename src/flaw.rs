@@ -37,6 +37,8 @@ pub enum Flaw {
     AcceptAnsweredBeforeWrite,
     /// A share-partition that is loaded takes offsets without stored state, up to its last stored batch, as archived.
     UnstoredOffsetsSkipped,
+    /// A sync overtakes a write in flight, and the segment counts as clean although that write came too late for it.
+    SyncOvertakesWrite,
 }
 
 impl Flaw {

@@ -64,6 +64,18 @@ impl<const W: usize> Index<W> {
         Ok(())
     }
 
+    /// The buffered entries, and their position in the file.
+    pub(super) fn buffered(&self) -> (u64, Vec<u8>) {
+        (self.stored_bytes(), self.tail.as_flattened().to_vec())
+    }
+
+    /// Drops the buffered entries that are among the first `bytes` bytes of the file.
+    pub(super) fn mark_stored(&mut self, bytes: u64) {
+        let count = (bytes.saturating_sub(self.stored_bytes()) as usize / W).min(self.tail.len());
+        self.tail.drain(..count);
+        self.stored += count as u32;
+    }
+
     /// Makes an existing file hold exactly this index. It keeps the blocks that the entries need.
     pub(super) fn overwrite<F: DiskFile>(&mut self, file: &F) -> DiskResult<()> {
         let bytes = u64::from(self.len()) * W as u64;

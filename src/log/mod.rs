@@ -86,6 +86,7 @@
 //! - Files are deleted only after the checkpoint that makes them obsolete is written: the log start offset is
 //!   checkpointed before old segments are deleted.
 
+mod append;
 mod aside;
 mod cached_ranges;
 pub mod checkpoint;
@@ -110,12 +111,15 @@ mod retained_batches;
 mod roll;
 mod scanner;
 mod segment;
+mod side_writes;
 #[cfg(test)]
 mod tests;
 mod transfer;
 mod truncate;
 mod txn_index;
 
+pub use append::AppendBatch;
+pub(crate) use append::{SegmentWrite, WrittenBatches};
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
@@ -127,8 +131,9 @@ pub use names::{
     EPOCHS_FILE, METADATA_FILE, aside_dir_name, is_aside_dir, is_deleted_dir, is_stray_dir, parse_dir_name,
     replace_file, stray_dir_name, stray_of_aside, topic_id_of,
 };
-pub use partition::{AppendBatch, DirtyFiles, Log};
+pub use partition::{DirtyFiles, Log};
 pub use recover::{Opening, Recovered, exists};
 pub(crate) use roll::PendingRoll;
+pub(crate) use side_writes::{SideResult, SideWrites};
 pub use transfer::Transfer;
 pub use truncate::Truncation;

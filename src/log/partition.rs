@@ -10,17 +10,15 @@ use super::epochs::{SavedEpochs, StagedEpochs};
 use super::names::{INDEX, LOG, METADATA_FILE, TIME_INDEX, metadata_text, segment_path};
 use super::read_positions::ReadPositionCache;
 use super::roll::PendingRoll;
-use super::scanner::{BatchSummary, HEADER_BYTES};
-use super::segment::{Pending, Segment, open_or_create, open_segment_file};
-use crate::event::{Appended, LogName};
+use super::segment::{Segment, open_or_create, open_segment_file};
+use super::side_writes::SideWrite;
+use crate::event::LogName;
 use crate::record::transactions::Transactions;
-use crate::types::{Epoch, FileRange, Millis, Offset};
+use crate::types::{FileRange, Millis, Offset};
 use std::sync::{Arc, Weak};
 
 /// Maximum number of closed segments per log whose files are kept open for reading.
 const OPEN_SEGMENTS_MAX: usize = 4;
-/// Maximum number of batches in an append that needs no heap allocation.
-const BATCHES_INLINE: usize = 16;
 
 /// One partition's log.
 pub struct Log<D: Disk> {
@@ -66,6 +64,10 @@ pub struct Log<D: Disk> {
     pub(super) transactions: Option<Box<Transactions>>,
     /// The base offset of the transaction index that is in `dirty`.
     pub(super) dirty_txn_index: Option<Offset>,
+    /// The base offset of the transaction index that was last extended, and its entries once `side_writes` are done.
+    pub(super) indexed_aborts: Option<(Offset, usize)>,
+    /// Writes to the indexes that no thread has taken yet.
+    pub(super) side_writes: Vec<SideWrite<D::File>>,
     /// The roll whose files a worker is creating. Nothing is appended meanwhile.
     pub(super) pending_roll: Option<PendingRoll<D>>,
     /// Changes to the directory that were handed to the flusher, oldest first.
@@ -76,17 +78,6 @@ pub struct Log<D: Disk> {
 pub(super) struct PendingDelete {
     pub base: Offset,
     pub since: Millis,
-}
-
-/// One batch to append.
-#[derive(Clone, Copy, Debug)]
-pub struct AppendBatch<'a> {
-    /// The offset of its first record.
-    pub base_offset: Offset,
-    /// The leader epoch.
-    pub epoch: Epoch,
-    /// The validated batch. Its embedded base offset and leader epoch are ignored.
-    pub bytes: &'a [u8],
 }
 
 /// The files and directories to sync to make all offsets below `end` durable.
@@ -185,6 +176,8 @@ impl<D: Disk> Log<D> {
             epochs: SavedEpochs::default(),
             transactions: None,
             dirty_txn_index: None,
+            indexed_aborts: None,
+            side_writes: Vec::new(),
             pending_roll: None,
             deferred: Vec::new(),
         }
@@ -232,104 +225,6 @@ impl<D: Disk> Log<D> {
     /// Applies new settings immediately.
     pub fn configure(&mut self, config: Arc<LogConfig>) {
         self.config = config;
-    }
-
-    /// Appends contiguous batches at the log end offset, filling in their base offset and leader epoch. Uses one
-    /// vectored write per segment.
-    ///
-    /// # Errors
-    /// Any disk error. The caller takes the log directory offline, or retries later for [`DiskErrorKind::Full`]. If a
-    /// segment was rolled midway, the batches below [`Log::end`] were appended and the others were not.
-    ///
-    /// # Panics
-    /// If the first batch does not start at the log end offset or a batch is malformed. The caller must validate
-    /// batches.
-    pub fn append(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<Appended> {
-        let mut written = self.append_until_roll(now, batches)?;
-        let rolled = written < batches.len();
-        while written < batches.len() {
-            self.roll(now)?;
-            written += self.append_until_roll(now, &batches[written..])?;
-        }
-        Ok(Appended { end: self.end, rolled })
-    }
-
-    /// Like [`Log::append`], but stops at the first batch that needs a new segment. Returns the number appended.
-    pub(crate) fn append_until_roll(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<usize> {
-        let roll_ms = self.roll_ms();
-        let mut written = 0;
-        while let Some(first) = batches.get(written) {
-            let (head, segment) = (head_of(first), self.active_segment());
-            assert_eq!(head.base_offset, self.end, "an append must start at the log end offset");
-            let must_roll = segment.must_roll(&head, Pending::default(), now, roll_ms, &self.config);
-            if self.pending_roll.is_some() || (must_roll && segment.base != self.end) {
-                break;
-            }
-            let run = self.run_length(&batches[written..], now, roll_ms);
-            self.active_mut().last_write = Some(now);
-            self.write_run(&batches[written..written + run])?;
-            written += run;
-        }
-        Ok(written)
-    }
-
-    /// Number of leading batches that fit into the active segment. At least one.
-    fn run_length(&self, batches: &[AppendBatch<'_>], now: Millis, roll_ms: i64) -> usize {
-        let segment = self.active_segment();
-        let mut pending = Pending { batches: 1, bytes: batches[0].bytes.len() as u32 };
-        for batch in &batches[1..] {
-            if segment.must_roll(&head_of(batch), pending, now, roll_ms, &self.config) {
-                break;
-            }
-            pending.batches += 1;
-            pending.bytes += batch.bytes.len() as u32;
-        }
-        pending.batches as usize
-    }
-
-    fn write_run(&mut self, batches: &[AppendBatch<'_>]) -> DiskResult<()> {
-        let position = u64::from(self.active_segment().size);
-        let written = match batches.len() {
-            0..=BATCHES_INLINE => {
-                let mut heads = [[0; PATCHED_BYTES]; BATCHES_INLINE];
-                let mut parts: [&[u8]; 2 * BATCHES_INLINE] = [&[]; 2 * BATCHES_INLINE];
-                patch_heads(batches, &mut heads);
-                interleave(batches, &heads, &mut parts);
-                self.active.write_at(&parts[..2 * batches.len()], position)
-            }
-            n => {
-                let mut heads = vec![[0; PATCHED_BYTES]; n];
-                let mut parts: Vec<&[u8]> = vec![&[]; 2 * n];
-                patch_heads(batches, &mut heads);
-                interleave(batches, &heads, &mut parts);
-                self.active.write_at(&parts, position)
-            }
-        };
-        if let Err(error) = written {
-            // Remove the partial write, so that crash recovery does not treat it as appended. If this fails too,
-            // recovery may find batches that were never acknowledged.
-            let _ = self.active.set_len(position);
-            return Err(error);
-        }
-        self.active_dirty = true;
-        let interval = self.config.index_interval_bytes;
-        let (mut flush, mut is_transactional) = (false, false);
-        for batch in batches {
-            let head = head_of(batch);
-            assert_eq!(head.base_offset, self.end, "the batches of an append must be contiguous");
-            flush |= self.active_mut().track_batch(&head, interval);
-            is_transactional |= head.is_transactional();
-            self.end = head.last_offset + 1;
-            self.sizes_bytes += u64::from(head.size);
-        }
-        if is_transactional {
-            self.track_transactions(batches)?;
-        }
-        if flush {
-            let last = self.segments.len() - 1;
-            self.segments[last].flush_indexes(&self.disk, &self.dir)?;
-        }
-        Ok(())
     }
 
     /// Takes the files to sync to make all appends so far durable. Pass their `end` to [`Log::synced`] afterwards.
@@ -519,34 +414,6 @@ impl<D: Disk> Log<D> {
 
     pub(super) fn corruption_error(&self, message: &str) -> DiskError {
         DiskError { kind: DiskErrorKind::Damaged, what: format!("log {}: {message}", self.dir) }
-    }
-}
-
-/// Length of the batch prefix that is written from a patched copy: base offset, length and leader epoch.
-const PATCHED_BYTES: usize = 16;
-
-fn head_of(batch: &AppendBatch<'_>) -> BatchSummary {
-    // Ignore the client's base offset, which is not validated.
-    let mut bytes = [0; HEADER_BYTES];
-    bytes[8..].copy_from_slice(&batch.bytes[8..HEADER_BYTES]);
-    let head = BatchSummary::parse(&bytes).expect("appended batches are validated");
-    assert_eq!(head.size as usize, batch.bytes.len(), "only whole batches are appended");
-    let delta = head.last_offset - head.base_offset;
-    BatchSummary { base_offset: batch.base_offset, last_offset: batch.base_offset + delta, epoch: batch.epoch, ..head }
-}
-
-fn patch_heads(batches: &[AppendBatch<'_>], heads: &mut [[u8; PATCHED_BYTES]]) {
-    for (head, batch) in heads.iter_mut().zip(batches) {
-        head[..8].copy_from_slice(&batch.base_offset.to_be_bytes());
-        head[8..12].copy_from_slice(&batch.bytes[8..12]);
-        head[12..].copy_from_slice(&batch.epoch.to_be_bytes());
-    }
-}
-
-fn interleave<'a>(batches: &[AppendBatch<'a>], heads: &'a [[u8; PATCHED_BYTES]], parts: &mut [&'a [u8]]) {
-    for (i, (head, batch)) in heads.iter().zip(batches).enumerate() {
-        parts[2 * i] = head;
-        parts[2 * i + 1] = &batch.bytes[PATCHED_BYTES..];
     }
 }
 

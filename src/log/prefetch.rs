@@ -9,6 +9,7 @@ use super::index::read_offset_entry;
 use super::names::{INDEX, LOG};
 use super::partition::Log;
 use super::read::WALKED_BYTES_MAX;
+use super::side_writes::IndexFile;
 use crate::event::Read;
 use crate::types::{Millis, Offset};
 
@@ -55,10 +56,10 @@ impl<D: Disk> Log<D> {
         self.read_positions.version() != snapshot.read_positions.version()
     }
 
-    /// Takes over the indexes that `snapshot` has loaded, and writes those that it has rebuilt.
-    pub(crate) fn adopt_indexes(&mut self, snapshot: &Log<D>) -> DiskResult<()> {
+    /// Takes over the indexes that `snapshot` has loaded, and queues the writes of those that it has rebuilt.
+    pub(crate) fn adopt_indexes(&mut self, snapshot: &Log<D>) {
         if self.was_rewritten_since(snapshot) {
-            return Ok(());
+            return;
         }
         for loaded in snapshot.segments.iter().filter(|segment| segment.indexed) {
             let i = self.segment_floor(loaded.base);
@@ -68,13 +69,13 @@ impl<D: Disk> Log<D> {
             }
             let mut segment = loaded.clone();
             segment.last_write = current.last_write;
-            if segment.offsets.stored_bytes() == 0 && segment.times.stored_bytes() == 0 {
-                self.store_rebuilt_indexes(i, segment)?;
-            } else {
-                self.segments[i] = segment;
+            let is_rebuilt = segment.offsets.stored_bytes() == 0 && segment.times.stored_bytes() == 0;
+            self.segments[i] = segment;
+            if is_rebuilt {
+                self.segments[i].seal();
+                self.queue_indexes(i, [IndexFile::Rebuilt, IndexFile::Rebuilt]);
             }
         }
-        Ok(())
     }
 
     /// The first segment whose timestamps retention or compaction needs at `clock`, and whose indexes are not loaded.

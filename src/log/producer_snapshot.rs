@@ -14,19 +14,19 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn save_producers(&mut self, offset: Offset, bytes: &[u8]) -> DiskResult<()> {
-        self.save_txn_checkpoint()?;
+        self.queue_txn_checkpoint();
+        self.write_side_files()?;
         let files = write_snapshot(&self.disk, &self.dir, offset, bytes, self.recovery_point)?;
         self.dir_dirty |= !files.is_empty();
         self.dirty.extend(files);
         Ok(())
     }
 
-    /// Like [`Log::save_producers`], but leaves the snapshot files to a worker. The transaction checkpoint is written
-    /// at once: written late, it could undo its invalidation by compaction.
-    pub(crate) fn defer_save_producers(&mut self, offset: Offset, bytes: Vec<u8>) -> DiskResult<DeferredIo<D>> {
-        self.save_txn_checkpoint()?;
+    /// Like [`Log::save_producers`], but leaves the snapshot files to a worker. The caller has written the transaction
+    /// checkpoint.
+    pub(crate) fn defer_save_producers(&mut self, offset: Offset, bytes: Vec<u8>) -> DeferredIo<D> {
         let recovery_point = self.recovery_point;
-        Ok(self.defer(move |disk, dir| write_snapshot(disk, dir, offset, &bytes, recovery_point)))
+        self.defer(move |disk, dir| write_snapshot(disk, dir, offset, &bytes, recovery_point))
     }
 }
 

@@ -352,7 +352,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Replaces segment `i` with one whose index entries are all in memory, and writes them.
-    pub(super) fn store_rebuilt_indexes(&mut self, i: usize, mut segment: Segment) -> DiskResult<()> {
+    fn store_rebuilt_indexes(&mut self, i: usize, mut segment: Segment) -> DiskResult<()> {
         if self.is_snapshot {
             // The files may belong to another segment by now.
             segment.seal();

@@ -6,6 +6,7 @@ use super::names::{INDEX, TIME_INDEX, segment_path};
 use super::partition::{Log, create_segment};
 use super::scanner::{BatchScanner, HEADER_BYTES};
 use super::segment::{Segment, open_or_create};
+use super::side_writes::IndexFile;
 use crate::types::Millis;
 use std::sync::Arc;
 
@@ -82,7 +83,8 @@ impl<D: Disk> Log<D> {
             flushed => drop(flushed?),
         }
         self.begin_roll();
-        self.finish_roll(now)
+        self.finish_roll(now)?;
+        self.write_side_files()
     }
 
     /// Returns the work that creates the next segment's files. Call [`Log::finish_roll`] before the next append.
@@ -108,7 +110,8 @@ impl<D: Disk> Log<D> {
         roll
     }
 
-    /// Makes the new segment the active one. Blocks unless the work of [`Log::begin_roll`] has run.
+    /// Makes the new segment the active one. Blocks unless the work of [`Log::begin_roll`] has run. The rest of
+    /// the old segment's indexes is queued as [side writes](super::side_writes).
     pub(crate) fn finish_roll(&mut self, now: Millis) -> DiskResult<()> {
         let Some(roll) = self.pending_roll.take() else { return Ok(()) };
         let RollFiles { index, time_index, next, preallocated } = roll.run()?;
@@ -116,14 +119,13 @@ impl<D: Disk> Log<D> {
         let old = self.active_mut();
         old.seal();
         let old_base = old.base;
-        let flushed = old.offsets.flush(&index).and_then(|()| old.times.flush(&time_index));
+        self.queue_indexes(self.segments.len() - 1, [IndexFile::Closed(index), IndexFile::Closed(time_index)]);
         let old_file = std::mem::replace(&mut self.active, next);
         self.preallocated = preallocated;
-        self.dirty.extend([old_file.clone(), index, time_index]);
+        self.dirty.push(old_file.clone());
         self.keep_open(old_base, old_file);
         self.segments.push(Segment::empty(base, now));
         self.dir_dirty = true;
-        // On a full disk the entries stay in memory, and the index is rebuilt when it is next loaded.
-        flushed.or_else(|error| if error.kind == DiskErrorKind::Full { Ok(()) } else { Err(error) })
+        Ok(())
     }
 }

@@ -6,15 +6,13 @@
 //! snapshot come from replaying the batches. Earlier ones come from the indexes as far as they match the checkpoint,
 //! and from a scan of the batch headers otherwise. A crash or a full disk can therefore cost time, but no abort.
 
-use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
-use super::names::{
-    SNAPSHOT, TXN_CHECKPOINT_FILE, TXN_INDEX, parse_file_name, read_optional, remove_optional, segment_path,
-};
-use super::partition::{AppendBatch, Log};
+use super::disk::{Disk, DiskError, DiskFile, DiskResult};
+use super::names::{SNAPSHOT, TXN_CHECKPOINT_FILE, TXN_INDEX, read_optional, segment_path};
+use super::partition::Log;
 use super::recover::{Recovered, SNAPSHOT_BYTES_MAX};
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
-use super::segment::{open_optional, open_or_create};
-use crate::record::BatchHeader;
+use super::segment::open_optional;
+use super::side_writes::SideWrite;
 use crate::record::crc::crc32c;
 use crate::record::producer::Producers;
 use crate::record::transactions::{AbortedTxn, Transactions};
@@ -23,7 +21,7 @@ use crate::wire::{Reader, Writer};
 use std::collections::BTreeMap;
 
 /// Maximum size of a file that is read. An index is less than half as large as its segment.
-const FILE_BYTES_MAX: usize = 1 << 30;
+pub(super) const FILE_BYTES_MAX: usize = 1 << 30;
 const CHECKPOINT_VERSION: i16 = 0;
 const CHECKPOINT_CRC_AT: usize = 2;
 const CHECKPOINT_CRC_FROM: usize = 6;
@@ -74,36 +72,25 @@ impl<D: Disk> Log<D> {
         self.transactions.is_some()
     }
 
-    /// Accounts for batches that were just written to the active segment, and indexes their aborts.
-    pub(super) fn track_transactions(&mut self, batches: &[AppendBatch<'_>]) -> DiskResult<()> {
-        let (is_first, base) = (self.transactions.is_none(), self.active_segment().base);
-        let transactions = self.transactions.get_or_insert_default();
-        let mut has_aborts = false;
-        for batch in batches {
-            if let Ok(header) = BatchHeader::peek(batch.bytes) {
-                has_aborts |= transactions.apply(&header, batch.bytes, batch.base_offset);
-            }
+    /// Queues the writes that follow from transactional batches in the active segment.
+    pub(super) fn transactions_appended(&mut self, is_first: bool, has_aborts: bool) {
+        let base = self.active_segment().base;
+        if let Some(transactions) = &mut self.transactions {
+            // Compaction takes whole segments, so a transaction within one segment cannot limit it.
+            transactions.forget_ended_from(base);
         }
-        // Compaction takes whole segments, so a transaction within one segment cannot limit it.
-        transactions.forget_ended_from(base);
         if has_aborts {
-            ignore_full(self.extend_txn_index(base))?;
+            let all = self.aborts_of(self.segments.len() - 1);
+            let indexed = self.indexed_aborts.filter(|(other, _)| *other == base).map_or(0, |(_, count)| count);
+            let (first, count) = (indexed.min(all.len()), all.len());
+            let entries = AbortedTxn::encode_all(&all[first..]);
+            self.side_writes.push(SideWrite::Aborts { base, first, entries });
+            self.indexed_aborts = Some((base, count));
         }
-        // Without a checkpoint, the next recovery would search all earlier segments for aborts.
-        if is_first { self.save_txn_checkpoint() } else { Ok(()) }
-    }
-
-    /// Appends the entries that the active segment's index lacks.
-    fn extend_txn_index(&mut self, base: Offset) -> DiskResult<()> {
-        let file = open_or_create(&self.disk, &segment_path(&self.dir, base, TXN_INDEX))?;
-        let entries = self.aborts_of(self.segments.len() - 1);
-        let stored = (file.len()? as usize / AbortedTxn::BYTES).min(entries.len());
-        let bytes = AbortedTxn::encode_all(&entries[stored..]);
-        self.dir_dirty |= stored == 0;
-        if self.dirty_txn_index.replace(base) != Some(base) {
-            self.dirty.push(file.clone());
+        if is_first {
+            // Without a checkpoint, the next recovery would search all earlier segments for aborts.
+            self.queue_txn_checkpoint();
         }
-        file.write_at(&[&bytes[..]], (stored * AbortedTxn::BYTES) as u64)
     }
 
     /// The aborts whose marker is in segment `i`.
@@ -125,15 +112,16 @@ impl<D: Disk> Log<D> {
         format!("{}/{TXN_CHECKPOINT_FILE}", self.dir)
     }
 
-    /// Writes the checkpoint for the whole log, durable after the next sync.
-    pub(super) fn save_txn_checkpoint(&mut self) -> DiskResult<()> {
+    /// Queues the checkpoint for the whole log. It must be written before a compaction is swapped in, or it could undo
+    /// its invalidation by that.
+    pub(crate) fn queue_txn_checkpoint(&mut self) {
         if self.transactions.is_none() {
-            return Ok(());
+            return;
         }
         let indexes = self.encode_txn_indexes().map(|(base, bytes)| (base, (bytes.len() as u32, crc32c(&bytes))));
         let checkpoint = TxnCheckpoint { from: self.segments[0].base, upto: self.end, indexes: indexes.collect() };
         let path = self.txn_checkpoint_path();
-        ignore_full(self.write_if_changed(&path, &checkpoint.encode()))
+        self.side_writes.push(SideWrite::Replace { path, bytes: checkpoint.encode() });
     }
 
     /// Durably empties the checkpoint. Call it before aborts are removed, or a crash could bring back the old indexes
@@ -146,33 +134,22 @@ impl<D: Disk> Log<D> {
 
     /// Makes the indexes and the checkpoint match the segments and the aborts in memory, durable after the next sync.
     pub(super) fn rewrite_txn_indexes(&mut self) -> DiskResult<()> {
-        if self.transactions.is_none() {
-            return Ok(());
-        }
-        let indexes: BTreeMap<Offset, Vec<u8>> = self.encode_txn_indexes().collect();
-        for name in self.disk.list(&self.dir)? {
-            if let Some((base, TXN_INDEX)) = parse_file_name(&name)
-                && !indexes.contains_key(&base)
-            {
-                remove_optional(&self.disk, &segment_path(&self.dir, base, TXN_INDEX))?;
-                (self.dir_dirty, self.dirty_txn_index) = (true, None);
-            }
-        }
-        for (base, bytes) in indexes {
-            let path = segment_path(&self.dir, base, TXN_INDEX);
-            ignore_full(self.write_if_changed(&path, &bytes))?;
-        }
-        self.save_txn_checkpoint()
+        self.queue_txn_indexes();
+        self.write_side_files()
     }
 
-    fn write_if_changed(&mut self, path: &str, bytes: &[u8]) -> DiskResult<()> {
-        if read_optional(&self.disk, path, FILE_BYTES_MAX)?.is_some_and(|stored| stored == bytes) {
-            return Ok(());
+    /// Queues the writes of [`Log::rewrite_txn_indexes`].
+    pub(crate) fn queue_txn_indexes(&mut self) {
+        if self.transactions.is_none() {
+            return;
         }
-        let file = self.disk.create(path)?;
-        self.dirty.push(file.clone());
-        self.dir_dirty = true;
-        file.write_at(&[bytes], 0)
+        let indexes: Vec<(Offset, Vec<u8>)> = self.encode_txn_indexes().collect();
+        self.side_writes.push(SideWrite::KeepTxnIndexes(indexes.iter().map(|(base, _)| *base).collect()));
+        for (base, bytes) in indexes {
+            self.side_writes.push(SideWrite::Replace { path: segment_path(&self.dir, base, TXN_INDEX), bytes });
+        }
+        self.indexed_aborts = None;
+        self.queue_txn_checkpoint();
     }
 
     /// Syncs the indexes that may have entries above the recovery point.
@@ -292,9 +269,4 @@ impl<D: Disk> Log<D> {
         }
         Ok((first_base, Transactions::default()))
     }
-}
-
-/// The aborts stay in memory, and a file that could not be written is repaired when the log is next opened.
-fn ignore_full(result: DiskResult<()>) -> DiskResult<()> {
-    result.or_else(|error| if error.kind == DiskErrorKind::Full { Ok(()) } else { Err(error) })
 }

@@ -1,42 +1,40 @@
 //! Appends and syncs. The batches that one pass of the event loop appends to a log are written with one call.
 
+use super::batch::{Buffers, PendingAppend, SharedBytes};
 use super::flush::Task;
-use super::roll::Held;
+use super::hold::Held;
 use super::{LogManager, storage_error};
 use crate::event::{Appended, Input, StorageError};
-use crate::log::{AppendBatch, Disk, DiskErrorKind};
-use crate::types::{Epoch, LogId, META_LOG, Millis, Offset};
-use std::borrow::Cow;
+use crate::log::{AppendBatch, Disk, DiskError, DiskErrorKind, Log};
+use crate::types::{LogId, META_LOG, Millis, Offset};
 
 /// The appends and syncs of one pass of the event loop. Record bytes may be borrowed from the requests of that pass.
 #[derive(Default)]
 pub struct Pass<'a> {
     pub(super) appends: Vec<PendingAppend<'a>>,
     pub(super) syncs: Vec<(LogId, u32)>,
+    buffers: Buffers<'a>,
 }
 
-impl Pass<'_> {
-    /// Copies the borrowed batches, so that the pass can outlive its requests.
+impl<'a> Pass<'a> {
+    /// Declares that borrowed batches of this pass may lie in `buffer`. Those that must outlive the pass then keep a
+    /// reference to it until they are written, instead of being copied. Call it before [`LogManager::submit`].
+    pub fn share(&mut self, buffer: &'a SharedBytes) {
+        self.buffers.add(buffer);
+    }
+
+    /// Copies the borrowed batches that are not shared, so that the pass can outlive its requests.
     pub fn into_owned(self) -> Pass<'static> {
-        let own = |append: PendingAppend<'_>| {
-            let PendingAppend { log, generation, base_offset, epoch, batch } = append;
-            PendingAppend { log, generation, base_offset, epoch, batch: Cow::Owned(batch.into_owned()) }
-        };
-        Pass { appends: self.appends.into_iter().map(own).collect(), syncs: self.syncs }
+        let Pass { appends, syncs, mut buffers } = self;
+        let appends = appends.into_iter().map(|mut append| append.keep(&mut buffers)).collect();
+        Pass { appends, syncs, buffers: Buffers::default() }
     }
 }
 
-pub(super) struct PendingAppend<'a> {
-    pub log: LogId,
-    pub generation: u32,
-    pub base_offset: Offset,
-    pub epoch: Epoch,
-    pub batch: Cow<'a, [u8]>,
-}
-
 impl<D: Disk> LogManager<D> {
-    /// Writes the appends of a pass, and starts a flush job for each directory that has work.
+    /// Writes the appends of a pass or starts their jobs, and starts a flush job for each directory that has work.
     pub fn end_pass(&mut self, now: Millis, pass: &mut Pass<'_>) {
+        self.holds.last_pass = now;
         self.write_appends(now, pass);
         for (log, generation) in pass.syncs.drain(..) {
             self.run_or_hold(now, log, Held::Sync { generation });
@@ -47,74 +45,92 @@ impl<D: Disk> LogManager<D> {
     pub(super) fn write_appends(&mut self, now: Millis, pass: &mut Pass<'_>) {
         // The sort is stable, so the batches of one log stay in order.
         pass.appends.sort_by_key(|append| append.log);
-        for batches in pass.appends.chunk_by(|a, b| a.log == b.log && a.generation == b.generation) {
-            self.append_or_hold(now, batches);
-            if self.rolls.is_over_limit() {
-                self.wait_for_roll(now, batches[0].log);
+        for batches in pass.appends.chunk_by_mut(|a, b| a.log == b.log && a.generation == b.generation) {
+            let log = batches[0].log;
+            self.append_or_hold(now, batches, &mut pass.buffers);
+            if !self.uses_writers && self.holds.is_over_limit() {
+                self.wait_for_jobs(now, log);
             }
         }
         pass.appends.clear();
     }
 
-    /// Appends the batches that fit into the active segment, and holds the others until the log has rolled. `batches`
-    /// is not empty and belongs to one log.
-    pub(super) fn append_or_hold(&mut self, now: Millis, batches: &[PendingAppend<'_>]) {
+    /// Without writers, appends the batches that fit into the active segment. The others are kept for a write job, or
+    /// until the log has rolled. `batches` is not empty and belongs to one log.
+    pub(super) fn append_or_hold(&mut self, now: Millis, batches: &mut [PendingAppend<'_>], buffers: &mut Buffers<'_>) {
         let (log, generation) = (batches[0].log, batches[0].generation);
-        let mut rest = batches;
-        if !self.rolls.is_pending(log) {
+        let mut written = 0;
+        if !self.uses_writers && !self.holds.contains(log) {
             // If the directory fails, the node learns that after the result of the append.
             let position = self.out.inputs.len();
-            let (written, end) = match self.append(now, batches) {
+            let (count, end) = match self.append(now, batches) {
                 Ok(appended) => appended,
                 Err(error) => {
                     return self.out.inputs.insert(position, Input::Appended { log, generation, result: Err(error) });
                 }
             };
-            if written > 0 {
-                self.counters.append_writes += 1;
-                self.counters.batches_appended += written as u64;
-                self.out.inputs.push(Input::Appended { log, generation, result: Ok(Appended { end, rolled: false }) });
+            if count > 0 {
+                self.report_appended(log, generation, count, end);
             }
-            rest = &batches[written..];
-            if rest.is_empty() {
+            if count == batches.len() {
                 return;
             }
-            self.start_roll(now, log, generation);
+            written = count;
+            self.start_roll(log, generation);
         }
-        let copy = |append: &PendingAppend<'_>| -> PendingAppend<'static> {
-            let PendingAppend { log, generation, base_offset, epoch, .. } = *append;
-            PendingAppend { log, generation, base_offset, epoch, batch: Cow::Owned(append.batch.to_vec()) }
-        };
-        self.run_or_hold(now, log, Held::Appends(rest.iter().map(copy).collect()));
+        let rest = self.holds.keep(&mut batches[written..], buffers);
+        self.run_or_hold(now, log, rest);
     }
 
     /// Returns the number of batches that were appended, and the new log end offset.
     fn append(&mut self, now: Millis, batches: &[PendingAppend<'_>]) -> Result<(usize, Offset), StorageError> {
-        let PendingAppend { log, generation, base_offset, .. } = batches[0];
+        let (dir, open) = self.check_append(&batches[0])?;
+        let list: Vec<AppendBatch<'_>> = batches.iter().map(PendingAppend::as_batch).collect();
+        let result = open.append_until_roll(now, &list).map(|written| (written, open.end()));
+        result.map_err(|error| self.append_failed(dir, &error))
+    }
+
+    /// The log of a batch and its directory, if the batch can be appended next.
+    pub(super) fn check_append(&mut self, first: &PendingAppend<'_>) -> Result<(usize, &mut Log<D>), StorageError> {
+        let PendingAppend { log, generation, base_offset, .. } = *first;
         let (dir, open) = self.open_log(log, generation)?;
         if open.end() != base_offset {
             // These offsets were assigned before the node learned that an earlier append failed.
             let (name, end) = (open.name().dir_name(), open.end());
             return Err(StorageError::new(format!("{name} ends at offset {end}, not {base_offset}")));
         }
-        let list: Vec<AppendBatch<'_>> = batches
-            .iter()
-            .map(|b| AppendBatch { base_offset: b.base_offset, epoch: b.epoch, bytes: &b.batch })
-            .collect();
-        let result = match self.dirs[dir].mark_in_use() {
-            Ok(()) => {
-                let open = self.open_log(log, generation)?.1;
-                open.append_until_roll(now, &list).map(|written| (written, open.end()))
-            }
-            Err(error) => Err(error),
-        };
-        // The node itself logs an append that failed for lack of space.
-        if let Err(error) = &result
-            && error.kind != DiskErrorKind::Full
-        {
+        if let Err(error) = self.dirs[dir].mark_in_use() {
+            return Err(self.append_failed(dir, &error));
+        }
+        self.open_log(log, generation)
+    }
+
+    pub(super) fn report_appended(&mut self, log: LogId, generation: u32, batches: usize, end: Offset) {
+        self.counters.append_writes += 1;
+        self.counters.batches_appended += batches as u64;
+        self.out.inputs.push(Input::Appended { log, generation, result: Ok(Appended { end, rolled: false }) });
+    }
+
+    /// Returns the error for the node, which itself logs an append that failed for lack of space.
+    pub(super) fn append_failed(&mut self, dir: usize, error: &DiskError) -> StorageError {
+        if error.kind != DiskErrorKind::Full {
             self.disk_failed(dir, error);
         }
-        result.map_err(|error| storage_error(&error))
+        storage_error(error)
+    }
+
+    /// Writes the transaction checkpoint, and then has the flusher write a producer snapshot.
+    pub(super) fn save_producers(&mut self, now: Millis, log: LogId, generation: u32, offset: Offset, bytes: Vec<u8>) {
+        let Ok((dir, open)) = self.open_log(log, generation) else { return };
+        if offset > open.end() {
+            // The snapshot includes batches whose append has failed. Others will take their offsets.
+            return;
+        }
+        open.queue_txn_checkpoint();
+        match self.write_side_files(log) {
+            Ok(()) => self.run_or_hold(now, log, Held::Snapshot { generation, offset, bytes }),
+            Err(error) => self.disk_failed(dir, &error),
+        }
     }
 
     pub(super) fn sync(&mut self, log: LogId, generation: u32) {

@@ -2,8 +2,8 @@
 
 use super::delete::Removal;
 use super::flush::{FlushJob, FlushResult, Task};
+use super::hold::Held;
 use super::job::{Work, Worker};
-use super::roll::Held;
 use super::{Entry, LogManager, checkpoint_key, storage_error};
 use crate::event::Input;
 use crate::flaw::Flaw;
@@ -18,11 +18,13 @@ const RETRY_MS: Millis = 1_000;
 impl<D: Disk> LogManager<D> {
     /// Starts a flush job for each directory that has tasks or due checkpoints.
     pub(super) fn start_flushes(&mut self) {
-        for dir in 0..self.dirs.len() {
-            self.queue_due_checkpoints(dir);
-            if !self.dirs[dir].tasks.is_empty() {
-                self.start_flush(dir);
-            }
+        (0..self.dirs.len()).for_each(|dir| self.start_due_flush(dir));
+    }
+
+    pub(super) fn start_due_flush(&mut self, dir: usize) {
+        self.queue_due_checkpoints(dir);
+        if !self.dirs[dir].tasks.is_empty() {
+            self.start_flush(dir);
         }
     }
 
@@ -154,7 +156,7 @@ impl<D: Disk> LogManager<D> {
             self.spawn(Worker::Recovery(dir), Work::Open(Box::new(job)));
         }
         for (log, id) in result.promotions {
-            self.future_log_checkpointed(now, log, id, checkpoint_error.clone());
+            self.after_writes(now, log, Held::Promote { id, error: checkpoint_error.clone() });
         }
     }
 

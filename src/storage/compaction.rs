@@ -6,6 +6,7 @@
 //! file descriptor is resumed at the log's next check.
 
 use super::flush::Task;
+use super::hold::Held;
 use super::job::{Outcome, Work, Worker};
 use super::lookup::Lookup;
 use super::{LogManager, checkpoint_key};
@@ -338,13 +339,16 @@ impl<D: Disk> LogManager<D> {
         let Some(&RunningRound { generation, .. }) = self.cleaner.running.get(&log) else { return };
         match state {
             RoundState::Paused(round) => self.cleaner.paused.push_back((log, round)),
-            RoundState::Finished(result) => self.compacted(now, log, generation, result),
+            // A write in flight may have indexes of the old segments.
+            RoundState::Finished(result) => {
+                self.after_writes(now, log, Held::Swap { generation, result: Box::new(result) });
+            }
             RoundState::Cancelled => self.end_round(now, log, true),
         }
     }
 
     /// Starts to install the result of a round.
-    fn compacted(&mut self, now: Millis, log: LogId, generation: u32, result: DiskResult<Compacted>) {
+    pub(super) fn compacted(&mut self, now: Millis, log: LogId, generation: u32, result: DiskResult<Compacted>) {
         // The result is useless if the log was deleted or reopened meanwhile.
         let Ok((dir, open)) = self.open_log(log, generation) else { return self.end_round(now, log, true) };
         let name = open.name().dir_name();
@@ -402,7 +406,7 @@ impl<D: Disk> LogManager<D> {
                 continue;
             }
             let Some(swap) = self.cleaner.swapping.remove(&log) else { continue };
-            let may_continue = outcome.is_none_or(|outcome| self.swap_ended(log, &swap, outcome));
+            let may_continue = outcome.is_none_or(|outcome| self.swap_ended(now, log, &swap, outcome));
             swap.held.into_iter().for_each(|lookup| self.start_lookup(lookup));
             if self.cleaner.running.contains_key(&log) {
                 self.end_round(now, log, may_continue);
@@ -413,10 +417,12 @@ impl<D: Disk> LogManager<D> {
     }
 
     /// Applies the outcome of an attempt to swap. Returns whether the log may be queued again at once.
-    fn swap_ended(&mut self, log: LogId, swap: &Swap<D>, outcome: DiskResult<()>) -> bool {
+    fn swap_ended(&mut self, now: Millis, log: LogId, swap: &Swap<D>, outcome: DiskResult<()>) -> bool {
         let Ok((dir, open)) = self.open_log(log, swap.generation) else { return true };
         let (was_cleaned_to, has_transactions) = (open.cleaned_to(), open.has_transactions());
-        if let Err(error) = outcome.and_then(|()| open.finish_swap()) {
+        let outcome = outcome.map(|()| open.queue_txn_indexes()).and_then(|()| self.write_side_files(log));
+        let Ok((_, open)) = self.open_log(log, swap.generation) else { return true };
+        if let Err(error) = outcome {
             if error.kind == DiskErrorKind::Full {
                 let message = format!("{}: compaction continues at the next check: {error}", open.name().dir_name());
                 self.report(Level::Warn, message);
@@ -425,13 +431,14 @@ impl<D: Disk> LogManager<D> {
             }
             return false;
         }
+        open.finish_swap();
         let (key, cleaned_to) = (checkpoint_key(open.name()), open.cleaned_to());
         self.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
         self.dirs[dir].due.cleaner_offsets = true;
         self.report(Level::Info, swap.summary.clone());
         if has_transactions {
             // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
-            self.sync_if_dirty(log, swap.generation);
+            self.after_writes(now, log, Held::SyncIfDirty { generation: swap.generation });
         }
         cleaned_to > was_cleaned_to || swap.freed_bytes > 0
     }

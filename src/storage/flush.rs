@@ -6,8 +6,10 @@
 
 use super::dir::{InUseMark, sync_each_log};
 use super::ignore_missing;
+use super::job::SharedJob;
 use super::recover::OpenJob;
 use super::truncate::TruncatedLog;
+use super::write::WriteJob;
 use crate::log::checkpoint::{LOG_STARTS, Offsets, write_offsets};
 use crate::log::{DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs};
 use crate::types::{LogId, Offset};
@@ -45,6 +47,8 @@ pub(super) enum Task<D: Disk> {
     Checkpoint(&'static str, Offsets),
     /// Report that the checkpoints no longer mention the deleted log of this name.
     Release(String),
+    /// Drop the write of a deleted log, or wait for it. Run later, it could create files in a new log of the same name.
+    CancelWrite(SharedJob<WriteJob<D>>),
     /// Rename a deleted log's directory. The flusher does it so that no sync of the log is in progress.
     Delete(String, Box<Log<D>>),
     /// Truncate a log once the checkpoints of this round are written.
@@ -154,6 +158,7 @@ impl<D: Disk> FlushJob<D> {
                     checkpoints.push((name, offsets));
                 }
                 Task::Release(name) => result.released.push(name),
+                Task::CancelWrite(write) => write.cancel(),
                 Task::Delete(name, log) => deletions.push((name, log)),
                 Task::Truncate(log) => truncations.push(log),
                 Task::Promote { log, id } => result.promotions.push((log, id)),

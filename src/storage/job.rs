@@ -6,15 +6,17 @@ use super::flush::{FlushJob, FlushResult};
 use super::lookup::Lookup;
 use super::moves::{CopyJob, FutureLog};
 use super::open::OpenRequest;
-use super::promotion::SharedPromoteJob;
+use super::promotion::PromoteJob;
 use super::query::{self, ReadJob};
 use super::recover::{OpenJob, OpenResult};
 use super::strays::StrayScan;
 use super::truncate::TruncatedLog;
+use super::write::WriteJob;
 use crate::event::QueryResult;
 use crate::log::{Disk, DiskResult, PendingRoll, Transfer};
 use crate::record::inspect::LogValidator;
 use crate::types::LogId;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The queue that a job belongs to. The numbers are log directory indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,13 +52,76 @@ pub struct Job<D: Disk> {
     pub(super) work: Work<D>,
 }
 
+/// What a driver needs to know to schedule a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WriteInfo {
+    /// The index of the log directory.
+    pub dir: usize,
+    pub log: LogId,
+    /// The size of the batches.
+    pub bytes: usize,
+}
+
+/// Work for a [`SharedJob`].
+pub(super) trait Blocking {
+    type Output;
+
+    fn run(self) -> Self::Output;
+}
+
+/// A job that runs once: on its worker, or on the event loop if that needs the result first. The log manager keeps the
+/// result, so a driver may drop the completion at shutdown.
+pub(super) struct SharedJob<J: Blocking>(Arc<Mutex<JobState<J>>>);
+
+struct JobState<J: Blocking> {
+    job: Option<J>,
+    result: Option<J::Output>,
+}
+
+impl<J: Blocking> Clone for SharedJob<J> {
+    fn clone(&self) -> Self {
+        SharedJob(Arc::clone(&self.0))
+    }
+}
+
+impl<J: Blocking> SharedJob<J> {
+    pub fn new(job: J) -> Self {
+        SharedJob(Arc::new(Mutex::new(JobState { job: Some(job), result: None })))
+    }
+
+    /// Does the work, or waits for the thread that is doing it.
+    pub fn run(&self) {
+        let mut state = self.lock();
+        if let Some(job) = state.job.take() {
+            state.result = Some(job.run());
+        }
+    }
+
+    /// Drops the work, or waits for the thread that is doing it.
+    pub fn cancel(&self) {
+        self.lock().job = None;
+    }
+
+    pub fn into_result(self) -> J::Output {
+        self.run();
+        let result = self.lock().result.take();
+        result.expect("a job has one result")
+    }
+
+    fn lock(&self) -> MutexGuard<'_, JobState<J>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 pub(super) enum Work<D: Disk> {
+    Write { info: WriteInfo, id: u64, job: SharedJob<WriteJob<D>> },
     Flush(FlushJob<D>),
     Roll { log: LogId, id: u64, files: PendingRoll<D> },
     Open(Box<OpenJob<D>>),
     Reload(Box<TruncatedLog<D>>),
     Copy(Box<CopyJob<D>>),
-    Promote { log: LogId, id: u64, job: SharedPromoteJob<D> },
+    Promote { log: LogId, id: u64, job: SharedJob<PromoteJob<D>> },
     AbandonCopy(Box<Transfer<D>>),
     Compact(Box<CompactJob<D>>),
     Discard(DiscardJob<D>),
@@ -78,6 +143,11 @@ pub(super) enum Outcome<D: Disk> {
         request: OpenRequest,
     },
     Flushed(FlushResult<D>),
+    Written {
+        dir: usize,
+        log: LogId,
+        id: u64,
+    },
     /// The job of a roll or a promotion has run.
     Rolled {
         log: LogId,
@@ -103,6 +173,16 @@ impl<D: Disk> Job<D> {
         self.worker
     }
 
+    /// Describes the job if it is a write. These exist only after
+    /// [`LogManager::use_writers`](super::LogManager::use_writers), and may run in any order, because a log has one at
+    /// a time. A write names the [`Worker::Roller`] of its directory, but should get a thread that does nothing else.
+    pub fn as_write(&self) -> Option<WriteInfo> {
+        match &self.work {
+            Work::Write { info, .. } => Some(*info),
+            _ => None,
+        }
+    }
+
     /// Adds a later job of the same [`Worker::Flusher`], so that one round of syncs serves both.
     ///
     /// # Panics
@@ -119,6 +199,10 @@ impl<D: Disk> Job<D> {
     /// Does the work. May block.
     pub fn run(self) -> JobResult<D> {
         JobResult(match self.work {
+            Work::Write { info, id, job } => {
+                job.run();
+                Outcome::Written { dir: info.dir, log: info.log, id }
+            }
             Work::Flush(job) => Outcome::Flushed(job.run()),
             Work::Roll { log, id, files } => {
                 // The log keeps the result.

@@ -209,7 +209,8 @@ impl<D: Disk> LogManager<D> {
         if was_promoted || dir != snapshot.dir || open.name() != snapshot.log.name() {
             return Err(StorageError::new(format!("{} was reopened", snapshot.log.name().dir_name())));
         }
-        open.adopt_indexes(&snapshot.log).map_err(|error| {
+        open.adopt_indexes(&snapshot.log);
+        self.write_side_files(snapshot.id).map_err(|error| {
             self.disk_failed(dir, &error);
             storage_error(&error)
         })

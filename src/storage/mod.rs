@@ -1,8 +1,8 @@
 //! [`LogManager`]: all partition logs of a node, across its log directories.
 //!
-//! The manager carries out the node's storage effects. Appends and lookups that only touch the page cache are
-//! done at once. Work that may block is returned as a [`Job`]: the daemon runs jobs on threads, and the simulator runs
-//! them after seeded delays and may crash between any two.
+//! The manager carries out the node's storage effects. Lookups that only touch the page cache are done at once, and so
+//! are appends unless the driver calls [`LogManager::use_writers`]. Work that may block is returned as a [`Job`]: the
+//! daemon runs jobs on threads, and the simulator runs them after seeded delays and may crash between any two.
 //!
 //! A driver repeats these steps:
 //!
@@ -11,12 +11,14 @@
 //! 3. Pass each job's result to [`LogManager::complete`], and call [`LogManager::tick`] at [`LogManager::deadline`].
 
 mod append;
+mod batch;
 mod checkpoint;
 mod cleaner;
 mod compaction;
 mod delete;
 mod dir;
 mod flush;
+mod hold;
 mod job;
 mod lookup;
 mod monitoring;
@@ -32,10 +34,12 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 mod truncate;
+mod write;
 
 pub use append::Pass;
+pub use batch::SharedBytes;
 pub use dir::LogDir;
-pub use job::{Job, JobResult, Worker};
+pub use job::{Job, JobResult, Worker, WriteInfo};
 pub use monitoring::MetricsCursor;
 
 use crate::change_log::ChangeLog;
@@ -94,7 +98,9 @@ pub struct LogManager<D: Disk> {
     promotions: BTreeMap<LogId, promotion::Promotion<D>>,
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
-    rolls: roll::Rolls,
+    holds: hold::Holds<D>,
+    /// Appends and index writes are jobs.
+    uses_writers: bool,
     timers: Timers,
     /// No other node has replicas.
     is_standalone: bool,
@@ -169,7 +175,8 @@ impl<D: Disk> LogManager<D> {
             future_logs: BTreeMap::new(),
             promotions: BTreeMap::new(),
             loaded: Vec::new(),
-            rolls: roll::Rolls::default(),
+            holds: hold::Holds::default(),
+            uses_writers: false,
             timers: Timers {
                 checkpoint_delay_ms: CHECKPOINT_DELAY_MS,
                 checkpoint_at: None,
@@ -216,7 +223,8 @@ impl<D: Disk> LogManager<D> {
     pub fn submit<'a>(&mut self, now: Millis, effect: Effect<'a>, pass: &mut Pass<'a>) -> Option<Effect<'a>> {
         match effect {
             Effect::Append { log, generation, base_offset, epoch, batch } => {
-                pass.appends.push(append::PendingAppend { log, generation, base_offset, epoch, batch });
+                let batch = batch::BatchBytes::Plain(batch);
+                pass.appends.push(batch::PendingAppend { log, generation, base_offset, epoch, batch });
             }
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
             Effect::Ask { token, question } => self.query(now, token, question),
@@ -267,12 +275,7 @@ impl<D: Disk> LogManager<D> {
             Effect::Trim { log, generation, start } => self.advance_log_start(log, generation, start),
             Effect::Retain { log, generation, upto, tombstones } => self.clean(now, log, generation, upto, tombstones),
             Effect::SaveProducers { log, generation, offset, bytes } => {
-                if let Ok((dir, open)) = self.open_log(log, generation) {
-                    match open.defer_save_producers(offset, bytes) {
-                        Ok(snapshot) => self.dirs[dir].tasks.push(flush::Task::Deferred(snapshot)),
-                        Err(error) => self.disk_failed(dir, &error),
-                    }
-                }
+                self.save_producers(now, log, generation, offset, bytes);
             }
             Effect::SaveEpochs { log, generation, epochs } => {
                 if let Ok((_, open)) = self.open_log(log, generation) {
@@ -296,7 +299,12 @@ impl<D: Disk> LogManager<D> {
                 self.flushed(now, result);
                 self.queue_synced_logs(now);
             }
-            Outcome::Rolled { log, id } => self.roll_files_created(now, log, id),
+            // Most completions are writes, so they skip the cleaner and the other directories.
+            Outcome::Written { dir, log, id } if self.holds.has_only_appends(log) => {
+                self.job_done(now, log, id);
+                return self.start_due_flush(dir);
+            }
+            Outcome::Written { log, id, .. } | Outcome::Rolled { log, id } => self.job_done(now, log, id),
             Outcome::Copied(future) => self.copied(*future),
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),

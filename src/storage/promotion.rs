@@ -1,54 +1,33 @@
 //! The end of a move: a future log that has caught up replaces its source.
 //!
 //! The target directory first checkpoints the log start offset, while the log is still in use. A job then copies the
-//! rest and opens the copy. As during a [roll](super::roll), the log's operations are held meanwhile, and so are its
-//! queries. The node keeps its generation and its state, and only sees the results later.
+//! rest and opens the copy. The log's operations are [held](super::hold) meanwhile, and so are its queries. The node
+//! keeps its generation and its state, and only sees the results later.
 
 use super::LogManager;
 use super::flush::{Flusher, Task};
-use super::job::{Work, Worker};
+use super::hold::Awaited;
+use super::job::{Blocking, SharedJob, Work, Worker};
 use super::moves::FutureLog;
+use super::open::OpenRequest;
 use super::recover::{OpenResult, describe};
 use crate::event::{Input, Opened, StorageError, StorageQuery};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
 use crate::types::{LogId, Millis};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// A promotion whose job has the log.
 pub(super) struct Promotion<D: Disk> {
-    job: SharedPromoteJob<D>,
+    job: SharedJob<PromoteJob<D>>,
+    /// The name of the log's directory, if the log was deleted meanwhile.
+    deleted: Option<String>,
     /// The queries that wait for the log, with their tokens.
     pub queries: Vec<(u64, StorageQuery)>,
     /// The log's settings, if they have changed meanwhile.
     pub config: Option<Arc<LogConfig>>,
 }
 
-/// A job that runs once: on its worker, or on the event loop if that needs the result first.
-#[derive(Clone)]
-pub(super) struct SharedPromoteJob<D: Disk>(Arc<Mutex<JobState<D>>>);
-
-struct JobState<D: Disk> {
-    job: Option<PromoteJob<D>>,
-    result: Option<OpenResult<D>>,
-}
-
-impl<D: Disk> SharedPromoteJob<D> {
-    /// Does the work, or waits for the thread that is doing it.
-    pub fn run(&self) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(job) = state.job.take() {
-            state.result = Some(job.run());
-        }
-    }
-
-    fn into_result(self) -> OpenResult<D> {
-        self.run();
-        let result = self.0.lock().unwrap_or_else(PoisonError::into_inner).result.take();
-        result.expect("a promotion has one result")
-    }
-}
-
-struct PromoteJob<D: Disk> {
+pub(super) struct PromoteJob<D: Disk> {
     log: LogId,
     generation: u32,
     old: Log<D>,
@@ -62,7 +41,9 @@ struct PromoteJob<D: Disk> {
     now: Millis,
 }
 
-impl<D: Disk> PromoteJob<D> {
+impl<D: Disk> Blocking for PromoteJob<D> {
+    type Output = OpenResult<D>;
+
     /// Opens the log in the target directory, or in the source directory again if the move fails.
     fn run(self) -> OpenResult<D> {
         let PromoteJob { log, generation, mut old, copy, source: (from, source), target: (to, target), now, .. } = self;
@@ -144,7 +125,7 @@ impl<D: Disk> LogManager<D> {
 
     /// The log start offset must be durable in the target before the copy gets its name.
     fn checkpoint_future_log(&mut self, log: LogId) {
-        let (id, start) = (self.rolls.next_id(), self.log_mut(log).map_or(0, |open| open.start()));
+        let (id, start) = (self.holds.next_id(), self.log_mut(log).map_or(0, |open| open.start()));
         let Some(future) = self.future_logs.get_mut(&log) else { return };
         future.checkpoint = Some((id, start));
         let (dir, name) = (future.dir, future.name.clone());
@@ -159,8 +140,8 @@ impl<D: Disk> LogManager<D> {
         let (generation, dir) = (future.generation, future.dir);
         let offline = || DiskError { kind: DiskErrorKind::Io, what: self.dirs[dir].offline_error().message };
         let error = error.or_else(|| (!self.dirs[dir].online).then(offline));
-        // The job must not meet a half-created segment.
-        self.wait_for_roll(now, log);
+        // The job must not meet a half-created segment. With writers, this call was held until the log had no job.
+        self.wait_for_jobs(now, log);
         match self.open_log(log, generation).map(|(_, open)| open.start()) {
             Ok(current) if current == start || error.is_some() => self.start_promotion(now, log, error),
             Ok(_) => self.checkpoint_future_log(log),
@@ -202,16 +183,32 @@ impl<D: Disk> LogManager<D> {
             checkpoint_error,
             now,
         };
-        let job = SharedPromoteJob(Arc::new(Mutex::new(JobState { job: Some(job), result: None })));
-        self.promotions.insert(log, Promotion { job: job.clone(), queries: Vec::new(), config: None });
-        let id = self.rolls.begin(now, log, generation);
+        let job = SharedJob::new(job);
+        self.promotions.insert(log, Promotion { job: job.clone(), deleted: None, queries: Vec::new(), config: None });
+        let id = self.holds.begin(log, generation, Awaited::Promotion);
         self.spawn(Worker::Recovery(dir), Work::Promote { log, id, job });
     }
 
-    /// Takes the log back from its promotion, and returns false if it has none. Blocks unless the job has run. The
-    /// caller runs the held operations afterwards.
-    pub(super) fn finish_promotion(&mut self, now: Millis, log: LogId) -> bool {
-        let Some(Promotion { job, queries, config }) = self.promotions.remove(&log) else { return false };
+    /// Postpones the deletion of a log until its promotion is done, and returns false if it has none. A new log of the
+    /// same name waits from now on.
+    pub(super) fn delete_after_promotion(&mut self, log: LogId) -> bool {
+        let name = self.entry(log).map(|entry| entry.name.dir_name());
+        let (Some(name), Some(promotion)) = (name, self.promotions.get_mut(&log)) else { return false };
+        self.deleting.entry(name.clone()).or_default();
+        promotion.deleted = Some(name);
+        true
+    }
+
+    /// If a log was deleted during its promotion, returns the logs that wait for its name.
+    pub(super) fn take_postponed_deletion(&mut self, log: LogId) -> Option<Vec<OpenRequest>> {
+        let name = self.promotions.get_mut(&log)?.deleted.take()?;
+        Some(self.deleting.remove(&name).unwrap_or_default())
+    }
+
+    /// Takes the log back from its promotion, if it has one. Blocks unless the job has run. The caller runs the held
+    /// operations afterwards.
+    pub(super) fn finish_promotion(&mut self, now: Millis, log: LogId) {
+        let Some(Promotion { job, queries, config, .. }) = self.promotions.remove(&log) else { return };
         let mut done = job.into_result();
         if let (Ok((open, _)), Some(config)) = (&mut done.result, config) {
             open.configure(config);
@@ -220,7 +217,6 @@ impl<D: Disk> LogManager<D> {
         for (token, query) in queries {
             self.resume_query(now, token, query);
         }
-        true
     }
 }
 

@@ -19,13 +19,13 @@ impl<D: Disk> LogManager<D> {
     }
 
     /// Closes every log. Blocks. Every job whose worker [blocks shutdown](super::Worker::blocks_shutdown) must have
-    /// run; its result may be dropped.
+    /// run; its result may be dropped. Writes that have not run or completed are finished here.
     ///
     /// # Errors
     /// What failed. Those directories get no clean-shutdown file.
     pub fn close(mut self) -> Result<(), String> {
         let is_promoting = !self.promotions.is_empty();
-        self.finish_all_rolls();
+        self.finish_all_jobs();
         if is_promoting {
             // Opening a promoted log leaves work for the flusher, such as its leader epoch checkpoint.
             self.start_flushes();

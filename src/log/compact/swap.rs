@@ -185,13 +185,14 @@ impl<D: Disk> Log<D> {
         let Some(steps) = self.swap.as_ref().map(|swap| Arc::clone(&swap.steps)) else { return Ok(()) };
         self.run_deferred()?;
         run_steps(&steps, &self.disk, &self.dir)?;
-        self.finish_swap()
+        self.rewrite_txn_indexes()?;
+        self.finish_swap();
+        Ok(())
     }
 
-    /// Ends a swap whose steps have all run. After an error it remains unfinished.
-    pub(crate) fn finish_swap(&mut self) -> DiskResult<()> {
-        self.rewrite_txn_indexes()?;
-        let Some(swap) = self.swap.take() else { return Ok(()) };
+    /// Ends a swap whose steps have all run. Call [`Log::queue_txn_indexes`] first.
+    pub(crate) fn finish_swap(&mut self) {
+        let Some(swap) = self.swap.take() else { return };
         self.segments.iter_mut().for_each(|segment| segment.is_staged = false);
         self.forget_files_below(swap.end);
         self.cleaned_to = self.cleaned_to.max(swap.cleaned_to);
@@ -199,7 +200,6 @@ impl<D: Disk> Log<D> {
         let first = self.pending_deletes.first().map_or(self.segments[0].base, |pending| pending.base);
         let deleted = swap.bases.iter().filter(|base| **base < first);
         self.pending_deletes.splice(..0, deleted.map(|&base| PendingDelete { base, since: 0 }));
-        Ok(())
     }
 
     /// Whether the files of a segment, which may await deletion, can have temporary names.

@@ -1,0 +1,190 @@
+//! Writes to the files beside a log's segments: the offset, time and transaction indexes, and `txnindex-checkpoint`.
+//!
+//! The log queues them in order. Like an [append](super::append), they are then taken, performed on any thread, and
+//! committed. The queue must be empty before segments are rolled, replaced, truncated or deleted.
+//!
+//! These files are derived data, so a full disk is no error: the entries stay in memory, and a file that lacks some is
+//! repaired when it is next loaded.
+
+use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
+use super::names::{INDEX, TIME_INDEX, TXN_INDEX, parse_file_name, read_optional, remove_optional, segment_path};
+use super::partition::Log;
+use super::segment::open_or_create;
+use super::txn_index::FILE_BYTES_MAX;
+use crate::record::transactions::AbortedTxn;
+use crate::types::Offset;
+
+pub(super) enum SideWrite<F> {
+    /// Writes entries of the offset or the time index, whichever has the extension `ext`.
+    Index { base: Offset, ext: &'static str, file: IndexFile<F>, position: u64, entries: Vec<u8> },
+    /// Appends what a transaction index lacks of `entries`, which start with its entry number `first`.
+    Aborts { base: Offset, first: usize, entries: Vec<u8> },
+    /// Removes the transaction indexes whose base offset is not in this ascending list.
+    KeepTxnIndexes(Vec<Offset>),
+    /// Gives a file these contents, unless it has them.
+    Replace { path: String, bytes: Vec<u8> },
+}
+
+pub(super) enum IndexFile<F> {
+    /// The file of the active segment. Recovery rebuilds it, so it needs no sync.
+    Extended,
+    /// The file of a segment that has just been closed.
+    Closed(F),
+    /// The file is missing or damaged, and starts anew.
+    Rebuilt,
+}
+
+/// What a write has changed.
+enum Change<F> {
+    /// An index file now has this many bytes of entries.
+    IndexStored {
+        base: Offset,
+        ext: &'static str,
+        bytes: u64,
+    },
+    Dirty(F),
+    DirtyTxnIndex(Offset, F),
+    Created,
+    TxnIndexRemoved,
+}
+
+/// The writes that a log had queued.
+pub(crate) struct SideWrites<D: Disk> {
+    disk: D,
+    dir: String,
+    writes: Vec<SideWrite<D::File>>,
+}
+
+/// For [`Log::commit_side_writes`].
+pub(crate) struct SideResult<F> {
+    changes: Vec<Change<F>>,
+    is_full: bool,
+    pub result: DiskResult<()>,
+}
+
+impl<D: Disk> SideWrites<D> {
+    /// May block.
+    pub(crate) fn perform(self) -> SideResult<D::File> {
+        let mut done = SideResult { changes: Vec::new(), is_full: false, result: Ok(()) };
+        for write in self.writes {
+            let is_removal = matches!(write, SideWrite::KeepTxnIndexes(_));
+            let Err(error) = perform(write, &self.disk, &self.dir, &mut done) else { continue };
+            if error.kind != DiskErrorKind::Full {
+                done.result = Err(error);
+                break;
+            }
+            done.is_full = true;
+            if is_removal {
+                done.result = Err(error);
+            }
+        }
+        done
+    }
+}
+
+fn perform<D: Disk>(write: SideWrite<D::File>, disk: &D, dir: &str, done: &mut SideResult<D::File>) -> DiskResult<()> {
+    let changes = &mut done.changes;
+    match write {
+        SideWrite::Index { base, ext, file, position, entries } => {
+            let file = match file {
+                IndexFile::Extended if entries.is_empty() => return Ok(()),
+                IndexFile::Extended => open_or_create(disk, &segment_path(dir, base, ext))?,
+                IndexFile::Rebuilt => disk.create(&segment_path(dir, base, ext))?,
+                IndexFile::Closed(file) => {
+                    changes.push(Change::Dirty(file.clone()));
+                    file
+                }
+            };
+            if !entries.is_empty() && !done.is_full {
+                file.write_at(&[&entries[..]], position)?;
+                changes.push(Change::IndexStored { base, ext, bytes: position + entries.len() as u64 });
+            }
+            Ok(())
+        }
+        SideWrite::Aborts { base, first, entries } => {
+            let file = open_or_create(disk, &segment_path(dir, base, TXN_INDEX))?;
+            let stored = (file.len()? as usize / AbortedTxn::BYTES).min(first + entries.len() / AbortedTxn::BYTES);
+            // An earlier write has failed. The next one starts with the first entry.
+            let Some(skipped) = stored.checked_sub(first) else { return Ok(()) };
+            changes.extend((stored == 0).then_some(Change::Created));
+            changes.push(Change::DirtyTxnIndex(base, file.clone()));
+            file.write_at(&[&entries[skipped * AbortedTxn::BYTES..]], (stored * AbortedTxn::BYTES) as u64)
+        }
+        SideWrite::KeepTxnIndexes(kept) => {
+            for name in disk.list(dir)? {
+                if let Some((base, TXN_INDEX)) = parse_file_name(&name)
+                    && kept.binary_search(&base).is_err()
+                {
+                    remove_optional(disk, &segment_path(dir, base, TXN_INDEX))?;
+                    changes.push(Change::TxnIndexRemoved);
+                }
+            }
+            Ok(())
+        }
+        SideWrite::Replace { path, bytes } => {
+            if read_optional(disk, &path, FILE_BYTES_MAX)?.is_some_and(|stored| stored == bytes) {
+                return Ok(());
+            }
+            let file = disk.create(&path)?;
+            changes.extend([Change::Dirty(file.clone()), Change::Created]);
+            file.write_at(&[&bytes[..]], 0)
+        }
+    }
+}
+
+impl<D: Disk> Log<D> {
+    /// Queues the buffered entries of segment `i` for its offset index and its time index.
+    pub(super) fn queue_indexes(&mut self, i: usize, files: [IndexFile<D::File>; 2]) {
+        let segment = &self.segments[i];
+        let buffered = [(INDEX, segment.offsets.buffered()), (TIME_INDEX, segment.times.buffered())];
+        for (file, (ext, (position, entries))) in files.into_iter().zip(buffered) {
+            self.side_writes.push(SideWrite::Index { base: segment.base, ext, file, position, entries });
+        }
+    }
+
+    pub(crate) fn has_side_writes(&self) -> bool {
+        !self.side_writes.is_empty()
+    }
+
+    /// Takes the queued writes. Their result must be committed before any more are taken.
+    pub(crate) fn take_side_writes(&mut self) -> Option<SideWrites<D>> {
+        self.has_side_writes().then(|| SideWrites {
+            disk: self.disk.clone(),
+            dir: self.dir.clone(),
+            writes: std::mem::take(&mut self.side_writes),
+        })
+    }
+
+    /// Records what was written, so that the next sync makes it durable.
+    pub(crate) fn commit_side_writes(&mut self, done: SideResult<D::File>) -> DiskResult<()> {
+        for change in done.changes {
+            match change {
+                Change::IndexStored { base, ext, bytes } => {
+                    let Ok(i) = self.segments.binary_search_by_key(&base, |segment| segment.base) else { continue };
+                    match ext {
+                        INDEX => self.segments[i].offsets.mark_stored(bytes),
+                        _ => self.segments[i].times.mark_stored(bytes),
+                    }
+                }
+                Change::Dirty(file) => self.dirty.push(file),
+                Change::DirtyTxnIndex(base, file) => {
+                    if self.dirty_txn_index.replace(base) != Some(base) {
+                        self.dirty.push(file);
+                    }
+                }
+                Change::Created => self.dir_dirty = true,
+                Change::TxnIndexRemoved => (self.dir_dirty, self.dirty_txn_index) = (true, None),
+            }
+        }
+        if done.is_full || done.result.is_err() {
+            self.indexed_aborts = None;
+        }
+        done.result
+    }
+
+    /// Performs and commits the queued writes. Blocks.
+    pub(crate) fn write_side_files(&mut self) -> DiskResult<()> {
+        let Some(writes) = self.take_side_writes() else { return Ok(()) };
+        self.commit_side_writes(writes.perform())
+    }
+}

@@ -1,0 +1,297 @@
+//! Keeps a log's operations in order while a job [writes](super::write) to it, [rolls](super::roll) it or
+//! [promotes](super::promotion) it. A log has one such job at a time, and its later operations are held until that is
+//! done. Other logs are not affected.
+//!
+//! Without writers the event loop does I/O anyway. It then waits for the job instead of holding an operation that takes
+//! the log away.
+
+use super::LogManager;
+use super::batch::{Buffers, PendingAppend};
+use super::compaction::CleanRequest;
+use super::flush::Task;
+use super::job::SharedJob;
+use super::write::WriteJob;
+use crate::event::Effect;
+use crate::flaw::Flaw;
+use crate::log::{Compacted, Disk, DiskError, DiskResult};
+use crate::types::{LogId, Millis, Offset};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The size of all copied batches at which an event loop without writers waits for a roll. Nothing else slows an
+/// `acks=0` producer there.
+const HELD_BYTES_MAX: usize = 64 << 20;
+
+/// The logs that wait for a job.
+pub(super) struct Holds<D: Disk> {
+    by_log: BTreeMap<LogId, Hold<D>>,
+    last_id: u64,
+    unshared_bytes: usize,
+    /// The time of the latest pass, for the work that is left at shutdown.
+    pub last_pass: Millis,
+}
+
+struct Hold<D: Disk> {
+    id: u64,
+    generation: u32,
+    job: Awaited<D>,
+    held: VecDeque<Held>,
+}
+
+pub(super) enum Awaited<D: Disk> {
+    Write(SharedJob<WriteJob<D>>),
+    Roll,
+    Promotion,
+}
+
+/// An operation that must follow the earlier ones of its log.
+pub(super) enum Held {
+    /// Batches of one generation; at least one.
+    Appends(Vec<PendingAppend<'static>>),
+    Sync {
+        generation: u32,
+    },
+    /// A sync that the node did not ask for.
+    SyncIfDirty {
+        generation: u32,
+    },
+    Effect(Box<Effect<'static>>),
+    /// An [`Effect::Retain`] that may need a roll first.
+    Retain(CleanRequest),
+    /// A producer snapshot, which follows the transaction checkpoint.
+    Snapshot {
+        generation: u32,
+        offset: Offset,
+        bytes: Vec<u8>,
+    },
+    /// The result of a round of compaction.
+    Swap {
+        generation: u32,
+        result: Box<DiskResult<Compacted>>,
+    },
+    /// Checkpoint `id` of the future log is written, or has failed.
+    Promote {
+        id: u64,
+        error: Option<DiskError>,
+    },
+}
+
+impl Held {
+    /// Whether it still runs at shutdown. The others need another job, or have nobody left to answer.
+    fn runs_at_shutdown(&self) -> bool {
+        match self {
+            Held::Appends(_) | Held::Snapshot { .. } => true,
+            Held::Effect(effect) => matches!(**effect, Effect::SaveEpochs { .. } | Effect::SaveProducers { .. }),
+            _ => false,
+        }
+    }
+}
+
+impl<D: Disk> Default for Holds<D> {
+    fn default() -> Self {
+        Holds { by_log: BTreeMap::new(), last_id: 0, unshared_bytes: 0, last_pass: 0 }
+    }
+}
+
+impl<D: Disk> Holds<D> {
+    pub fn contains(&self, log: LogId) -> bool {
+        self.by_log.contains_key(&log)
+    }
+
+    pub fn is_over_limit(&self) -> bool {
+        self.unshared_bytes > HELD_BYTES_MAX
+    }
+
+    /// Whether a log holds nothing but appends and syncs, which concern only its own directory.
+    pub fn has_only_appends(&self, log: LogId) -> bool {
+        let is_plain = |operation: &Held| matches!(operation, Held::Appends(_) | Held::Sync { .. });
+        self.by_log.get(&log).is_none_or(|hold| hold.held.iter().all(is_plain))
+    }
+
+    pub fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Starts to hold a log's operations. Returns the id that the job has to report.
+    pub fn begin(&mut self, log: LogId, generation: u32, job: Awaited<D>) -> u64 {
+        let id = self.next_id();
+        let earlier = self.by_log.insert(log, Hold { id, generation, job, held: VecDeque::new() });
+        assert!(earlier.is_none(), "a log has one job at a time");
+        id
+    }
+
+    /// Takes batches out of their pass. They count as held until [`Holds::forget`].
+    pub fn keep(&mut self, batches: &mut [PendingAppend<'_>], buffers: &mut Buffers<'_>) -> Held {
+        let kept: Vec<PendingAppend<'static>> = batches.iter_mut().map(|append| append.keep(buffers)).collect();
+        self.unshared_bytes += kept.iter().map(PendingAppend::unshared_bytes).sum::<usize>();
+        Held::Appends(kept)
+    }
+
+    pub fn forget(&mut self, batches: &[PendingAppend<'_>]) {
+        self.unshared_bytes -= batches.iter().map(PendingAppend::unshared_bytes).sum::<usize>();
+    }
+}
+
+impl<D: Disk> LogManager<D> {
+    /// The size of the batches that wait for a write and lie in no [shared](super::Pass::share) buffer, such as those
+    /// that the broker has recompressed. A driver with writers must limit it, by reading no more requests.
+    pub fn unshared_bytes(&self) -> usize {
+        self.holds.unshared_bytes
+    }
+
+    /// Carries out an effect other than an append or a sync, in order with the job of its log.
+    pub(super) fn change_or_hold<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
+        let (log, effect): (LogId, Effect<'static>) = match effect {
+            Effect::Retain { log, generation, upto, tombstones } => {
+                self.after_writes(now, log, Held::Retain(CleanRequest { generation, upto, tombstones }));
+                return None;
+            }
+            Effect::Delete { log } => {
+                if !(self.uses_writers && self.delete_after_promotion(log)) {
+                    self.delete_at_once(now, log);
+                }
+                return None;
+            }
+            Effect::Trim { log, generation, start } => (log, Effect::Trim { log, generation, start }),
+            Effect::SaveEpochs { log, generation, epochs } => (log, Effect::SaveEpochs { log, generation, epochs }),
+            Effect::SaveProducers { log, generation, offset, bytes } => {
+                (log, Effect::SaveProducers { log, generation, offset, bytes })
+            }
+            // These hand the log to another job, which must not meet a write or a half-created segment.
+            Effect::Open { log, .. } | Effect::Truncate { log, .. } | Effect::Restart { log, .. }
+                if !self.uses_writers =>
+            {
+                self.wait_for_jobs(now, log);
+                return self.change_log(now, effect);
+            }
+            Effect::Open { log, generation, name, dir, config, replay, must_exist } => {
+                (log, Effect::Open { log, generation, name, dir, config, replay, must_exist })
+            }
+            Effect::Truncate { log, generation, to } => (log, Effect::Truncate { log, generation, to }),
+            Effect::Restart { log, generation, start } => (log, Effect::Restart { log, generation, start }),
+            // These may have the generation of one that is held.
+            Effect::Carry { log, generation, dir } if self.uses_writers => {
+                (log, Effect::Carry { log, generation, dir })
+            }
+            Effect::Settle { log, generation } if self.uses_writers => (log, Effect::Settle { log, generation }),
+            _ => return self.change_log(now, effect),
+        };
+        self.run_or_hold(now, log, Held::Effect(Box::new(effect)));
+        None
+    }
+
+    /// Deletes a log without waiting for its write or roll, which the flusher does before it renames the directory. The
+    /// held operations fail.
+    fn delete_at_once(&mut self, now: Millis, log: LogId) {
+        let mut held = VecDeque::new();
+        if let Some(hold) = self.holds.by_log.remove(&log) {
+            held = hold.held;
+            if let (Awaited::Write(write), Some(dir)) = (hold.job, self.entry(log).map(|entry| entry.dir)) {
+                self.dirs[dir].tasks.push(Task::CancelWrite(write));
+            }
+        }
+        // It would create the log again.
+        held.retain(|operation| !matches!(operation, Held::Effect(effect) if matches!(**effect, Effect::Open { .. })));
+        self.finish_promotion(now, log);
+        self.delete(log);
+        self.release(now, log, held);
+    }
+
+    pub(super) fn run_or_hold(&mut self, now: Millis, log: LogId, operation: Held) {
+        let overtakes = |hold: &Hold<D>| {
+            Flaw::SyncOvertakesWrite.is_planted()
+                && matches!((&hold.job, &operation), (Awaited::Write(_), Held::Sync { .. }))
+        };
+        match self.holds.by_log.get_mut(&log).filter(|hold| !overtakes(hold)) {
+            Some(hold) => hold.held.push_back(operation),
+            None => self.run(now, log, operation),
+        }
+    }
+
+    /// Like [`LogManager::run_or_hold`], for an operation that needs no holding unless there are writers.
+    pub(super) fn after_writes(&mut self, now: Millis, log: LogId, operation: Held) {
+        if self.uses_writers { self.run_or_hold(now, log, operation) } else { self.run(now, log, operation) }
+    }
+
+    fn run(&mut self, now: Millis, log: LogId, operation: Held) {
+        match operation {
+            Held::Appends(_) if self.uses_writers => self.release(now, log, VecDeque::from([operation])),
+            Held::Appends(mut batches) => {
+                self.holds.forget(&batches);
+                self.append_or_hold(now, &mut batches, &mut Buffers::default());
+            }
+            Held::Sync { generation } => self.sync(log, generation),
+            Held::SyncIfDirty { generation } => self.sync_if_dirty(log, generation),
+            Held::Effect(effect) => _ = self.change_log(now, *effect),
+            Held::Retain(CleanRequest { generation, upto, tombstones }) => {
+                self.roll_before_cleaning(now, log, generation, upto);
+                let effect = Effect::Retain { log, generation, upto, tombstones };
+                self.run_or_hold(now, log, Held::Effect(Box::new(effect)));
+            }
+            Held::Snapshot { generation, offset, bytes } => {
+                if let Ok((dir, open)) = self.open_log(log, generation) {
+                    let snapshot = open.defer_save_producers(offset, bytes);
+                    self.dirs[dir].tasks.push(Task::Deferred(snapshot));
+                }
+            }
+            Held::Swap { generation, result } => self.compacted(now, log, generation, *result),
+            Held::Promote { id, error } => self.future_log_checkpointed(now, log, id, error),
+        }
+    }
+
+    /// Runs operations in order, until one starts a job. The others are held again.
+    fn release(&mut self, now: Millis, log: LogId, mut held: VecDeque<Held>) {
+        loop {
+            if self.uses_writers && !self.holds.contains(log) {
+                self.start_write(now, log, &mut held);
+            }
+            if let Some(hold) = self.holds.by_log.get_mut(&log) {
+                // What is held already is the rest of the operation that started the job.
+                while let Some(operation) = hold.held.pop_back() {
+                    held.push_front(operation);
+                }
+                hold.held = held;
+                return;
+            }
+            let Some(operation) = held.pop_front() else { return };
+            self.run(now, log, operation);
+        }
+    }
+
+    /// Job `id` has run. The event loop may have finished it already.
+    pub(super) fn job_done(&mut self, now: Millis, log: LogId, id: u64) {
+        if self.holds.by_log.get(&log).is_some_and(|hold| hold.id == id) {
+            self.finish_job(now, log);
+        }
+    }
+
+    /// Blocks until the log holds no operation.
+    pub(super) fn wait_for_jobs(&mut self, now: Millis, log: LogId) {
+        while self.holds.contains(log) {
+            self.finish_job(now, log);
+        }
+    }
+
+    /// Finishes the jobs and writes the held appends, at shutdown. Blocks.
+    pub(super) fn finish_all_jobs(&mut self) {
+        while let Some((&log, hold)) = self.holds.by_log.iter_mut().next() {
+            hold.held.retain(Held::runs_at_shutdown);
+            self.finish_job(self.holds.last_pass, log);
+        }
+    }
+
+    /// Applies the result of a log's job, and runs what it has held. Blocks unless the job has run.
+    fn finish_job(&mut self, now: Millis, log: LogId) {
+        if let Some(waiting) = self.take_postponed_deletion(log) {
+            self.delete_at_once(now, log);
+            return waiting.into_iter().for_each(|request| self.open(now, request));
+        }
+        let Some(Hold { generation, job, mut held, .. }) = self.holds.by_log.remove(&log) else { return };
+        match job {
+            Awaited::Write(write) => self.commit_write(log, generation, write.into_result()),
+            Awaited::Roll => self.finish_roll(now, log, generation, &mut held),
+            Awaited::Promotion => self.finish_promotion(now, log),
+        }
+        self.release(now, log, held);
+    }
+}
