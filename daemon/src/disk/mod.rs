@@ -11,6 +11,7 @@ mod page_cache;
 mod real;
 mod workers;
 mod writeback;
+mod writers;
 
 pub use initial_users::read_initial_users;
 pub use lock::refuse_foreign;

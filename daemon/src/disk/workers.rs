@@ -1,11 +1,14 @@
 //! The threads that run the log manager's jobs and post the results to the event loop.
 
 use super::RealDisk;
+use super::writers::{Write, Writers};
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
 use kq::config::BrokerSettings;
 use kq::storage::{Job, Worker};
+use kq::types::META_LOG;
+use std::cell::RefCell;
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
@@ -14,13 +17,24 @@ const VALIDATORS: usize = 2;
 
 pub struct StorageWorkers {
     dirs: Vec<DirWorkers>,
+    /// The metadata log has its own writer, so that it never waits for one that partitions keep busy.
+    metadata_writer: Writers<Job<RealDisk>>,
+    /// For each directory, the jobs that [`StorageWorkers::run_all`] is collecting.
+    collected: RefCell<Vec<Collected>>,
     cleaner: ThreadPool,
     readers: ThreadPool,
     validators: ThreadPool,
     mailbox: Mailbox<Completion>,
 }
 
+#[derive(Default)]
+struct Collected {
+    writes: Vec<Job<RealDisk>>,
+    flush: Option<Job<RealDisk>>,
+}
+
 struct DirWorkers {
+    writers: Writers<Job<RealDisk>>,
     flush_queue: Sender<Job<RealDisk>>,
     flusher: JoinHandle<()>,
     roller: ThreadPool,
@@ -29,12 +43,30 @@ struct DirWorkers {
     time_lookups: ThreadPool,
 }
 
+impl Write for Job<RealDisk> {
+    type Result = Completion;
+
+    fn bytes(&self) -> usize {
+        self.as_write().map_or(0, |write| write.bytes)
+    }
+
+    fn run(self) -> Completion {
+        Completion::Storage(Box::new(Job::run(self)))
+    }
+}
+
 impl StorageWorkers {
     /// Starts a flusher thread for each of `dirs` log directories. The other threads start when they have work.
-    pub fn start(dirs: usize, settings: &BrokerSettings, mailbox: &Mailbox<Completion>) -> Result<Self, String> {
+    pub fn start(
+        dirs: usize,
+        settings: &BrokerSettings,
+        mailbox: &Mailbox<Completion>,
+        writers_per_dir: usize,
+    ) -> Result<Self, String> {
         let recovery_threads = usize::try_from(settings.num_recovery_threads_per_data_dir).unwrap_or(1);
         let start_dir = |dir: usize| {
             let (flush_queue, jobs) = channel::<Job<RealDisk>>();
+            let writers = Writers::new(format!("kqd-write-{dir}"), writers_per_dir, mailbox.clone());
             let mailbox = mailbox.clone();
             // Group commit: each round takes everything that was queued during the previous one.
             let flush = move || {
@@ -44,6 +76,7 @@ impl StorageWorkers {
             };
             let flusher = std::thread::Builder::new().name(format!("kqd-flush-{dir}")).spawn(flush);
             Ok(DirWorkers {
+                writers,
                 flush_queue,
                 flusher: flusher.map_err(|e| format!("cannot start a thread: {e}"))?,
                 roller: ThreadPool::new(&format!("kqd-roll-{dir}"), 1),
@@ -54,6 +87,8 @@ impl StorageWorkers {
         };
         let workers = StorageWorkers {
             dirs: (0..dirs).map(start_dir).collect::<Result<_, String>>()?,
+            metadata_writer: Writers::new("kqd-write-meta".to_owned(), 1, mailbox.clone()),
+            collected: RefCell::new((0..dirs).map(|_| Collected::default()).collect()),
             cleaner: ThreadPool::new("kqd-clean", 1),
             readers: ThreadPool::new("kqd-read", 1),
             validators: ThreadPool::new("kqd-inspect", VALIDATORS),
@@ -73,7 +108,29 @@ impl StorageWorkers {
         &self.readers
     }
 
-    pub fn run(&self, job: Job<RealDisk>) {
+    /// Starts jobs. Each directory gets its writes together, and its flush jobs as one.
+    pub fn run_all(&self, jobs: impl Iterator<Item = Job<RealDisk>>) {
+        let mut collected = self.collected.borrow_mut();
+        for job in jobs {
+            match (job.as_write(), job.worker()) {
+                (Some(write), _) if write.log == META_LOG => self.metadata_writer.run_all(&mut vec![job]),
+                (Some(write), _) => collected[write.dir].writes.push(job),
+                (None, Worker::Flusher(dir)) => {
+                    let flush = &mut collected[dir].flush;
+                    *flush = flush.take().into_iter().chain([job]).reduce(Job::merge);
+                }
+                (None, _) => self.run(job),
+            }
+        }
+        for (dir, Collected { writes, flush }) in self.dirs.iter().zip(collected.iter_mut()) {
+            dir.writers.run_all(writes);
+            if let Some(job) = flush.take() {
+                self.run(job);
+            }
+        }
+    }
+
+    fn run(&self, job: Job<RealDisk>) {
         let pool = match job.worker() {
             // Sending fails only after the flusher panicked. Nothing more is acknowledged then.
             Worker::Flusher(dir) => return drop(self.dirs[dir].flush_queue.send(job)),
@@ -89,12 +146,14 @@ impl StorageWorkers {
         pool.run(move || mailbox.post(Completion::Storage(Box::new(job.run()))));
     }
 
-    /// Waits for the jobs that [block shutdown](Worker::blocks_shutdown).
+    /// Waits for the writes, and for the jobs that [block shutdown](Worker::blocks_shutdown).
     ///
     /// # Errors
-    /// If a flusher panicked, since what it was syncing may not be on disk.
+    /// If a writer or a flusher panicked, since its data may not be on disk.
     pub fn finish(self) -> Result<(), String> {
+        self.metadata_writer.finish()?;
         self.dirs.into_iter().try_for_each(|dir| {
+            dir.writers.finish()?;
             dir.recovery.drain();
             drop(dir.flush_queue);
             dir.flusher.join().map_err(|_| "a flusher thread panicked".to_owned())
