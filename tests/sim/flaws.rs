@@ -10,7 +10,7 @@ use std::io::{self, Write};
 /// Number of seeds within which each flaw must be detected.
 const SEEDS_MAX: u64 = 1_000;
 
-const FLAWS: [Flaw; 15] = [
+const FLAWS: [Flaw; 16] = [
     Flaw::OldEpochResumed,
     Flaw::EarlierFetchCounted,
     Flaw::JoiningNotCounted,
@@ -21,6 +21,7 @@ const FLAWS: [Flaw; 15] = [
     Flaw::UncleanStopTrusted,
     Flaw::CheckpointBeforeSync,
     Flaw::FutureLogNotSynced,
+    Flaw::SyncOvertakesWrite,
     Flaw::VerificationSkipped,
     Flaw::MarkersNotResent,
     Flaw::MarkerNotRetried,
@@ -111,6 +112,11 @@ fn flaw_checkpoint_before_sync() {
 #[test]
 fn flaw_future_log_not_synced() {
     assert_detected(Flaw::FutureLogNotSynced, DATA, 17);
+}
+
+#[test]
+fn flaw_sync_overtakes_write() {
+    assert_detected(Flaw::SyncOvertakesWrite, DATA, 3);
 }
 
 #[test]

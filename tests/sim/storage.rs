@@ -1,5 +1,6 @@
 //! Drives the production [`LogManager`] on in-memory disks. Each job runs after a seeded delay, and its result arrives
-//! after another, so a crash can fall between any two jobs or between a job and its completion.
+//! after another, so a crash can fall between any two jobs or between a job and its completion. With
+//! most seeds, writes are jobs too, and those of different logs run and complete in any order.
 
 use crate::oracle::PartitionId;
 use crate::rng::Rng;
@@ -21,9 +22,32 @@ use std::sync::Arc;
 /// The dead-letter topic of the share group simulation.
 pub const DEAD_LETTER_TOPIC: &str = "dlq.workers";
 
+/// The longest delay of a write. Most have 1 ms at most.
+const WRITE_STALL_MS: Millis = 25;
+/// The recorded seeds of regressions and flaws that were found without writers. Writers would change their runs.
+const INLINE_SEEDS: [u64; 30] = [
+    0, 1, 2, 9, 17, 21, 23, 25, 33, 107, 112, 298, 326, 394, 485, 1_322, 1_467, 3_328, 4_291, 4_370, 4_750, 5_958,
+    6_319, 6_674, 7_316, 7_995, 9_452, 35_619, 62_192, 77_346,
+];
+
+/// What the storage of every node has in common throughout a run.
+pub struct Shape {
+    rng: Rng,
+    uses_writers: bool,
+}
+
+impl Shape {
+    /// Three quarters of the seeds use writers. That choice takes no number from `rng`.
+    pub fn new(seed: u64, rng: &mut Rng) -> Shape {
+        let uses_writers = !INLINE_SEEDS.contains(&seed) && !Rng::new(!seed).one_in(4);
+        Shape { rng: Rng::new(rng.bits()), uses_writers }
+    }
+}
+
 pub enum StorageEvent {
     /// A worker takes its next job.
     Run(Worker),
+    Write(Box<Job<MemoryDisk>>),
     Complete(Box<JobResult<MemoryDisk>>),
     Tick,
 }
@@ -50,6 +74,7 @@ pub struct Storage {
     pass: Pass<'static>,
     queues: BTreeMap<Worker, VecDeque<Job<MemoryDisk>>>,
     finished: Vec<JobResult<MemoryDisk>>,
+    finished_writes: Vec<JobResult<MemoryDisk>>,
     completed_at: Millis,
     tick_at: Option<Millis>,
     names: BTreeMap<LogId, LogName>,
@@ -75,16 +100,21 @@ impl Storage {
         disks: &[MemoryDisk],
         settings: &BrokerSettings,
         checkpoint_ms: Millis,
-        shape: &mut Rng,
+        shape: &Shape,
     ) -> DiskResult<Storage> {
         let dirs = disks.iter().enumerate().map(|(dir, disk)| LogDir::load(path_of(dir), disk.clone(), None));
         let mut manager = LogManager::new(dirs.collect::<DiskResult<_>>()?, Vec::new(), Vec::new(), settings);
         manager.set_checkpoint_delay(checkpoint_ms);
+        if shape.uses_writers {
+            manager.use_writers();
+        }
+        let mut shape = shape.rng.clone();
         Ok(Storage {
             manager,
             pass: Pass::default(),
             queues: BTreeMap::new(),
             finished: Vec::new(),
+            finished_writes: Vec::new(),
             completed_at: 0,
             tick_at: None,
             names: BTreeMap::new(),
@@ -169,6 +199,14 @@ impl Storage {
     pub fn schedule(&mut self, now: Millis, skew_ms: Millis, rng: &mut Rng) -> Vec<(Millis, StorageEvent)> {
         let mut events = Vec::new();
         for job in self.manager.output().jobs.drain(..) {
+            if job.as_write().is_some() {
+                let delay_end = if rng.one_in(50) { WRITE_STALL_MS } else { 2 };
+                match rng.below(delay_end) {
+                    0 => self.finished_writes.push(job.run()),
+                    delay => events.push((now + delay, StorageEvent::Write(Box::new(job)))),
+                }
+                continue;
+            }
             let worker = job.worker();
             let queue = self.queues.entry(worker).or_default();
             // A flusher takes its whole queue at once.
@@ -181,6 +219,10 @@ impl Storage {
             // All workers post to one mailbox, so results arrive in order.
             self.completed_at = self.completed_at.max(now + rng.below(3));
             events.push((self.completed_at, StorageEvent::Complete(Box::new(result))));
+        }
+        for result in self.finished_writes.drain(..) {
+            // A writer may keep a result while it does the next write, so other results can overtake it.
+            events.push((now + rng.below(2), StorageEvent::Complete(Box::new(result))));
         }
         let deadline = self.manager.deadline().map(|at| at - skew_ms);
         if let Some(at) = deadline.filter(|at| self.tick_at.is_none_or(|scheduled| *at < scheduled)) {
@@ -202,6 +244,7 @@ impl Storage {
                 };
                 self.finished.push(job.expect("a job").run());
             }
+            StorageEvent::Write(job) => self.finished_writes.push(job.run()),
             StorageEvent::Complete(result) => self.manager.complete(now, *result),
             StorageEvent::Tick => {
                 self.tick_at = None;

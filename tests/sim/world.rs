@@ -15,7 +15,7 @@ use crate::node::{new_node, parse_settings};
 use crate::oracle::{Cleanup, Durability, Oracle};
 use crate::producer::Producer;
 use crate::rng::Rng;
-use crate::storage::{Storage, StorageEvent};
+use crate::storage::{Shape, Storage, StorageEvent};
 use kq::api::produce::ProduceResponse;
 use kq::event::{Effect, Input, Peer};
 use kq::log::memory::MemoryDisk;
@@ -103,7 +103,7 @@ pub struct Summary {
 
 pub struct World {
     rng: Rng,
-    shape: Rng,
+    shape: Shape,
     now: Millis,
     node: Node,
     store: Option<Storage>,
@@ -152,7 +152,7 @@ const CLUSTER_ID: Uuid = Uuid([7; 16]);
 impl World {
     fn new(seed: u64) -> World {
         let mut rng = Rng::new(seed);
-        let shape = Rng::new(rng.bits());
+        let shape = Shape::new(seed, &mut rng);
         let disks: Vec<MemoryDisk> = (0..=rng.below(2)).map(|_| MemoryDisk::new()).collect();
         let mut topics = Vec::new();
         let mut clients = vec![(AnyClient::Admin(Admin::default()), None)];
@@ -187,7 +187,7 @@ impl World {
 
     fn of(
         mut rng: Rng,
-        shape: Rng,
+        shape: Shape,
         disks: Vec<MemoryDisk>,
         topics: Vec<Topic>,
         clients: Vec<(AnyClient, Option<Conn>)>,

@@ -221,9 +221,8 @@ impl Cluster {
             let restart_at = self.now + 1 + self.rng.below(self.profile.fault_ms);
             self.at(restart_at, Event::KillIfRunning { host: h, incarnation: self.hosts[h].incarnation });
         }
-        let mut shape = self.shape.clone();
         let mut store =
-            Storage::open(&self.hosts[h].disks[..mounted], &known, CHECKPOINT_MS, &mut shape).expect("working disks");
+            Storage::open(&self.hosts[h].disks[..mounted], &known, CHECKPOINT_MS, &self.shape).expect("working disks");
         store.written = Some(Vec::new());
         let host = &mut self.hosts[h];
         host.process = Some(Process {

@@ -53,7 +53,7 @@ fn new_cluster(seed: u64) -> Cluster {
         clients.push(AnyClient::Producer(Producer::plain(clients.len(), 0, partition, -1)));
         clients.push(AnyClient::Consumer(Consumer::for_cluster(0, partition)));
     }
-    let cluster = Cluster::with(Rng::new(seed), &roles, vec![topic(0, 2, Cleanup::Delete)], clients);
+    let cluster = Cluster::with(seed, Rng::new(seed), &roles, vec![topic(0, 2, Cleanup::Delete)], clients);
     Cluster { profile: FaultProfile::of(0), ..cluster }
 }
 

@@ -26,7 +26,7 @@ use crate::consumer::Consumer;
 use crate::oracle::{Cleanup, Durability, Oracle};
 use crate::producer::Producer;
 use crate::rng::Rng;
-use crate::storage::StorageEvent;
+use crate::storage::{Shape, StorageEvent};
 use crate::world::{Summary, Verbosity};
 use client_conn::{AnyClient, ClientConn};
 use committer::Committer;
@@ -84,7 +84,7 @@ enum Event {
 
 pub struct Cluster {
     rng: Rng,
-    shape: Rng,
+    shape: Shape,
     now: Millis,
     /// Boxed, because an insertion moves the later entries.
     events: BTreeMap<(Millis, u64), Box<Event>>,
@@ -225,7 +225,7 @@ impl Cluster {
         let critical_fault_one_in = rng.below(5);
         let snapshot_bytes = rng.one_in(3).then(|| 1000 + rng.below(4000));
         let mut cluster =
-            Cluster { profile, zookeeper, critical_fault_one_in, ..Cluster::with(rng, &roles, topics, clients) };
+            Cluster { profile, zookeeper, critical_fault_one_in, ..Cluster::with(seed, rng, &roles, topics, clients) };
         if let Some(bytes) = snapshot_bytes {
             cluster.tuning += &format!("metadata.log.max.record.bytes.between.snapshots={bytes}\n");
         }
@@ -236,8 +236,8 @@ impl Cluster {
     }
 
     /// Creates a fault-free quorum-mode cluster with these roles. Brokers must come first.
-    fn with(mut rng: Rng, roles: &[Role], topics: Vec<Topic>, clients: Vec<AnyClient>) -> Cluster {
-        let shape = Rng::new(rng.bits());
+    fn with(seed: u64, mut rng: Rng, roles: &[Role], topics: Vec<Topic>, clients: Vec<AnyClient>) -> Cluster {
+        let shape = Shape::new(seed, &mut rng);
         let hosts: Vec<Host> = roles.iter().map(|role| Host::new(*role, &mut rng)).collect();
         let size = hosts.len();
         let compacted = topics.iter().filter(|topic: &&Topic| topic.cleanup == Cleanup::Compact);

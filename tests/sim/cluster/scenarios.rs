@@ -123,7 +123,7 @@ pub fn recreated_topic(seed: u64, verbosity: Verbosity) -> Result<Summary, Strin
     ];
     let roles = [[Role::Broker; NODES], [Role::Controller; NODES]].concat();
     let topics = (0..2).map(|index| topic(index, 1, Cleanup::Delete)).collect();
-    run_scenario(Cluster::with(Rng::new(seed), &roles, topics, clients), verbosity, |cluster| {
+    run_scenario(Cluster::with(seed, Rng::new(seed), &roles, topics, clients), verbosity, |cluster| {
         cluster.begin();
         for _ in 0..12 {
             // Wait for a deletion, which the admin client follows with a creation.
@@ -148,7 +148,8 @@ fn scenario_cluster(seed: u64) -> Cluster {
     ];
     clients.extend((4..8).map(|id| AnyClient::Producer(Producer::plain(id, 0, 0, 1))));
     clients.extend((8..10).map(|id| AnyClient::Producer(Producer::idempotent(id, 0, 0))));
-    let mut cluster = Cluster::with(Rng::new(seed), &[Role::Both; NODES], vec![topic(0, 1, Cleanup::Delete)], clients);
+    let mut cluster =
+        Cluster::with(seed, Rng::new(seed), &[Role::Both; NODES], vec![topic(0, 1, Cleanup::Delete)], clients);
     cluster.tuning.push_str(TUNING);
     cluster
 }

@@ -16,6 +16,7 @@ use crate::oracle::groups::TopicPartition;
 use crate::oracle::offsets::RETENTION_MS;
 use crate::oracle::{Cleanup, Durability};
 use crate::rng::Rng;
+use crate::storage::Shape;
 use kq::group::CoordinatorStats;
 use kq::log::memory::MemoryDisk;
 use kq::types::Millis;
@@ -73,7 +74,7 @@ impl World {
     /// Creates the group simulation for a seed.
     pub(super) fn of_groups(seed: u64) -> World {
         let mut rng = Rng::new(seed);
-        let shape = Rng::new(rng.bits());
+        let shape = Shape::new(seed, &mut rng);
         let disks: Vec<MemoryDisk> = (0..=rng.below(2)).map(|_| MemoryDisk::new()).collect();
         let topics: Vec<Topic> = (0..=rng.below(2)).map(|index| topic(index as usize, 1 + rng.below(4))).collect();
         let pace = if rng.one_in(8) { SLOW } else { 1 };

@@ -140,7 +140,6 @@ impl World {
 
     /// Starts the node and waits until it is ready. Returns false if it crashed first.
     pub(super) fn start(&mut self) -> bool {
-        let mut shape = self.shape.clone();
         let settings = parse_settings(&self.settings);
         self.node = new_node(&settings, CLUSTER_ID, [self.rng.bits(), self.rng.bits()]);
         let mut disks = self.disks.clone();
@@ -157,7 +156,7 @@ impl World {
         }
         self.node.set_log_dirs(ids);
         (self.stopped, self.dir_failed, self.metadata_offline, self.log_closed) = (false, false, false, false);
-        let Ok(store) = Storage::open(&disks, &settings, CHECKPOINT_MS * self.pace, &mut shape) else {
+        let Ok(store) = Storage::open(&disks, &settings, CHECKPOINT_MS * self.pace, &self.shape) else {
             assert!(self.is_offline_or_frozen(), "the checkpoints cannot be read");
             return false;
         };

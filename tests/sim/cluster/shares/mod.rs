@@ -98,7 +98,7 @@ fn new_cluster(seed: u64) -> Cluster {
     let delivery_limit = [2, 5, 10, 10][rng.below(4) as usize];
     let tuning = tuning(&mut rng, delivery_limit);
     let roles = vec![Role::Both; brokers];
-    let mut cluster = Cluster { profile, zookeeper, ..Cluster::with(rng, &roles, topics, clients) };
+    let mut cluster = Cluster { profile, zookeeper, ..Cluster::with(seed, rng, &roles, topics, clients) };
     cluster.tuning += &tuning;
     cluster.oracle.shares.delivery_limit = delivery_limit;
     cluster

@@ -83,7 +83,7 @@ fn new_cluster(seed: u64) -> Cluster {
     let zookeeper = (seed % ENSEMBLE_ONE_IN == 2).then(|| SimZooKeeper::new(brokers, 60 + rng.below(140)));
     let state_partitions = 1 + rng.below(2);
     let roles = vec![Role::Both; brokers];
-    let mut cluster = Cluster { profile, zookeeper, ..Cluster::with(rng, &roles, topics, clients) };
+    let mut cluster = Cluster { profile, zookeeper, ..Cluster::with(seed, rng, &roles, topics, clients) };
     // With clocks that are hours apart, a new coordinator often finds that a transaction has timed out.
     if cluster.rng.one_in(2) {
         cluster.hosts.iter_mut().for_each(|host| host.skew_ms = 0);
