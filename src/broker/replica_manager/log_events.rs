@@ -225,9 +225,13 @@ impl ReplicaManager {
     /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.
     fn save_producers_below(&self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
         let hosted = self.expect_hosted(log);
-        if let Some((_, end, producers)) = hosted.quiescent_state()
-            && producers.have_sent_below(start)
-        {
+        // A busy log always has an append in progress. Storage writes the snapshot after that.
+        let (end, producers) = match &hosted.state {
+            State::Online(leader) => (leader.end(), leader.producers()),
+            State::Following(follower) => (follower.end(), follower.producers()),
+            State::Opening | State::Offline(_) => return,
+        };
+        if producers.have_sent_below(start) {
             let generation = hosted.generation;
             cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes: producers.encode() });
         }
