@@ -9,14 +9,14 @@ use crate::admin::reload::ConfigReader;
 use crate::cli::Options;
 use crate::disk::{Placeholders, RealDisk, RealFile, StorageWorkers};
 use crate::logging::{self, LogLimit};
-use crate::net::connection::{ClientConnection, ClientConnections};
+use crate::net::clients::{ClientConnection, ClientConnections};
+use crate::net::network::Network;
 use crate::net::outbound::{FilePart, Part};
 use crate::net::peers::Peers;
-use crate::net::threads::NetworkThreads;
+use crate::net::processor::Action;
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
-use crate::runtime::timers::{Timer, Timers};
 use crate::tls::Contexts;
 use crate::zookeeper::ZooKeeper;
 use kq::config::BrokerSettings;
@@ -29,17 +29,12 @@ use kq::wire::Chunk;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// File ranges smaller than this are copied into the response. Larger ones use sendfile.
-const SENDFILE_BYTES_MIN: u32 = 64 * 1024;
-/// Approximate limit on copied bytes in one connection's responses, because the client may be slow to read them.
-const COPIED_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum number of concurrent hostname lookups.
 const RESOLVERS: usize = 2;
 
 static INVALID_REQUESTS: LogLimit = LogLimit::new();
 static FAILED_LOGINS: LogLimit = LogLimit::new();
 static ROUTINE_CLOSES: LogLimit = LogLimit::new();
-static ACCEPT_PAUSES: LogLimit = LogLimit::new();
 
 /// All state outside the core that an effect can act on.
 pub struct EffectExecutor {
@@ -47,7 +42,7 @@ pub struct EffectExecutor {
     pub connections: ClientConnections,
     /// Outgoing connections to other nodes.
     pub peers: Peers,
-    pub network: NetworkThreads,
+    pub network: Network,
     pub tls: Arc<Contexts>,
     /// The ZooKeeper client, if metadata is stored there.
     pub zookeeper: Option<ZooKeeper>,
@@ -62,28 +57,22 @@ pub struct EffectExecutor {
     pub mailbox: Mailbox<Completion>,
     /// The current broker settings.
     pub settings: Arc<BrokerSettings>,
-    pub timers: Timers,
     pub metrics: Metrics,
     /// The response of a scrape that has been encoded.
     pub metrics_response: Option<HttpResponse>,
     /// The time at the start of this pass.
     pub now: Millis,
-    /// Microseconds since startup.
-    pub now_us: u64,
     /// The node accepts clients.
     pub ready: bool,
     /// The core has stopped and answered all pending requests.
     pub stopped: bool,
     /// A fatal error that ends the event loop.
     pub fatal: Option<String>,
-    /// Accepting connections is temporarily paused.
-    pub accept_paused: bool,
     /// Threads for blocking hostname lookups.
     pub resolvers: ThreadPool,
-    /// The thread for TLS handshakes with other nodes, and for the key derivation of SCRAM logins to them.
+    /// The thread for the key derivation of SCRAM logins to other nodes.
     pub logins: ThreadPool,
     pub config_reader: ConfigReader,
-    started: Instant,
     started_seconds: f64,
 }
 
@@ -91,6 +80,7 @@ impl EffectExecutor {
     pub fn new(
         storage: LogManager<RealDisk>,
         workers: StorageWorkers,
+        network: Network,
         mailbox: Mailbox<Completion>,
         settings: Arc<BrokerSettings>,
         options: Options,
@@ -101,7 +91,7 @@ impl EffectExecutor {
         EffectExecutor {
             connections: ClientConnections::default(),
             peers: Peers::new(&settings),
-            network: NetworkThreads::new(&settings, mailbox.clone()),
+            network,
             tls: Arc::clone(&tls),
             zookeeper,
             storage,
@@ -110,35 +100,28 @@ impl EffectExecutor {
             cold_fetches: Vec::new(),
             mailbox,
             settings,
-            timers: Timers::default(),
             metrics: Metrics::default(),
             metrics_response: None,
             now: 0,
-            now_us: 0,
             ready: false,
             stopped: false,
             fatal: None,
-            accept_paused: false,
             resolvers: ThreadPool::new("kqd-names", RESOLVERS),
             logins: ThreadPool::new("kqd-login", 1),
             config_reader: ConfigReader::new(options, tls),
-            started: Instant::now(),
             started_seconds: crate::runtime::clock::wall_us() as f64 / 1e6,
         }
     }
 
-    /// Updates the time at the start of a pass.
-    pub fn new_pass(&mut self, now: Millis) {
-        self.now = now;
-        self.update_now_us();
+    /// Executes effects, and the effects of their immediate results.
+    pub fn perform(&mut self, node: &mut Node, effects: Vec<Effect<'_>>) {
+        self.perform_in(Pass::default(), node, effects);
     }
 
-    /// Executes effects, and the effects of their immediate results.
-    pub fn perform<'a>(&mut self, node: &mut Node, mut effects: Vec<Effect<'a>>) {
-        let mut pass = Pass::default();
+    /// Like [`EffectExecutor::perform`], for effects that borrow from the buffers that are shared with `pass`.
+    pub fn perform_in<'a>(&mut self, mut pass: Pass<'a>, node: &mut Node, mut effects: Vec<Effect<'a>>) {
         let mut redispatched = Vec::new();
         loop {
-            self.update_now_us();
             // This blocks once in a cluster's life, before its first partition is created.
             if !self.placeholders.is_empty()
                 && let Some(Err(why)) = node.cluster_id().map(|id| self.placeholders.replace(id))
@@ -151,8 +134,8 @@ impl EffectExecutor {
                     Effect::Reply { conn, slot, chunks, throttle_ms } => self.reply(conn, slot, chunks, throttle_ms),
                     Effect::Close { conn, reason } => {
                         self.metrics.protocol_errors += 1;
-                        log_close(self.connections.get(conn).as_deref(), &reason);
-                        self.connections.close(conn);
+                        log_close(self.connections.peek(conn), &reason);
+                        self.close(conn);
                     }
                     Effect::Again { conn, slot, peer, bytes } => redispatched.push((conn, slot, peer, bytes)),
                     Effect::Note { level, message } => logging::emit(level, &message),
@@ -205,16 +188,8 @@ impl EffectExecutor {
     /// Starts the log manager's jobs and writes its log events.
     pub fn start_storage_jobs(&mut self) {
         let output = self.storage.output();
-        output.jobs.drain(..).for_each(|job| self.workers.run(job));
+        self.workers.run_all(output.jobs.drain(..));
         output.log_events.drain(..).for_each(|(level, message)| logging::emit(level, &message));
-    }
-
-    /// Takes the inputs that the log manager has for the core.
-    pub fn take_storage_inputs(&mut self, inputs: &mut Vec<Input<'_>>) {
-        self.start_storage_jobs();
-        for input in self.storage.output().inputs.drain(..) {
-            inputs.push(input);
-        }
     }
 
     /// Waits for the storage jobs and closes the logs.
@@ -225,7 +200,7 @@ impl EffectExecutor {
     }
 
     /// Handles a worker thread's result, and adds what the core has to know of it to `inputs`.
-    pub fn handle_completion(&mut self, completion: Completion, inputs: &mut Vec<Input<'_>>) {
+    pub fn handle_completion(&mut self, completion: Completion, inputs: &mut Vec<Input<'static>>) {
         match completion {
             Completion::Storage(result) if result.is_cold_fetch() => {
                 self.metrics.cold_reads += 1;
@@ -237,48 +212,27 @@ impl EffectExecutor {
                 }
                 self.storage.complete(self.now, *result);
             }
-            Completion::Network(result) => self.network.complete(result),
+            Completion::Network(event) => return self.network.on_event(event),
             Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
-            Completion::Handshake(result) => self.network.complete_handshake(result),
             Completion::Login(result) => self.peers.continue_login(self.now, result),
-            Completion::PeerTls(job) => {
-                self.network.complete_for_peer();
-                self.peers.finish_tls_job(*job);
-            }
             Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),
             Completion::Config(read) => self.config_reader.complete(read),
             Completion::Metrics(response) => self.metrics_response = Some(response),
-            Completion::Warmed { conn, failure: None, .. } => {
-                if let Some(link) = self.connections.get(conn) {
-                    link.cold = false;
-                    link.out.warmed();
-                }
-                self.connections.mark_dirty(conn);
-            }
+            Completion::Fatal(why) => self.fatal = Some(why),
+            Completion::Warmed { conn, failure: None, .. } => self.network.act(conn, Action::Warmed),
             Completion::Warmed { conn, path, failure: Some(error) } => {
-                if let Some(link) = self.connections.get(conn) {
-                    link.cold = false;
-                    link.out.discard_pending();
-                }
                 tracing::error!("closed a connection: {error}");
-                self.connections.close(conn);
+                self.network.act(conn, Action::Unreadable);
                 self.storage.read_failed(&path, &error);
             }
         }
-        self.take_storage_inputs(inputs);
-    }
-
-    /// Stops accepting connections for `ms` milliseconds and logs `why`.
-    pub fn pause_accepting(&mut self, ms: i64, why: &str) {
-        if !self.accept_paused {
-            self.accept_paused = true;
-            self.timers.add(self.now + ms, Timer::Accept);
-            ACCEPT_PAUSES.log(Level::Warn, why);
-        }
+        // Their jobs start with the next `perform`, together with those that the inputs cause.
+        inputs.append(&mut self.storage.output().inputs);
     }
 
     /// Loads a file range into the page cache on a reader thread.
     pub fn warm(&mut self, conn: ConnId, file: RealFile, position: u64, length: u64) {
+        self.metrics.cold_reads += 1;
         let mailbox = self.mailbox.clone();
         self.workers.readers().run(move || {
             file.prefetch(position, length);
@@ -327,52 +281,38 @@ impl EffectExecutor {
             logs: Vec::new(),
             dirs: self.storage.dir_states().map(|(path, online)| (path.display().to_string(), online)).collect(),
         };
-        (self.metrics.clone(), snapshot)
+        let mut metrics = self.metrics.clone();
+        self.network.add_metrics(&mut metrics);
+        (metrics, snapshot)
     }
 
-    fn update_now_us(&mut self) {
-        self.now_us = self.started.elapsed().as_micros() as u64;
+    /// Closes a connection once its ready responses are sent.
+    fn close(&mut self, conn: ConnId) {
+        if let Some(client) = self.connections.get(conn) {
+            client.is_closing = true;
+            self.network.act(conn, Action::Close);
+        }
     }
 
     fn reply(&mut self, conn: ConnId, slot: u64, chunks: Vec<Chunk>, throttle_ms: u32) {
-        let mut parts = Vec::with_capacity(chunks.len());
-        // Stop copying file data into memory for a client that is not reading its responses.
-        let mut copied = self.connections.get(conn).map_or(0, |link| link.out.unsent_bytes());
-        for chunk in chunks {
-            match chunk {
-                Chunk::Bytes(bytes) => parts.push(Part::Bytes(bytes)),
-                Chunk::Range(range) => match self.file_part(&range, copied < COPIED_BYTES_MAX) {
-                    Ok(part) => {
-                        copied += part.memory_bytes();
-                        parts.push(part);
-                    }
-                    Err(why) => {
-                        tracing::error!("closed a connection: cannot build a fetch response: {why}");
-                        self.connections.close(conn);
-                        return;
-                    }
-                },
+        let part = |chunk| match chunk {
+            Chunk::Bytes(bytes) => Ok(Part::Bytes(bytes)),
+            Chunk::Range(range) => self.file_part(&range),
+        };
+        match chunks.into_iter().map(part).collect() {
+            Ok(parts) => self.network.act(conn, Action::Reply { slot, parts, throttle_ms }),
+            Err(why) => {
+                tracing::error!("closed a connection: cannot build a fetch response: {why}");
+                self.close(conn);
             }
         }
-        let Some(link) = self.connections.get(conn) else { return };
-        if let Some(slot) = link.out.fill(slot, parts, throttle_ms) {
-            let (key, since) = (slot.api_key, slot.since_us);
-            self.metrics.answered(key, self.now_us.saturating_sub(since));
-        }
-        self.connections.mark_dirty(conn);
     }
 
-    fn file_part(&mut self, range: &FileRange, may_copy: bool) -> Result<Part, String> {
+    fn file_part(&mut self, range: &FileRange) -> Result<Part, String> {
         if let Some(bytes) = self.storage.take_loaded(range) {
             return Ok(Part::Bytes(bytes));
         }
         let file = self.storage.file_of(range)?;
-        if may_copy && range.len < SENDFILE_BYTES_MIN {
-            let mut bytes = vec![0; range.len as usize];
-            if file.read_cached(&mut bytes, range.position) == bytes.len() {
-                return Ok(Part::Bytes(bytes));
-            }
-        }
         Ok(Part::File(FilePart { file, position: range.position, left: u64::from(range.len), warm_to: 0 }))
     }
 }

@@ -3,9 +3,9 @@
 //! ```text
 //! cli, startup, bootstrap   from the command line to a running broker
 //! environment               settings from KAFKA_* variables
-//! event_loop                wait, read, step, execute, write
+//! event_loop                wait, take the requests, step, execute
 //! executor                  carries out the core's effects
-//! net                       listeners and connections
+//! net                       listeners, and the processors that own connections
 //! disk                      the real disk, directory locks, and the threads that run storage jobs
 //! admin                     HTTP: health checks, probes and metrics
 //! runtime                   clock, timers, thread pool and completions

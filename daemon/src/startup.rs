@@ -8,9 +8,11 @@ use crate::executor::EffectExecutor;
 use crate::logging;
 use crate::logging::Logger;
 use crate::net::listener::{SocketSizes, bind_all};
+use crate::net::network::{self, Network, THREAD_CORES_MIN};
 use crate::oauth;
 use crate::random::Random;
 use crate::runtime::mailbox::Mailbox;
+use crate::runtime::poller::Poller;
 use crate::tls::Contexts;
 use crate::zookeeper;
 use kq::broker::Endpoint;
@@ -32,6 +34,8 @@ use std::thread;
 /// Default length of the accept queue. With Kafka's default of 50, clients that reconnect at the same time overflow the
 /// queue and wait a second to retry.
 const BACKLOG: i32 = 1024;
+/// The most writer threads for one log directory. Each copies gigabytes a second into the page cache.
+const WRITERS_MAX: usize = 8;
 
 /// The addresses at which the broker can be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +60,8 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let entropy = random.bytes::<32>()?;
     let tls = Arc::new(load_stores(&settings).inspect_err(|why| log_failed_start(&settings, why))?);
     // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
-    let mailbox = Mailbox::new().map_err(|e| format!("cannot set up the event loop: {e}"))?;
+    let no_loop = |e| format!("cannot set up the event loop: {e}");
+    let (mailbox, poller) = (Mailbox::new().map_err(no_loop)?, Poller::new().map_err(no_loop)?);
     let formatted_users =
         disk::read_initial_users(&settings.log_dirs).inspect_err(|why| log_failed_start(&settings, why))?;
     let required_id = loaded.cluster_id;
@@ -102,9 +107,15 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     }
     node.set_log_dirs(ids);
     node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
-    let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox)?;
-    let storage = LogManager::new(loaded, unusable.into_iter().map(|(path, _)| path).collect(), real_paths, &settings);
-    let mut executor = EffectExecutor::new(storage, workers, mailbox, settings, options.clone(), tls);
+    let cores = network::cores();
+    let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox, (cores / 2).clamp(2, WRITERS_MAX))?;
+    let unusable = unusable.into_iter().map(|(path, _)| path).collect();
+    let mut storage = LogManager::new(loaded, unusable, real_paths, &settings);
+    if cores >= THREAD_CORES_MIN {
+        storage.use_writers();
+    }
+    let network = Network::new(cores, poller.epoll(), Arc::clone(&settings), mailbox.clone());
+    let mut executor = EffectExecutor::new(storage, workers, network, mailbox, settings, options.clone(), tls);
     executor.placeholders = placeholders;
     node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
@@ -116,7 +127,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     if options.accept_lost_logs {
         node.accept_lost_logs();
     }
-    let mut drive = EventLoop::new(node, executor, sockets, signals)?;
+    let mut drive = EventLoop::new(node, poller, executor, sockets, signals)?;
     let end = drive.run(|executor| {
         if options.accept_damaged_metadata {
             executor.storage.rename_unopened_logs();
@@ -131,7 +142,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let can_mark_clean = drive.can_mark_clean_shutdown();
     let mut executor = drive.into_executor();
     // Closing the logs may take a while. Disconnect clients first, so that they move to other brokers.
-    executor.connections.shutdown_writes();
+    executor.network.shut_down();
     if let Some(zookeeper) = &mut executor.zookeeper {
         zookeeper.close();
     }

@@ -78,6 +78,15 @@ impl Metrics {
         self.requests[row].record(us);
     }
 
+    /// Adds the counters that a processor keeps.
+    pub(crate) fn add_network(&mut self, other: &Metrics) {
+        self.bytes_in += other.bytes_in;
+        self.bytes_out += other.bytes_out;
+        self.requests_crowded += other.requests_crowded;
+        self.requests.resize(self.requests.len().max(other.requests.len()), Histogram::default());
+        self.requests.iter_mut().zip(&other.requests).for_each(|(total, more)| total.add(more));
+    }
+
     /// Records the duration of a flush round, in microseconds.
     pub fn synced(&mut self, dir: usize, us: u64) {
         self.syncs.entry(dir).or_default().record(us);

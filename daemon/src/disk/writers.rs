@@ -197,7 +197,7 @@ impl<W: Write> Shared<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+    use crate::runtime::poller::Poller;
     use std::sync::mpsc::{Receiver, channel};
 
     /// A write with a number, which blocks until the sender of its gate is dropped.
@@ -219,9 +219,10 @@ mod tests {
     /// Waits for `count` results, and sorts them.
     fn receive(mailbox: &Mailbox<u32>, count: usize) -> Vec<u32> {
         let (mut all, mut more) = (Vec::new(), Vec::new());
+        let mut poller = Poller::new().unwrap();
+        mailbox.register(&poller.epoll(), 0).unwrap();
         while all.len() < count {
-            let limit = Timespec { tv_sec: 30, tv_nsec: 0 };
-            assert_eq!(poll(&mut [PollFd::new(&mailbox.fd(), PollFlags::IN)], Some(&limit)), Ok(1), "got {all:?}");
+            assert!(!mailbox.may_sleep() || poller.wait(Some(30_000)).unwrap().count() == 1, "got {all:?}");
             mailbox.take(&mut more);
             all.append(&mut more);
         }

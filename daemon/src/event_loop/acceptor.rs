@@ -1,14 +1,13 @@
 //! Accepts Kafka and HTTP connections, subject to `max.connections`, `max.connections.per.ip`, readiness and shutdown.
 
-use super::{EventLoop, KIND_HTTP, KIND_LISTENER, ListenSocket};
+use super::{EventLoop, KIND_HTTP, KIND_LISTENER, ListenSocket, Timer};
 use crate::admin::http::HttpStep;
-use crate::net::connection::index_of;
-use crate::net::inbound::Inbound;
+use crate::logging::LogLimit;
 use crate::net::listener::begin_listening;
 use crate::net::peers::configure_peer_socket;
-use crate::runtime::timers::Timer;
+use crate::net::processor::Connection;
 use kq::config::BrokerSettings;
-use kq::event::Peer;
+use kq::event::Level;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::io::Errno;
@@ -28,11 +27,13 @@ const LOG_FD_RESERVE_MAX: u64 = 4_096;
 /// Delay before accepting again after running out of file descriptors.
 const ACCEPT_PAUSE_MS: i64 = 100;
 
+static ACCEPT_PAUSES: LogLimit = LogLimit::new();
+
 impl EventLoop {
     /// Enables or disables the listeners according to `max.connections`, readiness and shutdown. Controller and HTTP
     /// listeners accept from startup to exit, because the node cannot become ready without a quorum.
     pub(super) fn update_accept_interest(&mut self) {
-        let open = !self.executor.accept_paused;
+        let open = !self.is_accept_paused;
         let serves = open && self.executor.ready && self.signals_seen == 0;
         let wanted = [open, serves, serves && self.executor.connections.is_below_limit(&self.executor.settings)];
         for visitor in [ListenerKind::ControllerOrHttp, ListenerKind::Broker, ListenerKind::Client] {
@@ -57,9 +58,9 @@ impl EventLoop {
                         return;
                     }
                     let data = EventData::new_u64(KIND_LISTENER | i as u64);
-                    epoll::add(&*epoll, &socket.socket, data, EventFlags::IN)
+                    epoll::add(&**epoll, &socket.socket, data, EventFlags::IN)
                 }
-                false => epoll::delete(&*epoll, &socket.socket),
+                false => epoll::delete(&**epoll, &socket.socket),
             };
             if let Err(e) = changed
                 && !matches!(e, Errno::EXIST | Errno::NOENT)
@@ -103,8 +104,12 @@ impl EventLoop {
         self.pause_accepting("no file descriptor is left for a new connection (hint: raise the nofile limit)");
     }
 
+    /// Stops accepting connections for a moment and logs `why`.
     pub(super) fn pause_accepting(&mut self, why: &str) {
-        self.executor.pause_accepting(ACCEPT_PAUSE_MS, why);
+        if !std::mem::replace(&mut self.is_accept_paused, true) {
+            self.timers.add(self.executor.now + ACCEPT_PAUSE_MS, Timer::Accept);
+            ACCEPT_PAUSES.log(Level::Warn, why);
+        }
     }
 
     fn admit(&mut self, client: OwnedFd, ip: IpAddr, listener: usize) {
@@ -125,25 +130,9 @@ impl EventLoop {
         if let Some(name) = &self.congestion {
             let _ = set_tcp_congestion(&client, name);
         }
-        let id = executor.connections.insert(client, ip, executor.now);
-        let Some(link) = executor.connections.get(id) else { return };
-        let data = EventData::new_u64(id.0);
-        if let Err(e) = epoll::add(&self.epoll, &link.out.socket, data, link.interest) {
-            tracing::error!("cannot register a connection from {ip} with epoll: {e}");
-            executor.connections.remove(id);
-            return;
-        }
+        let id = executor.connections.insert(ip, listener);
+        executor.network.add(Connection::accepted(id, client, listener, &executor.settings, &executor.network.budget));
         executor.metrics.connections_accepted += 1;
-        let idle_ms = executor.settings.connections_max_idle_ms;
-        let check = if idle_ms < 0 { 60_000 } else { idle_ms.max(1) };
-        executor.timers.add(executor.now + check, Timer::Idle(id));
-        let index = index_of(id);
-        if self.inbounds.len() <= index {
-            self.inbounds.resize_with(index + 1, || None);
-        }
-        let peer = Peer { listener, host: ip.to_string() };
-        let from_node = executor.settings.is_for_nodes(listener);
-        self.inbounds[index] = Some(if from_node { Inbound::from_node(peer) } else { Inbound::new(peer) });
         self.begin_admission(id);
     }
 
@@ -154,7 +143,7 @@ impl EventLoop {
         if !matches!(added, Some(Ok(()))) {
             return self.pages.remove(number);
         }
-        self.executor.timers.add(self.executor.now + crate::admin::http::HTTP_TIME_MS_MAX, Timer::Http(number));
+        self.timers.add(self.executor.now + crate::admin::http::HTTP_TIME_MS_MAX, Timer::Http(number));
         self.advance_http(number);
     }
 

@@ -1,13 +1,11 @@
 //! Takes a new connection through the connection rate quota, the TLS handshake and the SASL login, within
 //! `connection.authentication.timeout.ms`. It counts against the connection limits from the start.
 
-use super::EventLoop;
+use super::{EventLoop, Timer};
 use crate::logging::LogLimit;
 use crate::net::admission::Admission;
-use crate::net::buffer_pool::BUFFER_BYTES;
-use crate::net::connection::index_of;
+use crate::net::processor::{Action, Connection};
 use crate::net::transport::Transport;
-use crate::runtime::timers::Timer;
 use crate::tls::Session;
 use kq::config::security::ListenerSecurity;
 use kq::event::Level;
@@ -29,7 +27,7 @@ impl EventLoop {
             return;
         };
         let timeout_ms = self.executor.settings.security.authentication_timeout_ms;
-        self.executor.timers.add(self.executor.now.saturating_add(timeout_ms), Timer::Admission(id));
+        self.timers.add(self.executor.now.saturating_add(timeout_ms), Timer::Admission(id));
         let evicted = self.pending.entry(listener).or_default().insert(ip, id);
         self.evict(evicted);
     }
@@ -39,30 +37,23 @@ impl EventLoop {
         let Some((listener, ip)) = self.origin(id) else { return };
         let now = self.executor.now;
         if let Some(delay_ms) = self.node.connection_delay_ms(now, listener, ip) {
-            self.executor.timers.add(now + delay_ms.max(RETRY_MS_MIN), Timer::ConnectionRate(id));
-            return self.set_admission(id, Admission::Delayed);
+            self.timers.add(now + delay_ms.max(RETRY_MS_MIN), Timer::ConnectionRate(id));
+            return;
         }
         if self.listener_security(listener).is_none_or(|security| security.tls.is_none()) {
             return self.begin_login(id, listener);
         }
         if let Err(error) = self.begin_handshake(id, listener, ip) {
-            self.set_admission(id, Admission::Delayed);
             self.disconnected.push(id);
-            return self.pause_accepting(&format!("cannot start TLS for a connection: {error}"));
+            self.pause_accepting(&format!("cannot start TLS for a connection: {error}"));
         }
-        self.set_admission(id, Admission::Handshake);
     }
 
-    /// Continues with a connection if its TLS handshake has just succeeded.
-    pub(super) fn finish_handshake(&mut self, id: ConnId) {
-        let Some(link) = self.executor.connections.get(id) else { return };
-        let subject = match &link.out.transport {
-            Transport::Tls(session) if link.admission == Admission::Handshake && !session.is_handshaking() => {
-                session.client_subject()
-            }
-            _ => return,
-        };
-        let Some((listener, ip)) = self.origin(id) else { return };
+    /// Continues with a connection whose TLS handshake has succeeded, unless it has been closed meanwhile.
+    pub(super) fn finish_handshake(&mut self, mut link: Box<Connection>) {
+        let id = link.id;
+        let (Some((listener, ip)), Some(session)) = (self.origin(id), link.out.transport.session()) else { return };
+        let subject = session.client_subject();
         // On SASL_SSL, the principal comes from SASL.
         let security = self.listener_security(listener).filter(|security| security.sasl.is_none());
         let principal = match (subject, security) {
@@ -81,25 +72,22 @@ impl EventLoop {
                 return self.disconnected.push(id);
             }
         }
+        link.admission = Admission::Delayed;
+        self.executor.network.add(link);
         self.begin_login(id, listener);
     }
 
-    /// Returns `sasl.server.max.receive.size` while the connection is logging in, and admits it once it has.
-    pub(super) fn login_bytes_max(&mut self, id: ConnId) -> Option<i32> {
-        if self.admission(id) != Admission::Login {
-            return None;
-        }
-        if self.node.is_authenticated(id) {
-            self.set_admission(id, Admission::Admitted);
-            return None;
-        }
-        let (listener, ip) = self.origin(id)?;
-        if self.inbounds[index_of(id)].as_ref().is_some_and(|inbound| inbound.unread() >= BUFFER_BYTES) {
+    /// Lets the next frame of a login pass, and admits the connection once it has logged in.
+    pub(super) fn continue_login(&mut self, id: ConnId) {
+        self.set_admission(id, if self.node.is_authenticated(id) { Admission::Admitted } else { Admission::Login });
+    }
+
+    /// Counts a large request of a connection that has not logged in, which may close an older one.
+    pub(super) fn admit_large_login(&mut self, id: ConnId) {
+        if let Some((listener, ip)) = self.origin(id).filter(|_| self.admission(id) == Admission::Login) {
             let evicted = self.pending.entry(listener).or_default().mark_large(ip, id);
             self.evict(evicted);
         }
-        let sasl = self.listener_security(listener)?.sasl.as_ref()?;
-        Some(i32::try_from(sasl.max_receive_bytes).unwrap_or(i32::MAX))
     }
 
     /// Closes a connection that has not been admitted in time.
@@ -128,9 +116,12 @@ impl EventLoop {
 
     fn begin_handshake(&mut self, id: ConnId, listener: usize, ip: IpAddr) -> io::Result<()> {
         let executor = &mut self.executor;
-        let Some(link) = executor.connections.get(id) else { return Ok(()) };
+        let Some(client) = executor.connections.get(id) else { return Ok(()) };
+        let Some(mut link) = executor.network.take_inline(id) else { return Ok(()) };
         let session = Session::accept(&executor.tls, listener, Arc::clone(&link.out.socket), ip.to_string())?;
         link.out.transport = Transport::Tls(Box::new(session));
+        (client.admission, link.admission) = (Admission::Handshake, Admission::Handshake);
+        executor.network.add(link);
         Ok(())
     }
 
@@ -148,9 +139,9 @@ impl EventLoop {
     }
 
     fn set_admission(&mut self, id: ConnId, admission: Admission) {
-        let Some(link) = self.executor.connections.get(id) else { return };
-        link.admission = admission;
-        self.executor.connections.mark_dirty(id);
+        let Some(client) = self.executor.connections.get(id) else { return };
+        client.admission = admission;
+        self.executor.network.act(id, Action::Admit(admission));
         if admission == Admission::Admitted {
             self.end_admission(id);
         }
@@ -158,14 +149,12 @@ impl EventLoop {
 
     /// A closed connection counts as admitted, because nothing is left to do for it.
     fn admission(&self, id: ConnId) -> Admission {
-        let link = self.executor.connections.at(index_of(id)).filter(|link| link.id == id);
-        link.map_or(Admission::Admitted, |link| link.admission)
+        self.executor.connections.peek(id).map_or(Admission::Admitted, |client| client.admission)
     }
 
     /// The listener and the client's address, if the connection is open.
     fn origin(&self, id: ConnId) -> Option<(usize, IpAddr)> {
-        let link = self.executor.connections.at(index_of(id)).filter(|link| link.id == id)?;
-        Some((self.inbounds.get(index_of(id))?.as_ref()?.peer.listener, link.ip))
+        self.executor.connections.peek(id).map(|client| (client.peer.listener, client.ip))
     }
 
     fn listener_security(&self, listener: usize) -> Option<&ListenerSecurity> {

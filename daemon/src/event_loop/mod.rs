@@ -1,11 +1,9 @@
-//! The event loop: wait, read, step the core, execute effects, write. One thread owns the sockets, the core and the
-//! clock.
+//! The event loop: wait, take the requests, step the core, execute effects. One thread owns the core and the clock.
+//! [Processors](crate::net::processor) own the connections, and one of them runs on this thread.
 
 mod acceptor;
 mod admission;
 mod config_reload;
-mod memory_pool;
-mod offload;
 mod peers;
 mod requests;
 mod scrapes;
@@ -13,27 +11,22 @@ mod scrapes;
 use crate::admin::connections::HttpConnections;
 use crate::executor::EffectExecutor;
 use crate::net::admission::PendingConnections;
-use crate::net::buffer_pool::BufferPool;
-use crate::net::connection::index_of;
-use crate::net::inbound::Inbound;
-use crate::net::outbound::WriteEnd;
+use crate::net::processor::{Action, Event};
 use crate::runtime::clock::Clock;
 use crate::runtime::completion::Completion;
-use crate::runtime::timers::Timer;
+use crate::runtime::poller::Poller;
+use crate::runtime::timers::Timers;
 use kq::event::{Effect, Input};
 use kq::node::Node;
-use kq::types::{ConnId, Millis};
+use kq::storage::SharedBytes;
+use kq::types::ConnId;
 use requests::Staged;
-use rustix::event::Timespec;
-use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
+use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::OwnedFd;
-use rustix::io::Errno;
 use scrapes::Scrapes;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-/// Maximum number of events per `epoll_wait` call.
-const EVENTS_MAX: usize = 512;
 
 /// Signals within this interval count as one, because a shutdown may signal both kqd and a parent that forwards it.
 pub const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
@@ -45,7 +38,7 @@ const KIND_LISTENER: u64 = 2 << 62;
 const KIND_OTHER: u64 = 3 << 62;
 const MAILBOX: u64 = KIND_OTHER;
 const SIGNAL: u64 = KIND_OTHER | 1;
-/// A connection to another node, with its id in the lower bits.
+/// An attempt to connect to another node, with its id in the lower bits.
 const PEER: u64 = KIND_OTHER | 1 << 61;
 
 /// A listener's socket.
@@ -57,14 +50,30 @@ pub struct ListenSocket {
     pub backlog: i32,
 }
 
+/// The action to take when a timer fires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Timer {
+    /// Check a delayed connection against the connection rate quotas again.
+    ConnectionRate(ConnId),
+    /// Close the connection unless it has logged in.
+    Admission(ConnId),
+    /// Resume accepting after running out of file descriptors.
+    Accept,
+    /// Close an HTTP connection that has reached its time limit.
+    Http(u64),
+}
+
 /// State of the event loop.
 pub struct EventLoop {
     node: Node,
     clock: Clock,
-    epoll: OwnedFd,
+    timers: Timers<Timer>,
+    poller: Poller,
+    epoll: Arc<OwnedFd>,
     sockets: Vec<ListenSocket>,
     /// Whether each [`ListenerKind`] is accepting connections.
     accepting: [bool; 3],
+    is_accept_paused: bool,
     signals: std::os::unix::net::UnixStream,
     signals_seen: usize,
     /// When the first stop signal arrived.
@@ -73,18 +82,15 @@ pub struct EventLoop {
     executor: EffectExecutor,
     pages: HttpConnections,
     scrapes: Scrapes,
-    inbounds: Vec<Option<Inbound>>,
     /// The connections that have not logged in, by listener.
     pending: BTreeMap<usize, PendingConnections>,
-    buffers: BufferPool,
-    /// Whether a [`Timer::StalledRequests`] is pending.
-    stall_check_pending: bool,
-    events: Vec<Event>,
-    readable: Vec<ConnId>,
-    resumed: Vec<ConnId>,
+    ready: Vec<(u64, EventFlags)>,
+    network_events: Vec<Event>,
     disconnected: Vec<ConnId>,
     stage: Vec<Staged>,
-    staged_bytes: usize,
+    staged_requests: usize,
+    /// Requests that are kept to push back on their connections; see [`EventLoop::account_for_copies`].
+    pinned: Vec<SharedBytes>,
     completions: Vec<Completion>,
 }
 
@@ -98,27 +104,30 @@ pub enum LoopExit {
 }
 
 impl EventLoop {
-    /// Creates the event loop.
+    /// Creates the event loop. `poller` is the one that the executor's network uses.
     ///
     /// # Errors
     /// Fails if the epoll instance cannot be set up.
     pub fn new(
         node: Node,
+        poller: Poller,
         executor: EffectExecutor,
         sockets: Vec<ListenSocket>,
         signals: std::os::unix::net::UnixStream,
     ) -> Result<EventLoop, String> {
-        let failed = |e: Errno| format!("cannot set up the event loop: {e}");
-        let epoll = epoll::create(CreateFlags::CLOEXEC).map_err(failed)?;
-        epoll::add(&epoll, executor.mailbox.fd(), EventData::new_u64(MAILBOX), EventFlags::IN).map_err(failed)?;
-        epoll::add(&epoll, &signals, EventData::new_u64(SIGNAL), EventFlags::IN).map_err(failed)?;
-        let buffers = BufferPool::new(executor.settings.queued_max_request_bytes);
+        let failed = |e: std::io::Error| format!("cannot set up the event loop: {e}");
+        let epoll = poller.epoll();
+        executor.mailbox.register(&epoll, MAILBOX).map_err(failed)?;
+        epoll::add(&epoll, &signals, EventData::new_u64(SIGNAL), EventFlags::IN).map_err(|e| failed(e.into()))?;
         Ok(EventLoop {
             node,
             clock: Clock::start(),
+            timers: Timers::default(),
+            poller,
             epoll,
             sockets,
             accepting: [false; 3],
+            is_accept_paused: false,
             signals,
             signals_seen: 0,
             signalled: None,
@@ -126,16 +135,13 @@ impl EventLoop {
             executor,
             pages: HttpConnections::default(),
             scrapes: Scrapes::new(),
-            inbounds: Vec::new(),
             pending: BTreeMap::new(),
-            buffers,
-            stall_check_pending: false,
-            events: Vec::with_capacity(EVENTS_MAX),
-            readable: Vec::new(),
-            resumed: Vec::new(),
+            ready: Vec::new(),
+            network_events: Vec::new(),
             disconnected: Vec::new(),
             stage: Vec::new(),
-            staged_bytes: 0,
+            staged_requests: 0,
+            pinned: Vec::new(),
             completions: Vec::new(),
         })
     }
@@ -163,7 +169,7 @@ impl EventLoop {
                 }
             }
             crate::logging::set_level(self.node.log_level());
-            self.flush_connections();
+            self.flush();
             if let Some(end) = self.end()? {
                 return Ok(end);
             }
@@ -171,14 +177,14 @@ impl EventLoop {
             self.scrapes.passes.record(pass_started.elapsed().as_micros() as u64);
             self.wait()?;
             pass_started = Instant::now();
-            self.executor.new_pass(self.clock.now());
+            self.executor.now = self.clock.now();
+            self.executor.network.begin_pass();
             self.node.set_wall_clock(self.clock.wall());
             self.executor.storage.set_record_clock(self.clock.retention_time());
-            self.handle_events()?;
+            self.handle_ready_sources();
+            self.handle_completions();
             self.fire_timers();
             self.receive();
-            self.run_stage();
-            self.receive_replies();
             self.advance_scrape();
             if self.node.deadline().is_some_and(|at| at <= self.executor.now) {
                 self.step(Input::Tick);
@@ -206,74 +212,50 @@ impl EventLoop {
         }
         // A broker that is still opening its logs has no requests to finish.
         let stopped = self.executor.stopped || (self.signals_seen > 0 && !self.executor.ready);
-        Ok((stopped && !self.executor.network.is_writing()).then_some(LoopExit::Stopped))
+        Ok(stopped.then_some(LoopExit::Stopped))
     }
 
     fn wait(&mut self) -> Result<(), String> {
         let now = self.clock.now();
-        let timeout = if self.resumed.is_empty() {
-            let next = [
-                self.node.deadline(),
-                self.executor.storage.deadline(),
-                self.executor.timers.next(),
-                self.scrapes.deadline(),
-                self.peer_deadline(),
-            ];
-            let next = next.into_iter().flatten().min();
-            // Wait at least 1 ms, so that a deadline that the last tick did not advance cannot make the loop spin.
-            next.map(|at| at.saturating_sub(now).max(i64::from(at <= now)))
-        } else {
-            Some(0)
-        };
-        let timeout = timeout.map(|ms| Timespec { tv_sec: ms / 1000, tv_nsec: (ms % 1000) * 1_000_000 });
-        self.events.clear();
-        match epoll::wait(&self.epoll, rustix::buffer::spare_capacity(&mut self.events), timeout.as_ref()) {
-            Ok(_) | Err(Errno::INTR) => Ok(()),
-            Err(e) => Err(format!("the event loop failed: {e}")),
-        }
-    }
-
-    fn handle_events(&mut self) -> Result<(), String> {
-        let events = std::mem::take(&mut self.events);
-        for event in &events {
-            let (token, flags) = (event.data.u64(), event.flags);
-            match token & KIND {
-                KIND_HTTP => self.advance_http(token & !KIND),
-                KIND_LISTENER => self.accept((token & !KIND) as usize),
-                KIND_OTHER if token == MAILBOX => self.handle_completions(),
-                KIND_OTHER if token & PEER == PEER => self.handle_peer_event(token, flags),
-                KIND_OTHER => self.handle_signal(),
-                _ => self.handle_connection_event(ConnId(token), flags),
-            }
-        }
-        self.events = events;
+        let next = [
+            self.node.deadline(),
+            self.executor.storage.deadline(),
+            self.timers.next(),
+            self.scrapes.deadline(),
+            self.peer_deadline(),
+        ];
+        // Wait at least 1 ms, so that a deadline that the last tick did not advance cannot make the loop spin.
+        let timeouts = next.into_iter().flatten().map(|at| at.saturating_sub(now).max(1));
+        let timeout = timeouts.chain(self.executor.network.timeout_ms()).min();
+        let timeout = if self.executor.mailbox.may_sleep() { timeout } else { Some(0) };
+        self.ready.extend(self.poller.wait(timeout).map_err(|e| format!("the event loop failed: {e}"))?);
         Ok(())
     }
 
-    fn handle_connection_event(&mut self, id: ConnId, flags: EventFlags) {
-        let Some(link) = self.executor.connections.get(id) else { return };
-        if link.interest.contains(EventFlags::IN) {
-            if flags.intersects(EventFlags::IN | EventFlags::HUP | EventFlags::ERR) {
-                self.readable.push(id);
+    fn handle_ready_sources(&mut self) {
+        let mut ready = std::mem::take(&mut self.ready);
+        for (token, flags) in ready.drain(..) {
+            match token & KIND {
+                KIND_HTTP => self.advance_http(token & !KIND),
+                KIND_LISTENER => self.accept((token & !KIND) as usize),
+                KIND_OTHER if token == MAILBOX => {}
+                KIND_OTHER if token & PEER == PEER => self.executor.peers.on_ready(token & !PEER),
+                KIND_OTHER => self.handle_signal(),
+                _ => self.executor.network.on_ready(ConnId(token), flags),
             }
-        } else if flags.intersects(EventFlags::HUP | EventFlags::ERR) && !link.is_read_offloaded {
-            // The client is gone, and no read is pending that would detect it.
-            self.disconnected.push(id);
         }
-        if flags.contains(EventFlags::OUT) {
-            link.awaits_writable = false;
-            self.executor.connections.mark_dirty(id);
-        }
+        self.ready = ready;
     }
 
     fn handle_completions(&mut self) {
-        let mut mail = std::mem::take(&mut self.completions);
-        self.executor.mailbox.take(&mut mail);
+        self.executor.mailbox.take(&mut self.completions);
+        if self.completions.is_empty() {
+            return;
+        }
         let mut inputs = Vec::new();
-        for done in mail.drain(..) {
+        for done in self.completions.drain(..) {
             self.executor.handle_completion(done, &mut inputs);
         }
-        self.completions = mail;
         self.step_all(inputs);
         self.finish_reloads();
         self.finish_scrape();
@@ -309,14 +291,11 @@ impl EventLoop {
     }
 
     fn fire_timers(&mut self) {
-        while let Some(timer) = self.executor.timers.take(self.executor.now) {
+        while let Some(timer) = self.timers.take(self.executor.now) {
             match timer {
-                Timer::Idle(id) => self.check_idle(id),
-                Timer::Unmute(id) => self.executor.connections.mark_dirty(id),
                 Timer::ConnectionRate(id) => self.check_connection_rate(id),
                 Timer::Admission(id) => self.expire_admission(id),
-                Timer::Accept => self.executor.accept_paused = false,
-                Timer::StalledRequests => self.close_stalled_connections(),
+                Timer::Accept => self.is_accept_paused = false,
                 Timer::Http(number) => self.pages.remove(number),
             }
         }
@@ -326,109 +305,26 @@ impl EventLoop {
         }
     }
 
-    fn check_idle(&mut self, id: ConnId) {
-        let (now, idle_ms) = (self.executor.now, self.executor.settings.connections_max_idle_ms);
-        let Some(link) = self.executor.connections.get(id) else { return };
-        // A client that is waiting for the broker is not idle.
-        let is_throttled = link.memory_throttled || link.muted_until > now;
-        let is_offloaded = link.is_read_offloaded || link.out.is_lent();
-        let busy = (is_throttled || is_offloaded || link.out.waiting() > 0 && !link.out.has_unsent()) && idle_ms >= 0;
-        let due = if busy { now + idle_ms.max(1) } else { link.last_active.saturating_add(idle_ms.max(0)) };
-        if idle_ms < 0 {
-            self.executor.timers.add(now + 60_000, Timer::Idle(id));
-        } else if due > now {
-            self.executor.timers.add(due, Timer::Idle(id));
-        } else {
-            tracing::debug!("closed a connection that was idle for {idle_ms} ms");
-            self.disconnected.push(id);
-        }
-    }
-
-    /// Writes ready responses and removes closed connections, repeating until no more work results.
-    fn flush_connections(&mut self) {
-        loop {
-            self.poll_peers();
-            self.resume_memory_waiters();
-            while let Some(id) = self.executor.connections.next_dirty() {
-                self.flush(id);
-            }
-            if self.disconnected.is_empty() {
-                break;
-            }
+    /// Removes closed connections, and sends the requests and responses of this pass.
+    fn flush(&mut self) {
+        if !self.disconnected.is_empty() {
             let mut inputs = Vec::new();
             for id in std::mem::take(&mut self.disconnected) {
                 self.end_admission(id);
                 if self.executor.connections.remove(id) {
-                    if let Some(mut inbound) = self.inbounds[index_of(id)].take() {
-                        inbound.release(&mut self.buffers);
-                    }
+                    self.executor.network.act(id, Action::Remove);
                     inputs.push(Input::Disconnected { conn: id });
                 }
             }
             self.step_all(inputs);
-            let EffectExecutor { timers, connections: links, .. } = &mut self.executor;
-            timers.purge_closed(links.len(), |id| links.is_open(id));
+            let connections = &self.executor.connections;
+            self.timers.purge(connections.len(), |timer| match timer {
+                Timer::ConnectionRate(id) | Timer::Admission(id) => connections.peek(*id).is_some(),
+                Timer::Accept | Timer::Http(_) => true,
+            });
         }
-        if self.executor.connections.is_empty() {
-            self.buffers.shrink();
-        }
-    }
-
-    /// Counts the bytes of a write and acts on its end. Returns whether the connection is still usable.
-    fn finish_write(&mut self, id: ConnId, sent: u64, end: WriteEnd) -> bool {
-        let executor = &mut self.executor;
-        let Some(link) = executor.connections.get(id) else { return false };
-        if sent > 0 {
-            link.mark_active(executor.now);
-            executor.metrics.bytes_out += sent;
-        }
-        match end {
-            WriteEnd::Done | WriteEnd::Blocked => {}
-            WriteEnd::Cold(file, position, length) => {
-                link.cold = true;
-                executor.metrics.cold_reads += 1;
-                executor.warm(id, file, position, length);
-            }
-            WriteEnd::Broken(why) => {
-                tracing::debug!("closed a connection: {why}");
-                self.disconnected.push(id);
-                return false;
-            }
-        }
-        true
-    }
-
-    fn flush(&mut self, id: ConnId) {
-        let executor = &mut self.executor;
-        let now = executor.now;
-        let Some(link) = executor.connections.get(id) else { return };
-        let throttle_ms = link.out.advance();
-        if throttle_ms > 0 {
-            link.muted_until = link.muted_until.max(now + Millis::from(throttle_ms));
-            executor.timers.add(link.muted_until, Timer::Unmute(id));
-        }
-        if link.may_write() && !link.awaits_writable && !self.offload_write(id) {
-            let Some(link) = self.executor.connections.get(id) else { return };
-            let (sent, end) = link.out.write();
-            if !self.finish_write(id, sent, end) {
-                return;
-            }
-        }
-        let Some(link) = self.executor.connections.get(id) else { return };
-        if link.closing && !link.out.has_unsent() {
-            self.disconnected.push(id);
-            return;
-        }
-        if link.backlog && link.accepts_requests(now) {
-            self.resumed.push(id);
-        }
-        let wanted = link.desired_interest(now);
-        if wanted != link.interest {
-            link.interest = wanted;
-            let data = EventData::new_u64(id.0);
-            if epoll::modify(&self.epoll, &link.out.socket, data, wanted).is_err() {
-                self.disconnected.push(id);
-            }
-        }
+        self.poll_peers();
+        self.account_for_copies();
+        self.executor.network.flush();
     }
 }

@@ -1,12 +1,14 @@
-//! Event loop handling of connections to other nodes ([`crate::net::peers`]): epoll events, responses and disconnects.
+//! Event loop handling of connections to other nodes ([`crate::net::peers`]): requests, responses and disconnects.
 
 use super::{EventLoop, PEER};
 use crate::executor::EffectExecutor;
-use crate::net::peers::{PeerContext, Received};
+use crate::net::network::Network;
+use crate::net::peers::{PeerContext, Peers};
+use crate::net::processor::{Check, Frames};
 use crate::runtime::completion::Completion;
 use kq::event::{Input, PeerChannel};
+use kq::storage::Pass;
 use kq::types::{Millis, NodeId};
-use rustix::event::epoll::EventFlags;
 use rustix::fd::OwnedFd;
 use std::net::ToSocketAddrs;
 
@@ -18,13 +20,12 @@ impl EventLoop {
     pub(super) fn poll_peers(&mut self) {
         for _ in 0..POLL_ROUNDS_MAX {
             let EventLoop { executor, epoll, congestion, .. } = self;
-            with_peer_context(executor, epoll, congestion.as_deref(), |peers, now, context| peers.poll(now, context));
+            with_peer_context(executor, epoll, congestion.as_deref(), |peers, network, now, context| {
+                peers.poll(now, network, context)
+            });
             for job in executor.peers.take_login_jobs() {
                 let mailbox = executor.mailbox.clone();
                 executor.logins.run(move || mailbox.post(Completion::Login(job.run())));
-            }
-            for job in executor.peers.take_tls_jobs() {
-                executor.network.run_for_peer(job, &executor.logins);
             }
             for (level, message) in executor.peers.take_log_messages() {
                 crate::logging::emit(level, &message);
@@ -42,44 +43,26 @@ impl EventLoop {
     /// The earliest deadline of any connection to another node.
     pub(super) fn peer_deadline(&mut self) -> Option<Millis> {
         let EventLoop { executor, epoll, congestion, .. } = self;
-        with_peer_context(executor, epoll, congestion.as_deref(), |peers, _, context| peers.deadline(context))
+        with_peer_context(executor, epoll, congestion.as_deref(), |peers, _, _, context| peers.deadline(context))
     }
 
-    pub(super) fn handle_peer_event(&mut self, token: u64, flags: EventFlags) {
-        self.executor.peers.event(token & !PEER, flags);
-    }
-
-    /// Reads responses and passes them to the core from the read buffer, so fetched batches are appended without a
-    /// copy.
-    pub(super) fn receive_replies(&mut self) {
-        while let Some(mut received) = self.executor.peers.receive(&mut self.buffers) {
-            let error = self.step_replies(&mut received);
-            received.inbound.consume(&mut self.buffers);
-            self.executor.peers.finish_receive(self.executor.now, received, error);
-        }
-    }
-
-    fn step_replies(&mut self, received: &mut Received) -> Option<String> {
+    /// Passes responses to the core from their read buffer, so fetched batches are appended without a copy.
+    pub(super) fn step_responses(&mut self, frames: &Frames) {
         let EventLoop { node, executor, .. } = self;
-        let mut frames = Vec::new();
-        let error = loop {
-            match executor.peers.next_reply(received, &executor.settings) {
-                Ok(Some(bytes)) => frames.push(bytes),
-                Ok(None) => break None,
-                Err(why) => break Some(why),
+        let (now, mut effects) = (executor.now, Vec::new());
+        for frame in &frames.frames {
+            let bytes = frames.bytes(frame);
+            let Some((from, channel)) = executor.peers.on_response(now, frames.conn, bytes, frames.is_last) else {
+                continue;
+            };
+            match frame.check {
+                Check::Fetch(verified) => node.step_verified_fetch(now, from, bytes, verified, &mut effects),
+                _ => node.step(now, Input::PeerReply { node: from, lane: channel, bytes }, &mut effects),
             }
-        };
-        let mut effects = Vec::new();
-        for frame in frames {
-            let bytes = received.inbound.bytes(frame);
-            node.step(
-                executor.now,
-                Input::PeerReply { node: received.node, lane: received.channel, bytes },
-                &mut effects,
-            );
         }
-        executor.perform(node, effects);
-        error
+        let mut pass = Pass::default();
+        pass.share(&frames.buffer);
+        executor.perform_in(pass, node, effects);
     }
 }
 
@@ -87,9 +70,9 @@ fn with_peer_context<T>(
     executor: &mut EffectExecutor,
     epoll: &OwnedFd,
     congestion: Option<&str>,
-    then: impl FnOnce(&mut crate::net::peers::Peers, Millis, &PeerContext<'_>) -> T,
+    then: impl FnOnce(&mut Peers, &mut Network, Millis, &PeerContext<'_>) -> T,
 ) -> T {
-    let EffectExecutor { peers, settings, tls, resolvers, mailbox, now, .. } = executor;
+    let EffectExecutor { peers, network, settings, tls, resolvers, mailbox, now, .. } = executor;
     let resolve = |node: NodeId, channel: PeerChannel, host: String, port: u16| {
         let mailbox = mailbox.clone();
         resolvers.run(move || {
@@ -98,5 +81,5 @@ fn with_peer_context<T>(
             mailbox.post(Completion::Resolved { node, channel, host, found });
         });
     };
-    then(peers, *now, &PeerContext { epoll, token: PEER, settings, tls, congestion, resolve: &resolve })
+    then(peers, network, *now, &PeerContext { epoll, token: PEER, settings, tls, congestion, resolve: &resolve })
 }

@@ -1,252 +1,164 @@
-//! Reads requests and passes them to the core.
+//! Takes the processors' events and passes the requests to the core.
 //!
-//! Each pass reads the ready sockets and stages the complete frames. The staged frames are passed to the core together,
-//! and their appends are coalesced into one write per log. Then every connection with ready
-//! responses is written to once. The stage is processed early when it reaches its size limit, and after a connection
-//! with a large frame, so that large buffers are reused.
+//! The requests that have arrived together are stepped together, so their appends become one write per log.
 
 use super::EventLoop;
-use crate::logging::LogLimit;
+use crate::logging::{self, LogLimit};
 use crate::net::admission::Admission;
-use crate::net::connection::index_of;
-use crate::net::inbound::{NextFrame, READ_BYTES_MAX, ReadEnd};
-use crate::net::peers::NODE_FRAME_BYTES_MAX;
-use crate::net::transport::Transport;
-use kq::api::api_versions::ApiVersions;
-use kq::api::sasl_authenticate::SaslAuthenticate;
-use kq::api::sasl_handshake::SaslHandshake;
+use crate::net::peers::is_peer;
+use crate::net::processor::{Action, Check, CloseReason, Event, Frames};
+use kq::api::produce::Produce;
 use kq::api::{Api, Frame};
-use kq::event::{Input, Level};
+use kq::event::{Input, Level, Peer};
+use kq::storage::Pass;
 use kq::types::ConnId;
-use rustix::fd::AsFd;
-use std::ops::Range;
+use std::sync::Arc;
 use std::time::Instant;
 
-/// A frame of at least this size is processed as soon as its connection has been read.
-const LARGE_FRAME_BYTES: usize = 64 * 1024;
-/// Total size at which staged frames are processed.
-const STAGED_BYTES_MAX: usize = 1024 * 1024;
+/// On a small machine, a connection moves to a thread if its last Produce request decompressed this much, including
+/// the charge for the decoders. A full batch of the default `batch.size` is above it.
+const DECOMPRESSED_BYTES_MIN: usize = 12 * 1024;
+/// Limit on the batches that the core has rewritten or copied, and that wait for a writer.
+const UNWRITTEN_COPIES_BYTES_MAX: usize = 64 << 20;
 
 static BAD_LENGTHS: LogLimit = LogLimit::new();
+static EXCEEDED_LIMITS: LogLimit = LogLimit::new();
 
-/// Outcome of staging a connection's frames.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    /// All frames that can be taken now were staged.
-    Open,
-    /// The stage filled up and was processed. More frames may remain.
-    Full,
-}
-
+/// Requests that wait for the next step of the core.
 pub(super) struct Staged {
-    conn: ConnId,
-    slot: u64,
-    bytes: Range<usize>,
+    frames: Frames,
+    peer: Arc<Peer>,
 }
 
 impl EventLoop {
-    /// Reads the ready connections and stages their frames.
+    /// Handles the events of the network threads, and reads the ready connections of the loop's own processor.
     pub(super) fn receive(&mut self) {
-        self.finish_offloaded();
-        for id in std::mem::take(&mut self.resumed) {
-            self.take_frames(id);
-            self.executor.connections.mark_dirty(id);
-        }
-        let mut readable = std::mem::take(&mut self.readable);
-        for id in readable.drain(..) {
-            let now = self.executor.now;
-            let Some(link) = self.executor.connections.get(id) else { continue };
-            if !link.may_read(now) {
-                self.executor.connections.mark_dirty(id);
-                continue;
-            }
-            let is_admitted = link.admission == Admission::Admitted;
-            if link.admission == Admission::Handshake {
-                self.offload_handshake(id);
-                continue;
-            }
-            if is_admitted && self.offload_read(id) {
-                continue;
-            }
-            let Some(link) = self.executor.connections.get(id) else { continue };
-            let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) else { continue };
-            let (n, end) = match &mut link.out.transport {
-                // One read limits the time spent on decryption. The rest of a large frame goes to a network thread.
-                Transport::Tls(session) => inbound.read_tls(session, &mut self.buffers, 1),
-                _ => {
-                    // Before the login, the length prefix is checked before the buffer may grow.
-                    let bytes_max = if is_admitted { READ_BYTES_MAX } else { 1 };
-                    inbound.read_until(link.out.socket.as_fd(), &mut self.buffers, bytes_max)
-                }
-            };
-            self.finish_read(id, n, end);
-        }
-        self.readable = readable;
-    }
-
-    /// Counts the bytes of a read and stages the frames that it has completed.
-    pub(super) fn finish_read(&mut self, id: ConnId, bytes: usize, end: ReadEnd) {
-        let now = self.executor.now;
-        let Some(link) = self.executor.connections.get(id) else { return };
-        link.received(bytes, now);
-        self.executor.metrics.bytes_in += bytes as u64;
-        self.take_frames(id);
-        match end {
-            ReadEnd::Drained | ReadEnd::More => {}
-            ReadEnd::MemoryThrottled => self.wait_for_memory(id),
-            ReadEnd::Closed => {
-                // Process the requests it has already sent before the connection is removed.
-                self.run_stage();
-                self.disconnected.push(id);
-            }
-        }
-    }
-
-    /// Stages complete frames from a connection's buffer, up to its in-flight limit. Processes the stage whenever it
-    /// fills up.
-    fn take_frames(&mut self, id: ConnId) {
-        while self.stage_frames(id) == Stage::Full {}
-    }
-
-    fn stage_frames(&mut self, id: ConnId) -> Stage {
-        let login_bytes_max = self.login_bytes_max(id);
-        let queued_max = match login_bytes_max {
-            // Any frame may complete the login and so change the limit for the next one.
-            Some(_) => 1,
-            None => usize::try_from(self.executor.settings.queued_max_requests).unwrap_or(1).max(1),
-        };
-        let (now, now_us) = (self.executor.now, self.executor.now_us);
-        let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) else { return Stage::Open };
-        let Some(link) = self.executor.connections.get(id) else { return Stage::Open };
-        let (mut large, mut took) = (false, false);
-        // The limit is meant for clients. It must not block messages between nodes.
-        let settings = &self.executor.settings;
-        let request_bytes_max = match settings.is_for_nodes(inbound.peer.listener) {
-            true => settings.socket_request_max_bytes.max(NODE_FRAME_BYTES_MAX),
-            false => settings.socket_request_max_bytes,
-        };
-        let (setting, max) = match login_bytes_max.filter(|max| *max < request_bytes_max) {
-            Some(max) => ("sasl.server.max.receive.size", max),
-            None => ("socket.request.max.bytes", request_bytes_max),
-        };
-        link.backlog = false;
+        let mut events = std::mem::take(&mut self.network_events);
         loop {
-            if !link.accepts_requests(now) {
-                link.backlog = inbound.unread() >= 4;
+            let has_more = self.executor.network.receive(&mut events);
+            events.drain(..).for_each(|event| self.handle_network_event(event));
+            self.run_stage();
+            if !has_more {
                 break;
             }
-            match inbound.next(max) {
-                NextFrame::Partial => break,
-                NextFrame::Frame(slot, bytes) => {
-                    if slot == 0 {
-                        link.identify(inbound.bytes(bytes.clone()));
-                    }
-                    let key = api_key(inbound.bytes(bytes.clone()), login_bytes_max.is_some());
-                    link.out.reserve_slot(slot, key, now_us);
-                    link.mark_active(now);
-                    self.staged_bytes += bytes.len();
-                    large |= bytes.len() >= LARGE_FRAME_BYTES;
-                    took = true;
-                    self.stage.push(Staged { conn: id, slot, bytes });
-                    if self.stage.len() >= queued_max {
-                        break;
-                    }
-                }
-                NextFrame::BadLength(length) => {
-                    let hint = hint_for(inbound.rest());
-                    let reason = format!("a request of {length} bytes is not allowed ({setting} = {max}){hint}");
-                    let message = link.close_message(&reason);
-                    link.closing = true;
-                    inbound.release(&mut self.buffers);
-                    self.executor.metrics.protocol_errors += 1;
-                    BAD_LENGTHS.log(Level::Warn, &message);
-                    self.executor.connections.mark_dirty(id);
-                    break;
-                }
-            }
+            // These clients can prepare their next requests while the others are read.
+            self.executor.network.flush();
         }
-        self.executor.connections.mark_dirty(id);
-        let full = self.stage.len() >= queued_max;
-        if large || self.staged_bytes >= STAGED_BYTES_MAX || full {
-            self.run_stage();
-        } else if !took {
-            // No complete frame arrived. If the buffer is empty, return it to the pool.
-            self.consume(id);
-        }
-        if full { Stage::Full } else { Stage::Open }
+        self.network_events = events;
     }
 
-    /// Passes the staged frames to the core and executes the effects.
-    pub(super) fn run_stage(&mut self) {
+    fn handle_network_event(&mut self, event: Event) {
+        let executor = &mut self.executor;
+        match event {
+            Event::Frames(frames) if is_peer(frames.conn) => self.step_responses(&frames),
+            Event::Frames(frames) => self.stage(frames),
+            Event::LargeLogin(id) => self.admit_large_login(id),
+            Event::Handshaken(link) if is_peer(link.id) => executor.peers.on_handshaken(link, &mut executor.network),
+            Event::Handshaken(link) => self.finish_handshake(link),
+            Event::Cold { conn, file, position, length } => executor.warm(conn, file, position, length),
+            Event::Closed(id, reason) if is_peer(id) => executor.peers.on_closed(executor.now, id, reason),
+            Event::Closed(id, reason) => self.handle_close(id, reason),
+        }
+    }
+
+    fn stage(&mut self, frames: Frames) {
+        let Some(client) = self.executor.connections.get(frames.conn).filter(|client| !client.is_closing) else {
+            return;
+        };
+        if frames.first_slot == 0 {
+            client.identify(frames.bytes(&frames.frames[0]));
+        }
+        self.staged_requests += frames.frames.len();
+        self.stage.push(Staged { frames, peer: Arc::clone(&client.peer) });
+        if self.staged_requests >= usize::try_from(self.executor.settings.queued_max_requests).unwrap_or(1) {
+            self.run_stage();
+        }
+    }
+
+    /// The connection is removed at the end of the pass, after the requests that it has already sent.
+    fn handle_close(&mut self, id: ConnId, reason: CloseReason) {
+        let Some(client) = self.executor.connections.get(id) else { return };
+        match reason {
+            CloseReason::Ended => {}
+            CloseReason::Invalid(why) => {
+                BAD_LENGTHS.log(Level::Warn, &client.close_message(&why));
+                self.executor.metrics.protocol_errors += 1;
+            }
+            CloseReason::Limit(why) => EXCEEDED_LIMITS.log(Level::Warn, &client.close_message(&why)),
+            CloseReason::Broken(why) => logging::emit(Level::Debug, &client.close_message(&why)),
+            CloseReason::Idle => {
+                tracing::debug!(
+                    "closed a connection that was idle for {} ms",
+                    self.executor.settings.connections_max_idle_ms
+                );
+            }
+        }
+        self.disconnected.push(id);
+    }
+
+    /// Passes the staged requests to the core and executes the effects.
+    fn run_stage(&mut self) {
         if self.stage.is_empty() {
             return;
         }
-        let EventLoop { node, inbounds, executor, stage, .. } = self;
-        let mut effects = Vec::with_capacity(stage.len() * 2);
+        let mut stage = std::mem::take(&mut self.stage);
+        let (node, now) = (&mut self.node, self.executor.now);
+        let mut effects = Vec::with_capacity(std::mem::take(&mut self.staged_requests) * 2);
+        let mut pass = Pass::default();
         let is_measured = node.measures_request_time();
-        for staged in stage.iter() {
-            let Some(inbound) = inbounds.get(index_of(staged.conn)).and_then(Option::as_ref) else { continue };
-            let bytes = inbound.bytes(staged.bytes.clone());
-            let (conn, slot, peer) = (staged.conn, staged.slot, &inbound.peer);
-            let check = inbound.check_of(slot);
-            let started = is_measured.then(Instant::now);
-            match check.summary {
-                Some(summary) => {
-                    node.step_summarized(executor.now, Frame { conn, slot, peer, bytes }, summary, &mut effects)
+        for Staged { frames, peer } in &stage {
+            pass.share(&frames.buffer);
+            for (slot, frame) in (frames.first_slot..).zip(&frames.frames) {
+                let (conn, peer, bytes) = (frames.conn, &**peer, frames.bytes(frame));
+                let started = is_measured.then(Instant::now);
+                match frame.check {
+                    Check::Produce(summary) => {
+                        node.step_summarized(now, Frame { conn, slot, peer, bytes }, summary, &mut effects)
+                    }
+                    _ => node.step(now, Input::Frame { conn, slot, peer, bytes }, &mut effects),
                 }
-                None => node.step(executor.now, Input::Frame { conn, slot, peer, bytes }, &mut effects),
-            }
-            if let Some(started) = started {
-                node.record_request_time(conn, check.micros + started.elapsed().as_micros() as u64);
+                if let Some(started) = started {
+                    node.record_request_time(conn, frame.check_micros + started.elapsed().as_micros() as u64);
+                }
             }
         }
-        executor.perform(node, effects);
-        self.buffers.deferred_bytes = self.node.deferred_request_bytes();
-        let mut stage = std::mem::take(&mut self.stage);
-        let mut last = None;
-        for staged in stage.drain(..) {
-            if last != Some(staged.conn) {
-                self.consume(staged.conn);
+        self.executor.perform_in(pass, node, effects);
+        let is_pinning = self.account_for_copies();
+        for Staged { frames, .. } in stage.drain(..) {
+            self.after_requests(frames.conn);
+            let is_produce = |frame| frames.bytes(frame).starts_with(&Produce::KEY.to_be_bytes());
+            if is_pinning && frames.frames.iter().any(is_produce) {
+                self.pinned.push(frames.buffer);
             }
-            last = Some(staged.conn);
         }
         self.stage = stage;
-        self.staged_bytes = 0;
     }
 
-    fn consume(&mut self, id: ConnId) {
-        if let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) {
-            inbound.consume(&mut self.buffers);
+    /// Counts the copies of requests and batches against the memory budget. They belong to no connection, so if too
+    /// many wait for a disk, this returns true: Produce requests are then kept until the copies are written, which
+    /// pushes back on all producers.
+    pub(super) fn account_for_copies(&mut self) -> bool {
+        let unwritten = self.executor.storage.unshared_bytes();
+        self.executor.network.budget.set_deferred(self.node.deferred_request_bytes() + unwritten);
+        if unwritten <= UNWRITTEN_COPIES_BYTES_MAX {
+            self.pinned.clear();
         }
+        unwritten > UNWRITTEN_COPIES_BYTES_MAX
     }
-}
 
-/// The API key under which a frame is counted. Before the login, a frame may be a bare SASL token, whose first bytes
-/// must not appear in metrics.
-fn api_key(frame: &[u8], is_logging_in: bool) -> i16 {
-    let key = frame.first_chunk::<2>().map_or(-1, |key| i16::from_be_bytes(*key));
-    if is_logging_in && key != ApiVersions::KEY && key != SaslHandshake::KEY { SaslAuthenticate::KEY } else { key }
-}
-
-/// A hint for the log message if the bytes look like another protocol.
-fn hint_for(bytes: &[u8]) -> &'static str {
-    match bytes {
-        [b'G', b'E', b'T', b' ', ..] | [b'P', b'O', b'S', b'T', ..] | [b'H', b'E', b'A', b'D', ..] => {
-            " (hint: this looks like HTTP, which is served on http.listener)"
+    /// Tells a connection's processor what its last requests have changed.
+    fn after_requests(&mut self, id: ConnId) {
+        let Some(client) = self.executor.connections.get(id) else { return };
+        if client.admission == Admission::Login {
+            return self.continue_login(id);
         }
-        [0x16, 0x03, ..] => " (hint: this looks like TLS; the listener is plaintext)",
-        _ => "",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_bare_token_is_counted_as_sasl_authenticate() {
-        assert_eq!(api_key(b"\0Alice\0secret", true), 36);
-        assert_eq!([api_key(&[0, 17, 0, 1], true), api_key(&[0, 18, 0, 3], true)], [17, 18]);
-        assert_eq!([api_key(&[0, 65, 0, 0], false), api_key(&[], false)], [65, -1]);
+        // The core reports only authorized requests to topics that are validated, so no other client causes this work.
+        let decompresses = match self.node.decompressed_bytes(id) {
+            0 => false,
+            bytes => bytes >= DECOMPRESSED_BYTES_MIN || !self.executor.network.is_inline(id),
+        };
+        if std::mem::replace(&mut client.decompresses, decompresses) != decompresses {
+            self.executor.network.act(id, Action::Decompress(decompresses));
+        }
     }
 }

@@ -1,97 +1,80 @@
-//! Pool of read buffers, and the memory budget shared by large requests while they are being received.
-//!
-//! A frame larger than [`BUFFER_BYTES`] reserves its full length before its buffer grows. If the budget is exhausted,
-//! the connection is queued and not read. A frame that holds a reservation can always finish. The last reservation may
-//! exceed the budget, so that no request is too large to be admitted.
+//! A processor's spare read buffers. The thread that last uses a buffer returns it.
 
-use kq::types::ConnId;
 use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Initial size of a read buffer. It grows only for a larger frame.
+/// Initial size of a read buffer.
 pub const BUFFER_BYTES: usize = 64 * 1024;
-/// Limits on the number of pooled buffers and on the size of each.
-const SPARE_BUFFERS_MAX: usize = 16;
-pub const SPARE_BYTES_MAX: usize = 1024 * 1024;
+/// Limits on the size of a spare buffer, and on the size of all.
+pub const SPARE_BYTES_MAX: usize = 16 << 20;
+const POOL_BYTES_MAX: usize = 32 << 20;
 
-/// Unused read buffers and the memory budget for large frames.
-#[derive(Debug)]
-pub struct BufferPool {
-    spare: Vec<Vec<u8>>,
-    budget_bytes: usize,
-    reserved_bytes: usize,
-    /// Bytes held by requests that the core has deferred. They count against the budget.
-    pub deferred_bytes: usize,
-    waiting: VecDeque<ConnId>,
-}
+/// Clones share the same buffers.
+#[derive(Clone, Debug, Default)]
+pub struct BufferPool(Arc<Mutex<Spare>>);
 
-impl Default for BufferPool {
-    /// A pool with an unlimited budget.
-    fn default() -> BufferPool {
-        BufferPool::new(-1)
-    }
+#[derive(Debug, Default)]
+struct Spare {
+    /// The most recently used last.
+    buffers: VecDeque<Vec<u8>>,
+    bytes: usize,
 }
 
 impl BufferPool {
-    /// Creates a pool whose budget is `queued.max.request.bytes`, or unlimited if that is not positive.
-    pub fn new(bytes_max: i64) -> BufferPool {
-        let limit = usize::try_from(bytes_max).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
-        BufferPool {
-            spare: Vec::new(),
-            budget_bytes: limit,
-            reserved_bytes: 0,
-            deferred_bytes: 0,
-            waiting: VecDeque::new(),
+    /// Returns an empty buffer for at least `bytes`, and at most half as many more.
+    pub fn get(&self, bytes: usize) -> Vec<u8> {
+        let mut spare = self.lock();
+        let fit = spare.buffers.iter().rposition(|buffer| (bytes..=bytes + bytes / 2).contains(&buffer.capacity()));
+        match fit.and_then(|at| spare.buffers.remove(at)) {
+            Some(buffer) => {
+                spare.bytes -= buffer.capacity();
+                buffer
+            }
+            // Rounding lets requests of similar sizes share buffers.
+            None => Vec::with_capacity(bytes.next_multiple_of((bytes.next_power_of_two() / 16).max(1))),
         }
     }
 
-    /// A pool that grants no reservation.
-    pub fn exhausted() -> BufferPool {
-        BufferPool { budget_bytes: 0, ..BufferPool::default() }
-    }
-
-    /// Takes a buffer from the pool, or allocates one.
-    pub fn get(&mut self) -> Vec<u8> {
-        self.spare.pop().unwrap_or_else(|| Vec::with_capacity(BUFFER_BYTES))
-    }
-
-    /// Returns an empty buffer to the pool.
-    pub fn put(&mut self, buffer: Vec<u8>) {
-        if self.spare.len() < SPARE_BUFFERS_MAX && (BUFFER_BYTES..=SPARE_BYTES_MAX).contains(&buffer.capacity()) {
-            self.spare.push(buffer);
+    /// Keeps a buffer for reuse, in place of the oldest ones if the pool is full.
+    pub fn put(&self, mut buffer: Vec<u8>) {
+        if !(BUFFER_BYTES..=SPARE_BYTES_MAX).contains(&buffer.capacity()) {
+            return;
+        }
+        buffer.clear();
+        let mut spare = self.lock();
+        spare.bytes += buffer.capacity();
+        spare.buffers.push_back(buffer);
+        while spare.bytes > POOL_BYTES_MAX
+            && let Some(oldest) = spare.buffers.pop_front()
+        {
+            spare.bytes -= oldest.capacity();
         }
     }
 
-    /// Frees the buffers that an idle broker does not need.
-    pub fn shrink(&mut self) {
-        self.spare.truncate(1);
+    /// Frees the spare buffers.
+    pub fn clear(&self) {
+        *self.lock() = Spare::default();
     }
 
-    /// Whether a new frame may reserve memory. Queued connections have priority.
-    pub fn can_reserve(&self) -> bool {
-        self.reserved_bytes + self.deferred_bytes < self.budget_bytes && self.waiting.is_empty()
+    fn lock(&self) -> MutexGuard<'_, Spare> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    /// Reserves `bytes`, even if that exceeds the budget.
-    pub fn reserve(&mut self, bytes: usize) {
-        self.reserved_bytes += bytes;
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// Releases a reservation.
-    pub fn release(&mut self, bytes: usize) {
-        self.reserved_bytes -= bytes;
-    }
-
-    /// Queues a connection until memory is available.
-    pub fn wait(&mut self, id: ConnId) {
-        self.waiting.push_back(id);
-    }
-
-    pub fn has_waiters(&self) -> bool {
-        !self.waiting.is_empty()
-    }
-
-    /// Dequeues the next waiting connection if memory is available.
-    pub fn next_waiting(&mut self) -> Option<ConnId> {
-        if self.reserved_bytes + self.deferred_bytes < self.budget_bytes { self.waiting.pop_front() } else { None }
+    #[test]
+    fn a_buffer_is_reused_for_a_similar_size_and_the_pool_is_bounded() {
+        let pool = BufferPool::default();
+        let large = pool.get(1_000_000);
+        let address = large.as_ptr();
+        pool.put(large);
+        assert_eq!(pool.get(BUFFER_BYTES).capacity(), BUFFER_BYTES);
+        let reused = pool.get(900_000);
+        assert_eq!(reused.as_ptr(), address);
+        (0..100).for_each(|_| pool.put(Vec::with_capacity(1 << 20)));
+        assert_eq!(pool.lock().bytes, POOL_BYTES_MAX);
     }
 }

@@ -1,45 +1,41 @@
-//! Buffers a connection's incoming bytes and splits them into frames. Memory is allocated only as bytes arrive, and an
-//! idle connection holds no buffer.
+//! Buffers a connection's incoming bytes, splits them into frames, and hands the buffer over with them. Memory is
+//! allocated only in proportion to the bytes that have arrived, and an idle connection holds no buffer.
 
+use crate::net::budget::{Account, Reservation};
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool, SPARE_BYTES_MAX};
 use crate::tls::{Received, Session};
-use kq::api::produce::summarize;
-use kq::event::Peer;
-use kq::record::{HEADER_BYTES, ValidationSummary};
+use kq::storage::SharedBytes;
 use rustix::buffer::spare_capacity;
 use rustix::fd::AsFd;
 use rustix::io::Errno;
-use std::collections::BTreeMap;
 use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Instant;
+use std::sync::Arc;
 
 /// Maximum number of bytes read from one connection per pass.
 pub const READ_BYTES_MAX: usize = 1024 * 1024;
-/// Buffer size for a TLS connection with bulk data: enough for five requests with the default `batch.size`.
-const TLS_BUFFER_BYTES: usize = 2 * BUFFER_BYTES;
+/// Buffer size for a busy connection: enough for five requests with the default `batch.size`.
+const BUSY_BUFFER_BYTES: usize = 2 * BUFFER_BYTES;
 
 /// The receiving half of a connection.
 #[derive(Debug)]
 pub struct Inbound {
-    /// The remote end of the connection.
-    pub peer: Peer,
+    pub account: Arc<Account>,
     buffer: Vec<u8>,
     taken: usize,
     frames: u64,
-    /// Bytes of the memory budget reserved for the first frame. `None` if the connection is exempt from the budget.
-    reserved: Option<usize>,
+    /// Memory for the first frame, if it does not fit an initial buffer.
+    reservation: Option<Reservation>,
     last_frame_bytes: usize,
-    /// By slot.
-    checks: BTreeMap<u64, FrameCheck>,
+    /// The last frames came in bulk, so the next buffer is larger.
+    is_busy: bool,
 }
 
-/// The result of checking a frame on a network thread.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct FrameCheck {
-    pub summary: Option<ValidationSummary>,
-    /// The time that the check took, which counts against the request quota.
-    pub micros: u64,
+/// Complete frames. They count against their connection's account until they are dropped.
+struct FrameBuffer {
+    bytes: Vec<u8>,
+    account: Arc<Account>,
+    /// `None` for a copy.
+    pool: Option<BufferPool>,
 }
 
 /// Why a read stopped.
@@ -67,31 +63,21 @@ pub enum NextFrame {
 }
 
 impl Inbound {
-    /// Creates the state for a client connection.
-    pub fn new(peer: Peer) -> Inbound {
+    pub fn new(account: Arc<Account>) -> Inbound {
         Inbound {
-            peer,
+            account,
             buffer: Vec::new(),
             taken: 0,
             frames: 0,
-            reserved: Some(0),
+            reservation: None,
             last_frame_bytes: 0,
-            checks: BTreeMap::new(),
+            is_busy: false,
         }
     }
 
-    /// Like [`Inbound::new`], for a connection with another node, which is exempt from the memory budget.
-    pub fn from_node(peer: Peer) -> Inbound {
-        Inbound { reserved: None, ..Inbound::new(peer) }
-    }
-
-    /// Reads available data, up to the per-pass limit. Returns the number of bytes read and why reading stopped.
-    pub fn read(&mut self, socket: impl AsFd, buffers: &mut BufferPool) -> (usize, ReadEnd) {
-        self.read_until(socket, buffers, READ_BYTES_MAX)
-    }
-
-    /// Like [`Inbound::read`], but starts no further read once it has `bytes_max` bytes.
-    pub fn read_until(&mut self, socket: impl AsFd, buffers: &mut BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
+    /// Reads available data, and starts no further read once it has `bytes_max` bytes. Returns the number of bytes read
+    /// and why reading stopped.
+    pub fn read(&mut self, socket: impl AsFd, buffers: &BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
         let mut total = 0;
         loop {
             if !self.ensure_capacity(buffers) {
@@ -111,24 +97,18 @@ impl Inbound {
                     }
                 }
                 Err(Errno::INTR) => {}
-                Err(Errno::AGAIN) => {
-                    self.recycle_buffer(buffers);
-                    return (total, ReadEnd::Drained);
-                }
+                Err(Errno::AGAIN) => return (total, ReadEnd::Drained),
                 Err(_) => return (total, ReadEnd::Closed),
             }
         }
     }
 
-    /// Like [`Inbound::read_until`], for a TLS connection. `bytes_max` counts encrypted bytes, and the result plaintext.
-    pub fn read_tls(&mut self, session: &mut Session, buffers: &mut BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
+    /// Like [`Inbound::read`], for a TLS connection. `bytes_max` counts encrypted bytes, and the result plaintext.
+    pub fn read_tls(&mut self, session: &mut Session, buffers: &BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
         let (before, mut encrypted) = (self.buffer.len(), 0);
         let end = loop {
             if !self.ensure_capacity(buffers) {
                 break ReadEnd::MemoryThrottled;
-            }
-            if bytes_max > BUFFER_BYTES && self.buffer.capacity() < TLS_BUFFER_BYTES {
-                self.buffer.reserve_exact(TLS_BUFFER_BYTES - self.buffer.len());
             }
             match session.read(&mut self.buffer) {
                 Received::More(bytes) => encrypted += bytes,
@@ -142,7 +122,7 @@ impl Inbound {
         (self.buffer.len() - before, end)
     }
 
-    /// Returns the next complete frame, if any. Its bytes stay in the buffer until [`Inbound::consume`].
+    /// Returns the next complete frame, if any. Its bytes stay in the buffer until [`Inbound::hand_over`].
     pub fn next(&mut self, request_bytes_max: i32) -> NextFrame {
         let Some(length) = self.length_prefix() else { return NextFrame::Partial };
         if length < 0 || length > request_bytes_max {
@@ -159,6 +139,11 @@ impl Inbound {
         NextFrame::Frame(self.frames - 1, start..end)
     }
 
+    /// The number of frames returned so far, which is the slot of the next one.
+    pub fn frame_count(&self) -> u64 {
+        self.frames
+    }
+
     /// The bytes of a frame returned by [`Inbound::next`].
     pub fn bytes(&self, frame: Range<usize>) -> &[u8] {
         &self.buffer[frame]
@@ -169,80 +154,51 @@ impl Inbound {
         self.last_frame_bytes.max(self.frame_bytes())
     }
 
-    /// Provides a buffer for a read on another thread. Returns false if frames are staged or memory is exhausted.
-    pub fn prepare_to_lend(&mut self, buffers: &mut BufferPool) -> bool {
-        self.taken == 0 && self.ensure_capacity(buffers)
+    /// Gives up the frames returned so far, in a buffer in which their ranges stay valid. Frames that fill only a
+    /// small part of the read buffer are copied, so that they do not keep all of it alive.
+    pub fn hand_over(&mut self, buffers: &BufferPool) -> SharedBytes {
+        let taken = std::mem::take(&mut self.taken);
+        let rest = self.buffer.len() - taken;
+        self.is_busy = self.buffer.len() >= BUFFER_BYTES * 3 / 4 && self.last_frame_bytes < BUSY_BUFFER_BYTES;
+        let (bytes, pool) = if taken < rest.max(self.buffer.capacity() / 4) {
+            let copy = self.buffer[..taken].to_vec();
+            self.buffer.drain(..taken);
+            (copy, None)
+        } else {
+            let mut next = if rest > 0 { buffers.get(rest.max(self.initial_bytes())) } else { Vec::new() };
+            next.extend_from_slice(&self.buffer[taken..]);
+            (std::mem::replace(&mut self.buffer, next), Some(buffers.clone()))
+        };
+        self.account.charge(bytes.capacity());
+        self.reservation = None;
+        Arc::new(FrameBuffer { bytes, account: Arc::clone(&self.account), pool })
     }
 
-    /// Checks the batches of the complete frames, decompressing at most about `budget` bytes.
-    pub fn check_frames(&mut self, mut budget: usize) {
-        let (mut rest, mut slot) = (&self.buffer[self.taken..], self.frames);
-        while let Some((length, body)) = rest.split_first_chunk::<4>()
-            && let Some((frame, later)) = body.split_at_checked(u32::from_be_bytes(*length) as usize)
-        {
-            // A shorter frame has no batch, and its entry would take more memory than its bytes.
-            if frame.len() > HEADER_BYTES {
-                let started = Instant::now();
-                // After a panic the connection must still return to the event loop.
-                let summary = catch_unwind(AssertUnwindSafe(|| summarize(frame, &mut budget))).unwrap_or(None);
-                self.checks.insert(slot, FrameCheck { summary, micros: started.elapsed().as_micros() as u64 });
-            }
-            (rest, slot) = (later, slot + 1);
-        }
-    }
-
-    /// The result of [`Inbound::check_frames`] for a frame that has not been consumed.
-    pub fn check_of(&self, slot: u64) -> FrameCheck {
-        self.checks.get(&slot).copied().unwrap_or_default()
-    }
-
-    /// Discards the frames returned so far. Returns the buffer to the pool if it is empty.
-    pub fn consume(&mut self, buffers: &mut BufferPool) {
-        if self.taken > 0 {
-            self.buffer.drain(..self.taken);
-            self.taken = 0;
-            if !self.checks.is_empty() {
-                self.checks = self.checks.split_off(&self.frames);
-            }
-            self.release(buffers);
-        }
-        self.recycle_buffer(buffers);
-        let frame = self.frame_bytes();
-        let most = if frame < BUFFER_BYTES { SPARE_BYTES_MAX } else { BUFFER_BYTES };
-        // Shrink a grown buffer if the next frame is small or has to wait for memory.
-        if self.buffer.capacity() > most && (frame < BUFFER_BYTES || !self.try_reserve(buffers)) {
-            self.buffer.shrink_to(BUFFER_BYTES);
+    /// Returns the buffer to the pool if it is empty.
+    pub fn recycle_buffer(&mut self, buffers: &BufferPool) {
+        if self.buffer.is_empty() && self.buffer.capacity() > 0 {
+            buffers.put(std::mem::take(&mut self.buffer));
         }
     }
 
     /// Reserves memory for the first frame, regardless of the budget.
-    pub fn reserve(&mut self, buffers: &mut BufferPool) {
-        let frame = self.frame_bytes();
-        if let Some(reserved) = &mut self.reserved {
-            buffers.reserve(frame.saturating_sub(*reserved));
-            *reserved = frame.max(*reserved);
-        }
-    }
-
-    /// Releases the first frame's reservation.
-    pub fn release(&mut self, buffers: &mut BufferPool) {
-        if let Some(reserved) = &mut self.reserved {
-            buffers.release(std::mem::take(reserved));
-        }
+    pub fn reserve(&mut self) {
+        self.reservation = self.account.budget.as_ref().map(|budget| budget.reserve(self.frame_bytes()));
     }
 
     /// Whether the first frame holds a reservation.
     pub fn has_reservation(&self) -> bool {
-        self.reserved.is_some_and(|bytes| bytes > 0)
+        self.reservation.is_some()
     }
 
-    /// Tries to reserve memory for a large frame. Always succeeds for a frame that already holds a reservation.
-    fn try_reserve(&mut self, buffers: &mut BufferPool) -> bool {
-        let may = self.reserved != Some(0) || buffers.can_reserve();
-        if may {
-            self.reserve(buffers);
+    /// Tries to reserve memory for a large frame. Connections that wait for memory have priority.
+    fn try_reserve(&mut self) -> bool {
+        match &self.account.budget {
+            Some(_) if self.has_reservation() => {}
+            Some(budget) if budget.is_exhausted() || budget.has_waiters() => return false,
+            _ => self.reserve(),
         }
-        may
+        true
     }
 
     /// Number of buffered bytes not yet returned as frames.
@@ -270,28 +226,49 @@ impl Inbound {
         self.length_prefix().is_some_and(|length| length as usize + 4 > self.unread())
     }
 
-    /// Ensures that the buffer has spare capacity. A full buffer doubles, up to the size of the incoming frame. Returns
-    /// false if the frame has to wait for memory.
-    fn ensure_capacity(&mut self, buffers: &mut BufferPool) -> bool {
-        if self.buffer.capacity() == 0 {
-            self.buffer = buffers.get();
-        }
-        if self.buffer.len() < self.buffer.capacity() {
-            return true;
-        }
-        let frame = self.frame_bytes();
-        if frame > self.buffer.len() && !self.try_reserve(buffers) {
-            return false;
-        }
-        let wanted = frame.clamp(BUFFER_BYTES, self.buffer.len() * 2).max(self.buffer.len() + BUFFER_BYTES / 4);
-        self.buffer.reserve_exact(wanted - self.buffer.len());
-        true
+    fn initial_bytes(&self) -> usize {
+        if self.is_busy { BUSY_BUFFER_BYTES } else { BUFFER_BYTES }
     }
 
-    fn recycle_buffer(&mut self, buffers: &mut BufferPool) {
-        if self.buffer.is_empty() && self.buffer.capacity() > 0 {
-            let buffer = std::mem::take(&mut self.buffer);
-            buffers.put(buffer);
+    /// Ensures that the buffer has spare capacity. A full buffer doubles, up to the size of the incoming frame. Returns
+    /// false if the frame has to wait for memory.
+    fn ensure_capacity(&mut self, buffers: &BufferPool) -> bool {
+        if self.buffer.capacity() == 0 {
+            self.buffer = buffers.get(self.initial_bytes());
+        }
+        let (frame, length) = (self.frame_bytes(), self.buffer.len());
+        // A length prefix is believed if it comes from a node, or if the last frame was about as large.
+        let believed = if self.account.budget.is_none() { SPARE_BYTES_MAX } else { 0 }.max(2 * self.last_frame_bytes);
+        let grows_at_once = frame > self.buffer.capacity() && frame <= believed;
+        if length < self.buffer.capacity() && !grows_at_once {
+            return true;
+        }
+        if frame > length && !self.try_reserve() {
+            return false;
+        }
+        if grows_at_once {
+            let mut larger = buffers.get(frame);
+            larger.extend_from_slice(&self.buffer);
+            buffers.put(std::mem::replace(&mut self.buffer, larger));
+        } else {
+            let wanted = frame.clamp(BUFFER_BYTES, length * 2).max(length + BUFFER_BYTES / 4);
+            self.buffer.reserve_exact(wanted - length);
+        }
+        true
+    }
+}
+
+impl AsRef<[u8]> for FrameBuffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for FrameBuffer {
+    fn drop(&mut self) {
+        self.account.refund(self.bytes.capacity());
+        if let Some(pool) = &self.pool {
+            pool.put(std::mem::take(&mut self.bytes));
         }
     }
 }
@@ -299,118 +276,114 @@ impl Inbound {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::types::ConnId;
+    use crate::net::budget::MemoryBudget;
     use std::io::Write;
     use std::os::unix::net::UnixStream;
 
-    fn inbound() -> (UnixStream, UnixStream, Inbound, BufferPool) {
-        let (ours, theirs) = UnixStream::pair().unwrap();
-        ours.set_nonblocking(true).unwrap();
-        let peer = Peer { listener: 0, host: "127.0.0.1".into() };
-        (ours, theirs, Inbound::new(peer), BufferPool::default())
+    struct Link {
+        ours: UnixStream,
+        theirs: UnixStream,
+        inbound: Inbound,
+        buffers: BufferPool,
+    }
+
+    impl Link {
+        fn new(budget: &Arc<MemoryBudget>) -> Link {
+            let (ours, theirs) = UnixStream::pair().unwrap();
+            ours.set_nonblocking(true).unwrap();
+            let inbound = Inbound::new(Account::new(Some(Arc::clone(budget)), usize::MAX));
+            Link { ours, theirs, inbound, buffers: BufferPool::default() }
+        }
+
+        fn read(&mut self) -> (usize, ReadEnd) {
+            self.inbound.read(&self.ours, &self.buffers, READ_BYTES_MAX)
+        }
+
+        fn receive(&mut self, bytes: &[u8]) -> (usize, ReadEnd) {
+            self.theirs.write_all(bytes).unwrap();
+            self.read()
+        }
+
+        fn finish_frame(&mut self) -> SharedBytes {
+            while self.inbound.next(i32::MAX) == NextFrame::Partial {
+                self.read();
+            }
+            self.inbound.hand_over(&self.buffers)
+        }
+    }
+
+    fn frame(length: usize) -> Vec<u8> {
+        [&(length as i32).to_be_bytes()[..], &vec![5; length]].concat()
     }
 
     #[test]
     fn frames_come_whole_and_in_order() {
-        let (ours, mut theirs, mut inbound, mut buffers) = inbound();
-        theirs.write_all(&[0, 0, 0, 2, 7, 8, 0, 0, 0, 0, 0, 0, 0]).unwrap();
-        assert_eq!(inbound.read(&ours, &mut buffers), (13, ReadEnd::Drained));
-        assert_eq!(inbound.next(100), NextFrame::Frame(0, 4..6));
-        assert_eq!(inbound.bytes(4..6), [7, 8]);
-        assert_eq!(inbound.next(100), NextFrame::Frame(1, 10..10));
-        assert_eq!(inbound.next(100), NextFrame::Partial);
-        inbound.consume(&mut buffers);
-        theirs.write_all(&[1, 9]).unwrap();
-        drop(theirs);
-        assert_eq!(inbound.read(&ours, &mut buffers), (2, ReadEnd::Drained));
-        assert_eq!(inbound.next(100), NextFrame::Frame(2, 4..5));
-        inbound.consume(&mut buffers);
-        assert_eq!(inbound.buffer.capacity(), 0);
-        assert_eq!(inbound.read(&ours, &mut buffers).1, ReadEnd::Closed);
+        let mut link = Link::new(&MemoryBudget::new(-1));
+        assert_eq!(link.receive(&[0, 0, 0, 2, 7, 8, 0, 0, 0, 0, 0, 0, 0]), (13, ReadEnd::Drained));
+        assert_eq!(link.inbound.next(100), NextFrame::Frame(0, 4..6));
+        assert_eq!(link.inbound.next(100), NextFrame::Frame(1, 10..10));
+        assert_eq!(link.inbound.next(100), NextFrame::Partial);
+        assert_eq!((*link.inbound.hand_over(&link.buffers)).as_ref()[4..6], [7, 8]);
+        assert_eq!(link.receive(&[1, 9]), (2, ReadEnd::Drained));
+        assert_eq!(link.inbound.next(100), NextFrame::Frame(2, 4..5));
+        link.inbound.hand_over(&link.buffers);
+        link.inbound.recycle_buffer(&link.buffers);
+        assert_eq!(link.inbound.buffer.capacity(), 0);
+        link.theirs.shutdown(std::net::Shutdown::Write).unwrap();
+        assert_eq!(link.read().1, ReadEnd::Closed);
     }
 
     #[test]
     fn a_length_prefix_allocates_nothing() {
-        let (ours, mut theirs, mut inbound, mut buffers) = inbound();
-        theirs.write_all(&100_000_000i32.to_be_bytes()).unwrap();
-        inbound.read(&ours, &mut buffers);
-        assert_eq!(inbound.next(104_857_600), NextFrame::Partial);
-        assert!(inbound.buffer.capacity() <= BUFFER_BYTES);
-        assert_eq!(inbound.next(99_999_999), NextFrame::BadLength(100_000_000));
-        let (ours, mut theirs, mut inbound, mut buffers) = self::inbound();
-        theirs.write_all(&[255; 4]).unwrap();
-        inbound.read(&ours, &mut buffers);
-        assert_eq!(inbound.next(100), NextFrame::BadLength(-1));
+        let budget = MemoryBudget::new(-1);
+        let mut link = Link::new(&budget);
+        link.receive(&100_000_000i32.to_be_bytes());
+        link.receive(&[0]);
+        assert_eq!(link.inbound.next(104_857_600), NextFrame::Partial);
+        assert!(link.inbound.buffer.capacity() <= BUFFER_BYTES);
+        assert_eq!(link.inbound.next(99_999_999), NextFrame::BadLength(100_000_000));
+        let mut link = Link::new(&budget);
+        link.receive(&[255; 4]);
+        assert_eq!(link.inbound.next(100), NextFrame::BadLength(-1));
     }
 
     #[test]
-    fn a_large_frame_grows_with_its_bytes() {
-        let (ours, mut theirs, mut inbound, mut buffers) = inbound();
-        let body = vec![5u8; 3_000_000];
-        let sent = body.clone();
-        let sender = std::thread::spawn(move || {
-            theirs.write_all(&(sent.len() as i32).to_be_bytes()).unwrap();
-            theirs.write_all(&sent).unwrap();
-            theirs
-        });
-        let frame = loop {
-            inbound.read(&ours, &mut buffers);
-            assert!(inbound.buffer.capacity() <= (inbound.buffer.len() * 2).max(BUFFER_BYTES));
-            if let NextFrame::Frame(0, frame) = inbound.next(4_000_000) {
-                break frame;
-            }
-        };
-        assert!(inbound.bytes(frame) == body);
-        inbound.consume(&mut buffers);
-        assert_eq!(inbound.buffer.capacity(), 0);
-        drop(sender.join());
+    fn a_large_frame_grows_with_its_bytes_and_is_handed_over_without_a_copy() {
+        let mut link = Link::new(&MemoryBudget::new(-1));
+        let (mut theirs, sent) = (link.theirs.try_clone().unwrap(), frame(3_000_000));
+        let sender = std::thread::spawn(move || theirs.write_all(&sent).unwrap());
+        while link.inbound.next(4_000_000) == NextFrame::Partial {
+            link.read();
+            assert!(link.inbound.buffer.capacity() <= (link.inbound.buffer.len() * 2).max(BUFFER_BYTES));
+        }
+        let address = link.inbound.buffer.as_ptr();
+        let buffer = link.inbound.hand_over(&link.buffers);
+        assert!((*buffer).as_ref() == frame(3_000_000));
+        assert_eq!(((*buffer).as_ref().as_ptr(), link.inbound.buffer.capacity()), (address, 0));
+        sender.join().unwrap();
     }
 
     #[test]
-    fn a_lent_buffer_grows_only_after_the_event_loop_has_reserved_memory() {
-        let (ours, mut theirs, mut inbound, _) = inbound();
-        let (mut buffers, mut exhausted) = (BufferPool::new(1), BufferPool::exhausted());
-        theirs.write_all(&[&100_000i32.to_be_bytes()[..], &[5; 100_000]].concat()).unwrap();
-        assert!(inbound.prepare_to_lend(&mut buffers) && buffers.can_reserve());
-        assert_eq!(inbound.read(&ours, &mut exhausted), (BUFFER_BYTES, ReadEnd::MemoryThrottled));
-        assert!(inbound.prepare_to_lend(&mut buffers) && !buffers.can_reserve());
-        inbound.read(&ours, &mut exhausted);
-        inbound.check_frames(0);
-        assert_eq!((inbound.next(100_000), inbound.checks.len()), (NextFrame::Frame(0, 4..100_004), 1));
-        assert!(!inbound.prepare_to_lend(&mut buffers));
-        inbound.consume(&mut buffers);
-        assert!(buffers.can_reserve() && inbound.checks.is_empty());
-    }
-
-    #[test]
-    fn a_large_frame_waits_for_memory() {
-        let frame = [&200_000i32.to_be_bytes()[..], &[5; 200_000]].concat();
-        let (ours, mut theirs, mut first, _) = inbound();
-        let mut buffers = BufferPool::new(150_000);
-        theirs.write_all(&frame[..100_000]).unwrap();
-        assert_eq!(first.read(&ours, &mut buffers), (100_000, ReadEnd::Drained));
+    fn a_large_frame_waits_until_earlier_ones_are_dropped() {
+        let (frame, budget) = (frame(200_000), MemoryBudget::new(150_000));
+        let (mut first, mut second) = (Link::new(&budget), Link::new(&budget));
+        assert_eq!(first.receive(&frame[..100_000]), (100_000, ReadEnd::Drained));
 
         // The first frame exceeded the budget, so the second is read only up to the initial buffer size.
-        let (other, mut sender, mut second, _) = inbound();
-        sender.write_all(&frame[..100_000]).unwrap();
-        assert_eq!(second.read(&other, &mut buffers), (BUFFER_BYTES, ReadEnd::MemoryThrottled));
-        buffers.wait(ConnId(2));
-        assert_eq!((second.next(200_000), buffers.next_waiting()), (NextFrame::Partial, None));
+        assert_eq!(second.receive(&frame[..100_000]), (BUFFER_BYTES, ReadEnd::MemoryThrottled));
+        let waiter = budget.wait();
+        first.theirs.write_all(&frame[100_000..]).unwrap();
+        let buffer = first.finish_frame();
+        assert!(budget.is_exhausted() && first.inbound.account.is_pushed_back());
+        drop(buffer);
+        assert!(!budget.is_exhausted() && !first.inbound.account.is_pushed_back());
 
-        theirs.write_all(&frame[100_000..]).unwrap();
-        while first.next(200_000) == NextFrame::Partial {
-            first.read(&ours, &mut buffers);
-        }
-        first.consume(&mut buffers);
-        // Queued connections have priority over new frames.
-        assert!(!buffers.can_reserve());
-        assert_eq!(buffers.next_waiting(), Some(ConnId(2)));
-        second.reserve(&mut buffers);
-        sender.write_all(&frame[100_000..]).unwrap();
-        while second.next(200_000) == NextFrame::Partial {
-            second.read(&other, &mut buffers);
-        }
-        second.consume(&mut buffers);
-        assert!(buffers.can_reserve());
+        // A waiting connection has priority over a new frame.
+        assert_eq!(first.receive(&frame[..100_000]), (BUFFER_BYTES, ReadEnd::MemoryThrottled));
+        drop(waiter);
+        second.inbound.reserve();
+        second.theirs.write_all(&frame[100_000..]).unwrap();
+        assert!((*second.finish_frame()).as_ref() == frame);
+        assert!(!budget.is_exhausted());
     }
 }

@@ -1,11 +1,13 @@
-//! Sockets: listeners, client connections with their buffers, and connections to other nodes.
+//! Sockets: listeners, the processors that own connections, and connections to other nodes.
 
 pub mod admission;
+pub mod budget;
 pub mod buffer_pool;
-pub mod connection;
+pub mod clients;
 pub mod inbound;
 pub mod listener;
+pub mod network;
 pub mod outbound;
 pub mod peers;
-pub mod threads;
+pub mod processor;
 pub mod transport;

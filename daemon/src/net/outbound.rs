@@ -4,6 +4,7 @@
 use crate::disk::RealFile;
 use crate::logging::{self, LogLimit};
 use crate::net::transport::Transport;
+use crate::tls::Session;
 use kq::event::Level;
 use kq::log::DiskFile as _;
 use rustix::fd::OwnedFd;
@@ -29,6 +30,10 @@ const SMALL_RESPONSE_BYTES: usize = 256;
 const PACKED_BYTES: usize = 1000;
 /// Slots that stay allocated while a connection is idle: enough for a client that pipelines.
 const IDLE_SLOTS_MAX: usize = 16;
+/// File ranges smaller than this are copied into the response. Larger ones use sendfile.
+const SENDFILE_BYTES_MIN: u64 = 64 * 1024;
+/// Approximate limit on copied bytes in one connection's responses, because the client may be slow to read them.
+const COPIED_BYTES_MAX: usize = 1024 * 1024;
 /// The size of the buffer through which a file is sent without `sendfile`.
 const COPY_BYTES: usize = 64 * 1024;
 
@@ -64,7 +69,7 @@ pub struct FilePart {
 pub struct Slot {
     /// The request's API key, for metrics.
     pub api_key: i16,
-    /// When the request was read, in microseconds since startup.
+    /// When the request was read, in microseconds since boot.
     pub since_us: u64,
     reply: Option<Reply>,
 }
@@ -78,7 +83,7 @@ struct Reply {
 /// The sending half of a connection.
 #[derive(Debug)]
 pub struct Outbound {
-    /// Shared with the network threads, so that the descriptor is not reused while one of them has it.
+    /// Shared with the TLS session.
     pub socket: Arc<OwnedFd>,
     pub transport: Transport,
     first_slot: u64,
@@ -87,14 +92,6 @@ pub struct Outbound {
     /// Bytes of the first queued part that are already sent.
     sent: usize,
     unsent_bytes: usize,
-    lent: Option<Lent>,
-}
-
-/// The size of the queue that a network thread is writing. It still counts against the connection's limits.
-#[derive(Clone, Copy, Debug)]
-struct Lent {
-    parts: usize,
-    memory_bytes: usize,
 }
 
 /// Why a write stopped.
@@ -112,19 +109,14 @@ pub enum WriteEnd {
 
 impl Outbound {
     pub fn new(socket: OwnedFd) -> Outbound {
-        Outbound::on(Arc::new(socket))
-    }
-
-    fn on(socket: Arc<OwnedFd>) -> Outbound {
         Outbound {
-            socket,
+            socket: Arc::new(socket),
             transport: Transport::Plaintext,
             first_slot: 0,
             slots: VecDeque::new(),
             queue: VecDeque::new(),
             sent: 0,
             unsent_bytes: 0,
-            lent: None,
         }
     }
 
@@ -135,13 +127,18 @@ impl Outbound {
     }
 
     /// Stores the response for a slot and returns the slot. Returns `None` if it is already filled or was not reserved.
-    pub fn fill(&mut self, slot: u64, parts: Vec<Part>, throttle_ms: u32) -> Option<&Slot> {
+    pub fn fill(&mut self, slot: u64, mut parts: Vec<Part>, throttle_ms: u32) -> Option<&Slot> {
         let index = usize::try_from(slot.checked_sub(self.first_slot)?).ok()?;
         let slot = self.slots.get_mut(index)?;
         if slot.reply.is_some() {
             return None;
         }
-        self.unsent_bytes += parts.iter().map(Part::memory_bytes).sum::<usize>();
+        for part in &mut parts {
+            if self.unsent_bytes < COPIED_BYTES_MAX {
+                part.load_if_short();
+            }
+            self.unsent_bytes += part.memory_bytes();
+        }
         slot.reply = Some(Reply { parts, throttle_ms });
         Some(slot)
     }
@@ -201,34 +198,12 @@ impl Outbound {
 
     /// Whether the send queue or the TLS session may have data.
     pub fn has_unsent(&self) -> bool {
-        !self.queue.is_empty() || self.is_lent() || self.transport.has_unsent()
+        !self.queue.is_empty() || self.transport.session().is_some_and(Session::has_unsent)
     }
 
     /// Bytes in the send queue, including file ranges.
     pub fn queued_bytes(&self) -> u64 {
         self.queue.iter().map(Part::bytes).sum::<u64>() - self.sent as u64
-    }
-
-    /// Moves the send queue into a value that another thread can write. This one must not be written until
-    /// [`Outbound::restore`].
-    pub fn lend(&mut self) -> Outbound {
-        let (queue, sent) = (std::mem::take(&mut self.queue), std::mem::take(&mut self.sent));
-        let memory_bytes = queue.iter().map(Part::memory_bytes).sum::<usize>() - sent;
-        self.lent = Some(Lent { parts: queue.len(), memory_bytes });
-        let transport = self.transport.lend();
-        Outbound { queue, sent, transport, unsent_bytes: memory_bytes, ..Outbound::on(Arc::clone(&self.socket)) }
-    }
-
-    /// Puts the unsent rest of a lent queue before the responses that were queued meanwhile.
-    pub fn restore(&mut self, mut rest: Outbound) {
-        let Some(lent) = self.lent.take() else { return };
-        self.unsent_bytes -= lent.memory_bytes - rest.unsent_bytes;
-        rest.queue.append(&mut self.queue);
-        (self.queue, self.sent, self.transport) = (rest.queue, rest.sent, rest.transport);
-    }
-
-    pub fn is_lent(&self) -> bool {
-        self.lent.is_some()
     }
 
     /// Unsent bytes in memory, including responses that are waiting for earlier ones.
@@ -240,7 +215,7 @@ impl Outbound {
     pub fn is_full(&self) -> bool {
         self.slots.len() >= IN_FLIGHT_MAX
             || self.unsent_bytes >= UNSENT_BYTES_MAX
-            || self.queue.len() + self.lent.map_or(0, |lent| lent.parts) >= UNSENT_PARTS_MAX
+            || self.queue.len() >= UNSENT_PARTS_MAX
     }
 
     /// Records that the range from [`WriteEnd::Cold`] is now in the page cache.
@@ -260,9 +235,6 @@ impl Outbound {
 
     /// Sends queued data, up to the per-pass limit. Returns the number of bytes sent and why writing stopped.
     pub fn write(&mut self) -> (u64, WriteEnd) {
-        if self.transport.is_lent() {
-            return (0, WriteEnd::Blocked);
-        }
         let (total, end) = self.write_queue();
         let Transport::Tls(session) = &mut self.transport else { return (total, end) };
         match (end, session.flush().map_err(SendError::from)) {
@@ -370,6 +342,18 @@ impl Outbound {
 }
 
 impl Part {
+    /// Reads a short, cached file range into memory, so that it is sent together with its neighbours.
+    fn load_if_short(&mut self) {
+        if let Part::File(part) = self
+            && part.left < SENDFILE_BYTES_MIN
+        {
+            let mut bytes = vec![0; part.left as usize];
+            if part.file.read_cached(&mut bytes, part.position) == bytes.len() {
+                *self = Part::Bytes(bytes);
+            }
+        }
+    }
+
     /// Length in bytes.
     pub fn bytes(&self) -> u64 {
         match self {
@@ -515,29 +499,6 @@ mod tests {
         let mut got = vec![0; expected.len()];
         theirs.read_exact(&mut got).unwrap();
         assert_eq!((got, out.unsent_bytes), (expected, 0));
-    }
-
-    #[test]
-    fn a_lent_queue_stays_ahead_of_later_responses() {
-        let (mut out, mut theirs) = outbound();
-        out.push(vec![1; UNSENT_BYTES_MAX]);
-        let mut lent = out.lend();
-        out.push(vec![2]);
-        let (sent, end) = lent.write();
-        assert!(matches!(end, WriteEnd::Blocked) && out.is_full());
-        out.restore(lent);
-        let left = UNSENT_BYTES_MAX as u64 + 9 - sent;
-        assert_eq!((out.queued_bytes(), out.unsent_bytes as u64), (left, left));
-        let (mut got, mut buffer) = (Vec::new(), vec![0; 1 << 20]);
-        while got.len() < UNSENT_BYTES_MAX + 9 {
-            let mut lent = out.lend();
-            lent.write();
-            out.restore(lent);
-            let n = theirs.read(&mut buffer).unwrap();
-            got.extend_from_slice(&buffer[..n]);
-        }
-        assert_eq!(got[UNSENT_BYTES_MAX + 3..], [1, 0, 0, 0, 1, 2]);
-        assert_eq!((out.has_unsent(), out.unsent_bytes), (false, 0));
     }
 
     #[test]

@@ -65,6 +65,11 @@ impl Clock {
     }
 }
 
+/// Microseconds since boot, for timeouts and latencies outside the core.
+pub fn since_boot_us() -> u64 {
+    since_boot().as_micros() as u64
+}
+
 fn since_boot() -> Duration {
     let time = clock_gettime(ClockId::Boottime);
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0))

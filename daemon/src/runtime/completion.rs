@@ -3,8 +3,8 @@
 use crate::admin::connections::HttpResponse;
 use crate::admin::reload::ConfigRead;
 use crate::disk::RealDisk;
-use crate::net::peers::{LoginResult, TlsJob};
-use crate::net::threads::NetworkResult;
+use crate::net::peers::LoginResult;
+use crate::net::processor::Event;
 use kq::event::{PeerChannel, ZkEvent};
 use kq::log::DiskError;
 use kq::storage::JobResult;
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 pub enum Completion {
     Storage(Box<JobResult<RealDisk>>),
-    Network(NetworkResult),
+    Network(Event),
     /// The file range that a connection waits for is in the page cache, or cannot be read.
     Warmed {
         conn: ConnId,
@@ -28,14 +28,12 @@ pub enum Completion {
         host: String,
         found: Result<Vec<SocketAddr>, String>,
     },
-    /// A step of a TLS handshake.
-    Handshake(NetworkResult),
     /// The result of a SCRAM key derivation for a connection to another node.
     Login(LoginResult),
-    /// A job of a TLS connection to another node has run.
-    PeerTls(Box<TlsJob>),
     ZooKeeper(ZkEvent),
     Config(ConfigRead),
     /// The encoded page of a scrape.
     Metrics(HttpResponse),
+    /// A thread has failed, and the broker must exit for this reason.
+    Fatal(String),
 }

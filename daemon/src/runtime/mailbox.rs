@@ -1,12 +1,13 @@
-//! A queue from worker threads to the event loop. The loop takes all items at once and is woken only once
-//! for them.
+//! A queue to a thread that waits on epoll. The thread takes all items at once, and a post costs a system call only if
+//! the thread is asleep.
 //!
-//! The queue needs no limit of its own, because it is bounded by the work that the loop has submitted.
+//! The queue needs no limit of its own, because it is bounded by the requests and jobs in flight.
 
+use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::event::{EventfdFlags, eventfd};
-use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
+use rustix::fd::OwnedFd;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A queue with an eventfd for wakeups. Clones share the same queue.
 #[derive(Debug)]
@@ -23,7 +24,8 @@ struct Shared<T> {
 #[derive(Debug)]
 struct Queue<T> {
     items: Vec<T>,
-    is_signalled: bool,
+    /// The receiver may be waiting, and no post has woken it yet.
+    needs_wakeup: bool,
 }
 
 impl<T> Clone for Mailbox<T> {
@@ -37,63 +39,79 @@ impl<T> Mailbox<T> {
     /// Fails if the process is out of file descriptors.
     pub fn new() -> io::Result<Self> {
         let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        let queue = Mutex::new(Queue { items: Vec::new(), is_signalled: false });
+        let queue = Mutex::new(Queue { items: Vec::new(), needs_wakeup: false });
         Ok(Mailbox { shared: Arc::new(Shared { queue, wake }) })
     }
 
-    /// A descriptor that is readable while the queue has items.
-    pub fn fd(&self) -> BorrowedFd<'_> {
-        self.shared.wake.as_fd()
+    /// Makes posts wake `epoll`, with this token.
+    ///
+    /// # Errors
+    /// Any error of `epoll_ctl`.
+    pub fn register(&self, epoll: &OwnedFd, token: u64) -> io::Result<()> {
+        // With edge triggering, each write is an event, and the counter need not be read.
+        Ok(epoll::add(epoll, &self.shared.wake, EventData::new_u64(token), EventFlags::IN | EventFlags::ET)?)
     }
 
     pub fn post(&self, item: T) {
         self.post_all(std::iter::once(item));
     }
 
-    /// Adds items, waking the loop once.
+    /// Adds items, waking the receiver once.
     pub fn post_all(&self, more: impl IntoIterator<Item = T>) {
-        self.post_deferrable(more, || false);
+        let mut more = more.into_iter().peekable();
+        if more.peek().is_none() {
+            return;
+        }
+        let mut queue = self.lock();
+        queue.items.extend(more);
+        let needs_wakeup = std::mem::take(&mut queue.needs_wakeup);
+        drop(queue);
+        if needs_wakeup {
+            #[allow(clippy::host_endian_bytes, reason = "the kernel reads the counter in host order")]
+            let one = 1u64.to_ne_bytes();
+            // The write fails only after 2^64 of them.
+            let _ = rustix::io::write(&self.shared.wake, &one);
+        }
     }
 
-    /// Like [`Mailbox::post_all`], but leaves the wakeup to a later post if `is_followed` says that one is certain.
-    pub fn post_deferrable(&self, more: impl IntoIterator<Item = T>, is_followed: impl FnOnce() -> bool) {
-        let mut queue = self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.items.extend(more);
-        if !queue.is_signalled && !queue.items.is_empty() && !is_followed() {
-            queue.is_signalled = true;
-            // The write fails only if the counter would overflow, and then a wakeup is already pending.
-            let _ = rustix::io::write(&self.shared.wake, &1u64.to_be_bytes());
-        }
+    /// Whether the queue is empty. If so, the next post wakes the receiver.
+    pub fn may_sleep(&self) -> bool {
+        let mut queue = self.lock();
+        queue.needs_wakeup = queue.items.is_empty();
+        queue.needs_wakeup
     }
 
     /// Moves all items into `out`, which must be empty. The allocation of `out` is reused for later items.
     pub fn take(&self, out: &mut Vec<T>) {
         debug_assert!(out.is_empty());
-        let mut queue = self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut counter = [0; 8];
-        let _ = rustix::io::read(&self.shared.wake, &mut counter);
-        queue.is_signalled = false;
+        let mut queue = self.lock();
+        queue.needs_wakeup = false;
         std::mem::swap(&mut queue.items, out);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue<T>> {
+        self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::Mailbox;
-    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+    use crate::runtime::poller::Poller;
 
     #[test]
-    fn a_deferred_wakeup_comes_with_the_next_post() {
-        let mailbox = Mailbox::new().unwrap();
-        let is_readable =
-            || poll(&mut [PollFd::new(&mailbox.fd(), PollFlags::IN)], Some(&Timespec::default())) == Ok(1);
-        mailbox.post_deferrable([1], || true);
-        assert!(!is_readable());
-        mailbox.post(2);
-        assert!(is_readable());
-        let mut items = Vec::new();
-        mailbox.take(&mut items);
-        assert_eq!((items, is_readable()), (vec![1, 2], false));
+    fn only_a_sleeping_receiver_is_woken() {
+        let (mailbox, mut poller) = (Mailbox::new().unwrap(), Poller::new().unwrap());
+        mailbox.register(&poller.epoll(), 7).unwrap();
+        let mut wakeups = || poller.wait(Some(0)).unwrap().count();
+        for _ in 0..300 {
+            mailbox.post(1);
+            assert_eq!((wakeups(), mailbox.may_sleep()), (0, false));
+            mailbox.take(&mut Vec::new());
+            assert!(mailbox.may_sleep());
+            mailbox.post(2);
+            assert_eq!((wakeups(), wakeups()), (1, 0));
+        }
     }
 
     #[test]

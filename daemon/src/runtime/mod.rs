@@ -3,5 +3,6 @@
 pub mod clock;
 pub mod completion;
 pub mod mailbox;
+pub mod poller;
 pub mod thread_pool;
 pub mod timers;

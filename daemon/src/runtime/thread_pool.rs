@@ -82,11 +82,6 @@ impl ThreadPool {
         }
     }
 
-    /// Whether a job has not started yet.
-    pub fn has_queued(&self) -> bool {
-        !self.shared.lock().jobs.is_empty()
-    }
-
     /// Waits until nothing is queued or running.
     pub fn drain(&self) {
         let mut state = self.shared.lock();

@@ -1,47 +1,31 @@
-//! The daemon's own timers. There is no periodic tick: a timer exists only while something is waiting for it.
+//! The daemon's timers. There is no periodic tick: a timer exists only while something is waiting for it.
 
-use kq::types::{ConnId, Millis};
+use kq::types::Millis;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// Number of stale timers that is tolerated before they are purged.
 const PURGE_THRESHOLD: usize = 4096;
 
-/// The action to take when a timer fires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Timer {
-    /// Check the connection's idle timeout.
-    Idle(ConnId),
-    /// Resume reading a throttled connection.
-    Unmute(ConnId),
-    /// Check a delayed connection against the connection rate quotas again.
-    ConnectionRate(ConnId),
-    /// Close the connection unless it has logged in.
-    Admission(ConnId),
-    /// Resume accepting after running out of file descriptors.
-    Accept,
-    /// Close stalled connections that hold request memory.
-    StalledRequests,
-    /// Close an HTTP connection that has reached its time limit.
-    Http(u64),
+/// Pending timers, earliest first. `T` is the action to take.
+#[derive(Debug)]
+pub struct Timers<T>(BinaryHeap<Reverse<(Millis, T)>>);
+
+impl<T: Ord> Default for Timers<T> {
+    fn default() -> Self {
+        Timers(BinaryHeap::new())
+    }
 }
 
-/// Pending timers, earliest first.
-#[derive(Debug, Default)]
-pub struct Timers(BinaryHeap<Reverse<(Millis, Timer)>>);
-
-impl Timers {
-    pub fn add(&mut self, at: Millis, timer: Timer) {
+impl<T: Ord> Timers<T> {
+    pub fn add(&mut self, at: Millis, timer: T) {
         self.0.push(Reverse((at, timer)));
     }
 
-    /// Removes the timers of closed connections once enough have accumulated.
-    pub fn purge_closed(&mut self, open: usize, is_open: impl Fn(ConnId) -> bool) {
+    /// Removes the timers of closed connections once enough have accumulated. `open` connections remain.
+    pub fn purge(&mut self, open: usize, is_needed: impl Fn(&T) -> bool) {
         if self.0.len() > 3 * open + PURGE_THRESHOLD {
-            self.0.retain(|Reverse((_, timer))| match timer {
-                Timer::Idle(id) | Timer::Unmute(id) | Timer::ConnectionRate(id) | Timer::Admission(id) => is_open(*id),
-                _ => true,
-            });
+            self.0.retain(|Reverse((_, timer))| is_needed(timer));
         }
     }
 
@@ -51,7 +35,7 @@ impl Timers {
     }
 
     /// Removes and returns an expired timer.
-    pub fn take(&mut self, now: Millis) -> Option<Timer> {
+    pub fn take(&mut self, now: Millis) -> Option<T> {
         if self.next()? > now {
             return None;
         }
@@ -66,22 +50,21 @@ mod tests {
     #[test]
     fn closed_connections_are_forgotten() {
         let mut timers = Timers::default();
-        timers.add(1, Timer::StalledRequests);
-        (0..PURGE_THRESHOLD as u64 + 1).for_each(|i| timers.add(5, Timer::Idle(ConnId(i))));
-        timers.purge_closed(1, |id| id == ConnId(7));
+        (0..PURGE_THRESHOLD + 2).for_each(|id| timers.add(5, id));
+        timers.purge(1, |id| *id == 7);
         assert_eq!(timers.0.len(), PURGE_THRESHOLD + 2);
-        timers.purge_closed(0, |id| id == ConnId(7));
-        assert_eq!(timers.0.len(), 2);
+        timers.purge(0, |id| *id == 7);
+        assert_eq!(timers.0.len(), 1);
     }
 
     #[test]
     fn soonest_first() {
         let mut timers = Timers::default();
-        timers.add(20, Timer::Accept);
-        timers.add(10, Timer::StalledRequests);
+        timers.add(20, "later");
+        timers.add(10, "sooner");
         assert_eq!((timers.next(), timers.take(9)), (Some(10), None));
-        assert_eq!(timers.take(30), Some(Timer::StalledRequests));
-        assert_eq!(timers.take(30), Some(Timer::Accept));
+        assert_eq!(timers.take(30), Some("sooner"));
+        assert_eq!(timers.take(30), Some("later"));
         assert_eq!(timers.take(30), None);
     }
 }

@@ -1,7 +1,6 @@
 //! `Session`: TLS on a connection. It decrypts into the read buffer and encrypts from the send queue.
 //!
-//! A session has one user at a time: the event loop, or the thread that the loop has lent it to. It keeps no decrypted
-//! bytes, so epoll's readiness of the socket covers all input.
+//! A session keeps no decrypted bytes, so epoll's readiness of the socket covers all input.
 
 use super::{Contexts, Target, explain, subject};
 use crate::logging::LogLimit;
@@ -96,11 +95,6 @@ impl Session {
         self.tls.is_handshaking()
     }
 
-    /// Whether the event loop has closed the connection while the session was lent.
-    pub fn is_abandoned(&self) -> bool {
-        Arc::strong_count(&self.socket.0) == 1
-    }
-
     /// The subject of the client's certificate, if it sent one.
     ///
     /// # Errors
@@ -119,7 +113,7 @@ impl Session {
         CHUNK.with_borrow_mut(|chunk| {
             let length = match retry_on_intr(|| rustix::io::read(&self.socket.0, &mut chunk[..wanted])) {
                 Err(Errno::AGAIN) => return Received::Drained,
-                // Many clients omit close_notify. Frames have lengths, so the event loop detects a truncated one.
+                // Many clients omit close_notify. Frames have lengths, so a truncated one is detected.
                 Ok(0) | Err(_) => return Received::Closed,
                 Ok(length) => length,
             };

@@ -1,6 +1,5 @@
 //! Authenticates a connection to another node before its first frame, and again before its session expires (KIP-368).
 
-use crate::net::outbound::Outbound;
 use crate::oauth::Tokens;
 use crate::random::Random;
 use kq::client::{Connection, Login, LoginError, LoginStep};
@@ -130,7 +129,7 @@ impl Authenticator {
         now: Millis,
         credentials: Option<&Credentials>,
         tokens: &mut Tokens,
-        out: &mut Outbound,
+        out: &mut Vec<Vec<u8>>,
     ) -> Result<bool, String> {
         match self.phase {
             Phase::Ready { .. } => Ok(false),
@@ -163,7 +162,7 @@ impl Authenticator {
         &mut self,
         response: &[u8],
         connection: Option<u64>,
-        out: &mut Outbound,
+        out: &mut Vec<Vec<u8>>,
     ) -> Result<Option<LoginJob>, String> {
         let Phase::AwaitingResponse(mut exchange) = std::mem::replace(&mut self.phase, Phase::DerivingKey) else {
             self.phase = Phase::Succeeded { session_lifetime_ms: None };
@@ -182,7 +181,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// Fails if the other node rejects the login.
-    pub fn on_result(&mut self, result: LoginResult, out: &mut Outbound) -> Result<(), String> {
+    pub fn on_result(&mut self, result: LoginResult, out: &mut Vec<Vec<u8>>) -> Result<(), String> {
         self.advance(result.exchange, result.step, out)
     }
 
@@ -190,7 +189,7 @@ impl Authenticator {
         &mut self,
         exchange: Exchange,
         step: Result<LoginStep, LoginError>,
-        out: &mut Outbound,
+        out: &mut Vec<Vec<u8>>,
     ) -> Result<(), String> {
         self.phase = match step.map_err(|error| error.to_string())? {
             LoginStep::Send(frame) => {
@@ -220,7 +219,7 @@ fn start(
     now: Millis,
     credentials: Option<&Credentials>,
     tokens: &mut Tokens,
-    out: &mut Outbound,
+    out: &mut Vec<Vec<u8>>,
 ) -> Result<Phase, String> {
     let Some(credentials) = credentials else {
         send(out, Connection::new(CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION"))).negotiate());
@@ -236,7 +235,7 @@ fn start(
     Ok(Phase::AwaitingResponse(Exchange { login, is_scram: credentials.mechanism().is_scram(), responses: 0 }))
 }
 
-/// Queues a frame from `kq::client` without its length prefix, because [`Outbound::push`] adds one.
-fn send(out: &mut Outbound, mut frame: Vec<u8>) {
+/// Queues a frame from `kq::client` without its length prefix, because the processor adds one.
+fn send(out: &mut Vec<Vec<u8>>, mut frame: Vec<u8>) {
     out.push(frame.split_off(4));
 }

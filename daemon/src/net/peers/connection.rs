@@ -4,14 +4,14 @@
 //! Frames are held during the TLS handshake and during each login.
 
 use super::authenticator::{Authenticator, LoginJob, LoginResult};
-use super::open::{Open, TlsJob};
-use super::{PeerContext, request_timeout_ms, target};
-use crate::net::inbound::Inbound;
+use super::{PeerContext, conn_id, request_timeout_ms, target};
+use crate::net::network::Network;
 use crate::net::outbound::Outbound;
+use crate::net::processor::{Action, Connection};
 use crate::net::transport::Transport;
 use crate::oauth::Tokens;
 use crate::tls::Session;
-use kq::event::{DisconnectReason, Peer, PeerChannel};
+use kq::event::{DisconnectReason, PeerChannel};
 use kq::types::{Millis, NodeId};
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsFd, OwnedFd};
@@ -72,6 +72,16 @@ enum State {
     Resolving { until: Millis },
     Connecting { socket: OwnedFd, address: SocketAddr, left: VecDeque<SocketAddr>, until: Millis, woken: bool },
     Open(Box<Open>),
+}
+
+/// An established connection. Its socket belongs to a processor.
+#[derive(Debug)]
+struct Open {
+    authenticator: Authenticator,
+    since: Millis,
+    /// The frames for the processor. They stay here during the TLS handshake, which ends with a change of processor.
+    out: Vec<Vec<u8>>,
+    is_handshaking: bool,
 }
 
 impl PeerConnection {
@@ -168,7 +178,7 @@ impl PeerConnection {
 
     /// Whether a planned restart of the other node would explain a failure in the current state.
     pub fn may_be_restarting(&self) -> bool {
-        self.is_abandoned || self.socket().is_none()
+        self.is_abandoned || !self.is_established()
     }
 
     /// Number of consecutive failed attempts.
@@ -181,10 +191,8 @@ impl PeerConnection {
     /// # Errors
     /// Fails if the queue is full. The caller must then disconnect.
     pub fn send(&mut self, now: Millis, frame: Vec<u8>) -> Result<(), String> {
-        let queued = match &self.state {
-            State::Open(open) => open.out.unsent_bytes() + self.waiting_bytes,
-            _ => self.waiting_bytes,
-        };
+        // The processor limits the frames that it has.
+        let queued = self.waiting_bytes;
         if queued > 0 && queued + frame.len() > QUEUE_BYTES_MAX {
             return Err(format!("the send queue is full ({queued} bytes)"));
         }
@@ -201,12 +209,10 @@ impl PeerConnection {
         Ok(())
     }
 
-    /// Records an epoll event for the socket.
-    pub fn event(&mut self, flags: EventFlags) {
-        match &mut self.state {
-            State::Connecting { woken, .. } => *woken = true,
-            State::Open(open) => open.event(flags),
-            State::Idle | State::Resolving { .. } => {}
+    /// Records an epoll event for a socket that is connecting.
+    pub fn on_ready(&mut self) {
+        if let State::Connecting { woken, .. } = &mut self.state {
+            *woken = true;
         }
     }
 
@@ -238,7 +244,7 @@ impl PeerConnection {
         now: Millis,
         next_id: &mut u64,
         tokens: &mut Tokens,
-        tls_jobs: &mut Vec<TlsJob>,
+        network: &mut Network,
         context: &PeerContext<'_>,
     ) -> Result<(), String> {
         let timeout_ms = request_timeout_ms(self.channel, context.settings);
@@ -271,7 +277,7 @@ impl PeerConnection {
                         false => Ok(()),
                     };
                 }
-                State::Connecting { .. } => self.state = self.finish_connect(now, context)?,
+                State::Connecting { .. } => self.state = self.finish_connect(now, network, context)?,
                 State::Open(open) => {
                     // Held requests count as unanswered too, so none is in flight if there are no others.
                     if !self.waiting.is_empty() && self.unanswered.len() <= self.waiting.len() {
@@ -280,11 +286,12 @@ impl PeerConnection {
                     let credentials = target(self.channel, context.settings).1.sasl.as_ref();
                     if open.authenticator.poll(now, credentials, tokens, &mut open.out)? {
                         self.waiting_bytes = 0;
-                        std::mem::take(&mut self.waiting).into_iter().for_each(|frame| open.out.push(frame));
+                        open.out.append(&mut self.waiting);
                     }
-                    let flushed = open.flush(context, tls_jobs);
-                    self.is_abandoned = flushed.is_err();
-                    return flushed;
+                    if !open.out.is_empty() && !open.is_handshaking {
+                        network.act(conn_id(self.id), Action::Send(std::mem::take(&mut open.out)));
+                    }
+                    return Ok(());
                 }
             }
         }
@@ -309,19 +316,18 @@ impl PeerConnection {
         std::mem::replace(&mut self.disconnect_reason, DisconnectReason::Broken)
     }
 
-    /// The reading and writing state, once the TCP connection is established.
-    pub(super) fn established(&mut self) -> Option<&mut Open> {
-        match &mut self.state {
-            State::Open(open) => Some(open),
-            _ => None,
-        }
+    /// Whether the TCP connection is established, so that a processor has the socket.
+    pub fn is_established(&self) -> bool {
+        matches!(self.state, State::Open(_))
     }
 
-    /// The socket, once the TCP connection is established.
-    pub fn socket(&self) -> Option<&OwnedFd> {
-        match &self.state {
-            State::Open(open) => Some(&*open.out.socket),
-            _ => None,
+    pub fn is_handshaking(&self) -> bool {
+        matches!(&self.state, State::Open(open) if open.is_handshaking)
+    }
+
+    pub fn finish_handshake(&mut self) {
+        if let State::Open(open) = &mut self.state {
+            open.is_handshaking = false;
         }
     }
 
@@ -367,7 +373,12 @@ impl PeerConnection {
     }
 
     /// Completes a non-blocking connect. On failure, tries the next address.
-    fn finish_connect(&mut self, now: Millis, context: &PeerContext<'_>) -> Result<State, String> {
+    fn finish_connect(
+        &mut self,
+        now: Millis,
+        network: &mut Network,
+        context: &PeerContext<'_>,
+    ) -> Result<State, String> {
         let state = std::mem::replace(&mut self.state, State::Idle);
         let State::Connecting { socket, address, left, until, .. } = state else { return Ok(state) };
         let outcome = socket_error(&socket).and_then(|result| result).and_then(|()| reject_self_connect(&socket));
@@ -382,9 +393,15 @@ impl PeerConnection {
             out.transport = Transport::Tls(Box::new(session.map_err(|e| format!("cannot start TLS: {e}"))?));
         }
         let authenticator = Authenticator::new(now, security, context.settings.security.authentication_timeout_ms);
-        // The listener index is unused, because this connection only receives responses.
-        let inbound = Inbound::from_node(Peer { listener: 0, host: address.ip().to_string() });
-        Ok(State::Open(Box::new(Open::new(self.id, now, out, inbound, authenticator))))
+        epoll::delete(context.epoll, &out.socket).map_err(|e| format!("cannot update the epoll registration: {e}"))?;
+        let is_handshaking = security.tls.is_some();
+        network.add(Connection::to_peer(
+            conn_id(self.id),
+            out,
+            self.channel,
+            is_handshaking || security.sasl.is_some(),
+        ));
+        Ok(State::Open(Box::new(Open { authenticator, since: now, out: Vec::new(), is_handshaking })))
     }
 }
 

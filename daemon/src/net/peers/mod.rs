@@ -1,4 +1,5 @@
-//! Outgoing connections to other nodes: one per node and channel, driven by the main event loop.
+//! Outgoing connections to other nodes: one per node and channel, connected and logged in by the event
+//! loop. An established connection's socket belongs to a [processor](super::processor).
 //!
 //! The core supplies addresses ([`Peers::set_address`]) and frames ([`Peers::send`]). Responses arrive in order, and
 //! each disconnect is reported once. This module handles reconnects and backoff, so the core may send at any time.
@@ -6,35 +7,35 @@
 mod authenticator;
 pub mod blocking;
 mod connection;
-mod open;
 mod outage;
 #[cfg(test)]
 mod tests;
 
 pub use authenticator::{LoginJob, LoginResult};
-pub use connection::configure_peer_socket;
-pub use open::TlsJob;
+pub use connection::{QUEUE_BYTES_MAX, configure_peer_socket};
 
-use crate::net::buffer_pool::BufferPool;
-use crate::net::inbound::{Inbound, NextFrame, ReadEnd};
+use crate::net::admission::Admission;
+use crate::net::network::Network;
+use crate::net::processor::{Action, CloseReason, Connection};
 use crate::oauth::Tokens;
 use crate::tls::{Contexts, Target};
 use connection::PeerConnection;
 use kq::config::BrokerSettings;
 use kq::config::security::ClientSecurity;
 use kq::event::{DisconnectReason, Level, PeerChannel};
-use kq::types::{Millis, NodeId};
+use kq::types::{ConnId, Millis, NodeId};
 use outage::Outages;
-use rustix::event::epoll::EventFlags;
 use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::ops::Range;
 
 /// Frames between nodes may always be this large, even if the limit for clients is lower.
 pub const NODE_FRAME_BYTES_MAX: i32 = 100 << 20;
 /// Maximum size of a response during a login.
-const LOGIN_RESPONSE_BYTES_MAX: i32 = 64 * 1024;
+pub const LOGIN_RESPONSE_BYTES_MAX: i32 = 64 * 1024;
+pub const NOT_KAFKA: &str = "the response is not a Kafka message (hint: the listener may require TLS)";
+/// Set in the [`ConnId`] of a connection to another node, and in that of no accepted connection.
+const PEER_BIT: u64 = 1 << 61;
 /// The shortest interval between warnings about failed authentication to one node on one channel.
 const AUTHENTICATION_WARNING_INTERVAL_MS: Millis = 30_000;
 
@@ -60,7 +61,8 @@ pub struct Peers {
     disconnects: Vec<(NodeId, PeerChannel, DisconnectReason)>,
     log_messages: Vec<(Level, String)>,
     login_jobs: Vec<LoginJob>,
-    tls_jobs: Vec<TlsJob>,
+    /// Connections whose sockets the processors have yet to close.
+    removed: Vec<ConnId>,
     tokens: Tokens,
     /// The earliest time of each channel's next warning about failed authentication. It outlives a reset channel.
     next_warning: BTreeMap<(NodeId, PeerChannel), Millis>,
@@ -69,13 +71,13 @@ pub struct Peers {
     needs_poll: bool,
 }
 
-/// Data received on a connection. It stays in `inbound` until this value is passed to [`Peers::finish_receive`].
-pub struct Received {
-    pub node: NodeId,
-    pub channel: PeerChannel,
-    pub inbound: Inbound,
-    id: u64,
-    closed: bool,
+/// Whether a processor's connection leads to another node.
+pub fn is_peer(conn: ConnId) -> bool {
+    conn.0 & PEER_BIT != 0
+}
+
+fn conn_id(id: u64) -> ConnId {
+    ConnId(PEER_BIT | id)
 }
 
 /// The request timeout of a channel.
@@ -110,6 +112,7 @@ impl Peers {
         let at = self.position(node, channel);
         let Some((host, port)) = address else {
             if let Some(at) = at {
+                self.remove_socket(at);
                 self.connections.swap_remove(at);
             }
             return;
@@ -140,10 +143,10 @@ impl Peers {
         }
     }
 
-    /// Records an epoll event for the connection with this id.
-    pub fn event(&mut self, id: u64, flags: EventFlags) {
+    /// Records an epoll event for the connection attempt with this id.
+    pub fn on_ready(&mut self, id: u64) {
         if let Some(connection) = self.connections.iter_mut().find(|connection| connection.id == id) {
-            connection.event(flags);
+            connection.on_ready();
         }
     }
 
@@ -172,19 +175,6 @@ impl Peers {
         }
     }
 
-    /// Takes the jobs that must run on another thread. Afterwards they are passed to [`Peers::finish_tls_job`].
-    pub fn take_tls_jobs(&mut self) -> Vec<TlsJob> {
-        std::mem::take(&mut self.tls_jobs)
-    }
-
-    /// Takes back a job that has run. It is dropped if its connection has closed.
-    pub fn finish_tls_job(&mut self, job: TlsJob) {
-        let connection = self.connections.iter_mut().find(|connection| connection.id == job.connection);
-        if let Some(open) = connection.and_then(PeerConnection::established) {
-            open.finish_job(job);
-        }
-    }
-
     /// The earliest time at which [`Peers::poll`] must be called.
     pub fn deadline(&self, context: &PeerContext<'_>) -> Option<Millis> {
         let at_once = (self.needs_poll || !self.disconnects.is_empty()).then_some(0);
@@ -192,12 +182,11 @@ impl Peers {
     }
 
     /// Connects, sends, and closes connections that have failed or timed out.
-    pub fn poll(&mut self, now: Millis, context: &PeerContext<'_>) {
-        self.needs_poll = false;
+    pub fn poll(&mut self, now: Millis, network: &mut Network, context: &PeerContext<'_>) {
         for at in 0..self.connections.len() {
             let connection = &mut self.connections[at];
             let was_open = connection.is_open();
-            if let Err(why) = connection.poll(now, &mut self.next_id, &mut self.tokens, &mut self.tls_jobs, context) {
+            if let Err(why) = connection.poll(now, &mut self.next_id, &mut self.tokens, network, context) {
                 self.disconnect(at, now, &why);
             } else if !was_open && connection.is_open() {
                 // The first failure was logged, so log the recovery too.
@@ -205,70 +194,60 @@ impl Peers {
                 self.log_messages.push((level, format!("connected to {}", connection.name())));
             }
         }
+        self.removed.drain(..).for_each(|conn| network.act(conn, Action::Remove));
+        self.needs_poll = false;
     }
 
-    /// Reads the next readable connection, up to the per-pass limit.
-    pub fn receive(&mut self, buffers: &mut BufferPool) -> Option<Received> {
-        self.connections.iter_mut().find_map(|connection| {
-            let (inbound, end) = connection.established()?.receive(buffers, &mut self.tls_jobs)?;
-            let closed = end == ReadEnd::Closed;
-            Some(Received { node: connection.node, channel: connection.channel, id: connection.id, inbound, closed })
-        })
+    /// Continues with a connection whose TLS handshake has succeeded, unless it has been closed meanwhile.
+    pub fn on_handshaken(&mut self, mut link: Box<Connection>, network: &mut Network) {
+        let Some(at) = self.established(link.id) else { return };
+        self.connections[at].finish_handshake();
+        self.needs_poll = true;
+        link.admission = Admission::Admitted;
+        network.add(link);
     }
 
-    /// Returns the next complete response in the received data. Responses to a login are handled here.
-    ///
-    /// # Errors
-    /// Fails on an unsolicited or oversized response, or a failed login. The connection must then be closed.
-    pub fn next_reply(
+    /// Returns the node and the channel if a response is for the core. Responses to a login are handled here, and an
+    /// unexpected one closes the connection. `is_last` says that the other node has closed it after this response.
+    pub fn on_response(
         &mut self,
-        received: &mut Received,
-        settings: &BrokerSettings,
-    ) -> Result<Option<Range<usize>>, String> {
-        let Some(connection) = self.connections.iter_mut().find(|connection| connection.id == received.id) else {
-            return Ok(None);
-        };
-        while connection.expects_login_response() {
-            match received.inbound.next(LOGIN_RESPONSE_BYTES_MAX) {
-                NextFrame::Partial => return Ok(None),
-                NextFrame::BadLength(_) => {
-                    return Err("the response is not a Kafka message (hint: the listener may require TLS)".into());
-                }
-                NextFrame::Frame(_, bytes) => {
-                    self.login_jobs
-                        .extend(connection.on_login_response(received.inbound.bytes(bytes), received.closed)?);
-                }
+        now: Millis,
+        conn: ConnId,
+        response: &[u8],
+        is_last: bool,
+    ) -> Option<(NodeId, PeerChannel)> {
+        let at = self.established(conn)?;
+        let connection = &mut self.connections[at];
+        let handled = if !connection.expects_login_response() {
+            if connection.complete_request() {
+                return Some((connection.node, connection.channel));
             }
-        }
-        // A leader sends a whole batch regardless of the fetch size, and old batches may exceed the current size limit.
-        let most = match received.channel {
-            PeerChannel::Fetch => i32::MAX,
-            _ => settings.socket_request_max_bytes.max(NODE_FRAME_BYTES_MAX),
+            Err("received a response without a pending request".to_owned())
+        } else if response.len() > LOGIN_RESPONSE_BYTES_MAX as usize {
+            Err(NOT_KAFKA.to_owned())
+        } else {
+            connection.on_login_response(response, is_last)
         };
-        match received.inbound.next(most) {
-            NextFrame::Partial => Ok(None),
-            NextFrame::BadLength(length) => Err(format!("a response of {length} bytes is not allowed")),
-            NextFrame::Frame(_, bytes) => match connection.complete_request() {
-                true => Ok(Some(bytes)),
-                false => Err("received a response without a pending request".into()),
-            },
+        match handled {
+            Ok(job) => self.login_jobs.extend(job),
+            Err(why) => self.disconnect(at, now, &why),
         }
+        None
     }
 
-    /// Hands the receive state back, or disconnects if `error` is set or the connection has ended.
-    pub fn finish_receive(&mut self, now: Millis, received: Received, error: Option<String>) {
-        let Received { id, inbound, closed, .. } = received;
-        let Some(at) = self.connections.iter().position(|connection| connection.id == id) else { return };
-        let Some(open) = self.connections[at].established() else { return };
-        match error.or_else(|| open.out.transport.failure().map(|why| format!("TLS failed: {why}"))) {
-            Some(why) => self.disconnect(at, now, &why),
-            None if closed => {
-                let when = if open.out.transport.is_handshaking() { " during the TLS handshake" } else { "" };
-                self.connections[at].mark_abandoned();
-                self.disconnect(at, now, &format!("the connection was closed{when}"));
-            }
-            None => open.inbound = Some(inbound),
+    /// Handles the end of a connection that its processor has reported.
+    pub fn on_closed(&mut self, now: Millis, conn: ConnId, reason: CloseReason) {
+        let Some(at) = self.established(conn) else { return };
+        let connection = &mut self.connections[at];
+        if matches!(reason, CloseReason::Ended | CloseReason::Broken(_)) {
+            connection.mark_abandoned();
         }
+        let why = match reason {
+            CloseReason::Broken(why) | CloseReason::Invalid(why) | CloseReason::Limit(why) => why,
+            _ if connection.is_handshaking() => "the connection was closed during the TLS handshake".to_owned(),
+            CloseReason::Ended | CloseReason::Idle => "the connection was closed".to_owned(),
+        };
+        self.disconnect(at, now, &why);
     }
 
     /// Takes the disconnects since the last call.
@@ -290,10 +269,22 @@ impl Peers {
         self.connections.iter().position(|connection| connection.node == node && connection.channel == channel)
     }
 
+    fn established(&self, conn: ConnId) -> Option<usize> {
+        self.connections.iter().position(|connection| conn_id(connection.id) == conn && connection.is_established())
+    }
+
+    fn remove_socket(&mut self, at: usize) {
+        if self.connections[at].is_established() {
+            self.removed.push(conn_id(self.connections[at].id));
+            self.needs_poll = true;
+        }
+    }
+
     fn disconnect(&mut self, at: usize, now: Millis, why: &str) {
+        self.remove_socket(at);
         let connection = &mut self.connections[at];
         let (name, was_open) = (connection.name(), connection.is_open());
-        let was_authenticating = !was_open && connection.socket().is_some();
+        let was_authenticating = !was_open && connection.is_established();
         let (key, is_unused, may_be_restarting) =
             ((connection.node, connection.channel), connection.is_unused(), connection.may_be_restarting());
         let loss = match connection.disconnect(now) {

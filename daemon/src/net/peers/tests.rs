@@ -2,25 +2,29 @@
 
 mod tls;
 
-use super::connection::QUEUE_BYTES_MAX;
 use super::*;
+use crate::net::processor::Event;
+use crate::runtime::completion::Completion;
+use crate::runtime::mailbox::Mailbox;
+use crate::runtime::poller::Poller;
 use kq::config::security::{Credentials, Mechanism, Secret, TlsSettings};
-use rustix::event::Timespec;
-use rustix::event::epoll::{self, CreateFlags, Event};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
 
+const CONNECTING: u64 = 7 << 60;
+const MAILBOX: u64 = 1 << 63;
 const CHANNELS: [PeerChannel; 2] = [PeerChannel::Control, PeerChannel::Quorum];
 
-/// A minimal event loop around [`Peers`], with time controlled by the test.
+/// A minimal event loop around [`Peers`] on one core, with time controlled by the test.
 struct Harness {
     peers: Peers,
-    epoll: OwnedFd,
+    poller: Poller,
+    epoll: Arc<OwnedFd>,
+    network: Network,
+    mailbox: Mailbox<Completion>,
     settings: BrokerSettings,
     tls: Contexts,
-    /// For each TLS job so far, whether it was part of a handshake.
-    jobs_run: Vec<bool>,
-    buffers: BufferPool,
     now: Millis,
     replies: Vec<(NodeId, PeerChannel, Vec<u8>)>,
     lost: Vec<(NodeId, PeerChannel)>,
@@ -29,13 +33,16 @@ struct Harness {
 
 impl Harness {
     fn new() -> Harness {
+        let (poller, mailbox) = (Poller::new().unwrap(), Mailbox::new().unwrap());
+        mailbox.register(&poller.epoll(), MAILBOX).unwrap();
         Harness {
             peers: Peers::default(),
-            epoll: epoll::create(CreateFlags::CLOEXEC).unwrap(),
+            network: Network::new(1, poller.epoll(), Arc::default(), mailbox.clone()),
+            epoll: poller.epoll(),
+            poller,
+            mailbox,
             settings: BrokerSettings::default(),
             tls: Contexts::default(),
-            jobs_run: Vec::new(),
-            buffers: BufferPool::default(),
             now: 1_000_000,
             replies: Vec::new(),
             lost: Vec::new(),
@@ -60,44 +67,54 @@ impl Harness {
     }
 
     fn poll(&mut self) {
-        let Harness { peers, epoll, settings, tls, now, .. } = self;
+        let Harness { peers, epoll, settings, tls, now, network, .. } = self;
         let resolve = |_, _, host: String, _| panic!("unexpected hostname lookup for {host}");
-        peers.poll(*now, &PeerContext { epoll, token: 7 << 60, settings, tls, congestion: None, resolve: &resolve });
+        let context = PeerContext { epoll, token: CONNECTING, settings, tls, congestion: None, resolve: &resolve };
+        peers.poll(*now, network, &context);
+        network.flush();
     }
 
     /// Runs one pass of the loop, waiting briefly for epoll events.
     fn pass(&mut self) {
         self.poll();
-        let Harness { peers, epoll, settings, buffers, now, replies, jobs_run, .. } = self;
-        for mut job in peers.take_tls_jobs() {
-            jobs_run.push(job.is_handshake());
-            job.run();
-            peers.finish_tls_job(job);
+        let Harness { peers, poller, network, mailbox, now, replies, .. } = self;
+        for (token, flags) in poller.wait(Some(if mailbox.may_sleep() { 5 } else { 0 })).unwrap() {
+            match token {
+                MAILBOX => {}
+                _ if token & CONNECTING == CONNECTING => peers.on_ready(token & !CONNECTING),
+                _ => network.on_ready(ConnId(token), flags),
+            }
         }
-        let mut events: Vec<Event> = Vec::with_capacity(16);
-        let timeout = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
-        epoll::wait(&*epoll, rustix::buffer::spare_capacity(&mut events), Some(&timeout)).unwrap();
-        for event in &events {
-            peers.event(event.data.u64() & !(7 << 60), event.flags);
+        let (mut mail, mut events) = (Vec::new(), Vec::new());
+        mailbox.take(&mut mail);
+        for completion in mail {
+            let Completion::Network(event) = completion else { panic!("a network thread has failed") };
+            network.on_event(event);
         }
-        while let Some(mut received) = peers.receive(buffers) {
-            let error = loop {
-                match peers.next_reply(&mut received, settings) {
-                    Ok(Some(bytes)) => {
-                        replies.push((received.node, received.channel, received.inbound.bytes(bytes).to_vec()));
+        network.receive(&mut events);
+        for event in events {
+            match event {
+                Event::Frames(frames) => {
+                    for bytes in frames.frames.iter().map(|frame| frames.bytes(frame)) {
+                        let from = peers.on_response(*now, frames.conn, bytes, frames.is_last);
+                        replies.extend(from.map(|(node, channel)| (node, channel, bytes.to_vec())));
                     }
-                    Ok(None) => break None,
-                    Err(why) => break Some(why),
                 }
-            };
-            received.inbound.consume(buffers);
-            peers.finish_receive(*now, received, error);
+                Event::Handshaken(link) => peers.on_handshaken(link, network),
+                Event::Closed(conn, reason) => peers.on_closed(*now, conn, reason),
+                Event::LargeLogin(_) | Event::Cold { .. } => panic!("an event of an accepted connection"),
+            }
         }
         self.poll();
         for (node, channel, reason) in self.peers.take_disconnects() {
             self.lost.push((node, channel));
             self.reasons.push(reason);
         }
+    }
+
+    /// Whether the only connection is on the event loop.
+    fn is_inline(&self) -> bool {
+        self.network.is_inline(conn_id(self.peers.connections[0].id))
     }
 
     fn until(&mut self, what: &str, done: impl Fn(&Harness) -> bool) {
@@ -256,8 +273,7 @@ fn a_full_send_queue_closes_the_connection() {
     world.pass();
     assert_eq!(world.lost, [], "a single oversized frame is allowed");
     world.send(PeerChannel::Quorum, &vec![0; QUEUE_BYTES_MAX]);
-    world.pass();
-    assert_eq!(world.lost, [(2, PeerChannel::Quorum)]);
+    world.until("the disconnect", |world| world.lost == [(2, PeerChannel::Quorum)]);
 }
 
 #[test]

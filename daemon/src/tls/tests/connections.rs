@@ -2,12 +2,12 @@
 
 use super::trusting_node;
 use crate::disk::RealDisk;
+use crate::net::budget::{Account, MemoryBudget};
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool};
 use crate::net::inbound::{Inbound, NextFrame, READ_BYTES_MAX, ReadEnd};
 use crate::net::outbound::{FilePart, Outbound, Part, WriteEnd};
 use crate::net::transport::Transport;
 use crate::tls::{Session, Target};
-use kq::event::Peer;
 use kq::log::{Disk, DiskFile};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustls::{ClientConnection, StreamOwned};
@@ -15,7 +15,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 
-/// The event loop's side of an accepted connection.
+/// The broker's side of an accepted connection.
 struct Server {
     inbound: Inbound,
     out: Outbound,
@@ -33,7 +33,7 @@ fn connected(host: &'static str) -> (StreamOwned<ClientConnection, TcpStream>, S
     let mut out = Outbound::new(incoming.into());
     let session = Session::accept(&contexts, 0, Arc::clone(&out.socket), "client".into()).unwrap();
     out.transport = Transport::Tls(Box::new(session));
-    let inbound = Inbound::new(Peer { listener: 0, host: "client".into() });
+    let inbound = Inbound::new(Account::new(Some(MemoryBudget::new(1)), usize::MAX));
     (client, Server { inbound, out, buffers: BufferPool::default() })
 }
 
@@ -48,15 +48,14 @@ impl Server {
     }
 
     fn session(&self) -> &Session {
-        let Transport::Tls(session) = &self.out.transport else { panic!("the session is lent") };
-        session
+        self.out.transport.session().unwrap()
     }
 
     fn read(&mut self) -> ReadEnd {
         self.wait_until(PollFlags::IN);
-        let Transport::Tls(session) = &mut self.out.transport else { panic!("the session is lent") };
-        let (bytes, end) = self.inbound.read_tls(session, &mut self.buffers, READ_BYTES_MAX);
-        assert!(bytes == 0 || end != ReadEnd::Closed, "the event loop would drop requests that have to wait");
+        let Transport::Tls(session) = &mut self.out.transport else { panic!("no session") };
+        let (bytes, end) = self.inbound.read_tls(session, &self.buffers, READ_BYTES_MAX);
+        assert!(bytes == 0 || end != ReadEnd::Closed, "the processor would drop requests that have to wait");
         end
     }
 
@@ -66,7 +65,7 @@ impl Server {
         loop {
             if let NextFrame::Frame(_, range) = self.inbound.next(i32::MAX) {
                 let request = self.inbound.bytes(range).to_vec();
-                self.inbound.consume(&mut self.buffers);
+                self.inbound.hand_over(&self.buffers);
                 return Some(request);
             }
             if end == ReadEnd::Closed {
@@ -102,9 +101,7 @@ fn a_session_carries_files_and_sends_everything_before_it_closes() {
     });
     while server.out.has_unsent() {
         server.wait_until(PollFlags::OUT);
-        let mut lent = server.out.lend();
-        assert!(matches!(lent.write().1, WriteEnd::Blocked | WriteEnd::Done));
-        server.out.restore(lent);
+        assert!(matches!(server.out.write().1, WriteEnd::Blocked | WriteEnd::Done));
     }
     assert_eq!(server.out.unsent_bytes(), 0);
     drop(server);
@@ -121,10 +118,10 @@ fn a_large_request_waits_for_memory_and_all_requests_arrive_before_the_close() {
         client.conn.send_close_notify();
         client.flush().unwrap();
     });
-    server.buffers = BufferPool::exhausted();
+    let whole_budget = server.inbound.account.budget.as_ref().unwrap().reserve(1);
     while server.read() != ReadEnd::MemoryThrottled {}
     assert!(server.inbound.unread() < 3 * BUFFER_BYTES);
-    server.buffers = BufferPool::default();
+    drop(whole_budget);
     assert!(std::iter::from_fn(|| server.request()).eq(requests));
     writer.join().unwrap();
 }

@@ -1,7 +1,6 @@
 //! Tests of connections to a node with a TLS listener.
 
 use super::{Harness, frame, listener, reply};
-use crate::net::transport::TLS_BULK_BYTES_MIN;
 use crate::tls::tests::trusting_node;
 use kq::event::{DisconnectReason, Level, PeerChannel};
 use rustls::{ServerConnection, StreamOwned};
@@ -31,42 +30,40 @@ fn echo(server: &mut Server, count: usize) {
 }
 
 #[test]
-fn only_the_handshake_and_bulk_data_go_to_jobs() {
+fn only_the_handshake_and_bulk_data_leave_the_event_loop() {
     let (mut world, server) = start("127.0.0.1", |server| echo(server, 5));
     world.until("the first reply", |world| world.replies.len() == 1);
-    assert!(!world.jobs_run.is_empty() && world.jobs_run.iter().all(|is_handshake| *is_handshake));
-    world.jobs_run.clear();
-    world.send(PeerChannel::Fetch, &vec![2; TLS_BULK_BYTES_MIN / 2]);
+    world.send(PeerChannel::Fetch, &vec![2; 48 * 1024]);
     world.until("the second reply", |world| world.replies.len() == 2);
-    assert!(world.jobs_run.is_empty());
+    assert!(world.is_inline());
 
     // Each large frame exceeds the socket buffers, and the server does not read while it replies.
     let large: Vec<u8> = (0..=250).collect::<Vec<u8>>().repeat(32 * 1024);
     world.send(PeerChannel::Fetch, &large);
     world.pass();
+    assert!(!world.is_inline());
     world.send(PeerChannel::Fetch, &[3]);
     world.send(PeerChannel::Fetch, &large[1..]);
     world.until("the close after the replies", |world| !world.lost.is_empty());
     server.join().unwrap();
     assert!(world.replies[2..].iter().map(|(_, _, bytes)| &bytes[..]).eq([&large[..], &[3], &large[1..]]));
-    assert!(!world.jobs_run.is_empty() && world.jobs_run.iter().all(|is_handshake| !is_handshake));
 }
 
 #[test]
-fn a_job_that_outlives_its_connection_is_dropped() {
+fn a_timeout_closes_a_connection_that_is_on_a_thread() {
     let (mut world, server) = start("127.0.0.1", |server| {
         echo(server, 1);
         server.read_to_end(&mut Vec::new()).unwrap()
     });
     world.until("the first reply", |world| world.replies.len() == 1);
-    world.send(PeerChannel::Fetch, &vec![2; TLS_BULK_BYTES_MIN]);
-    world.poll();
-    let job = world.peers.take_tls_jobs().pop().unwrap();
+    world.send(PeerChannel::Fetch, &vec![2; 100_000]);
+    world.pass();
+    assert!(!world.is_inline());
     world.now += world.settings.cluster.replica.socket_timeout_ms;
     world.pass();
     assert_eq!(world.reasons, [DisconnectReason::Broken]);
-    world.peers.finish_tls_job(job);
-    assert_eq!((server.join().unwrap(), world.peers.open_count()), (0, 0));
+    assert!(server.join().unwrap() <= 100_004);
+    assert_eq!(world.peers.open_count(), 0);
 }
 
 #[test]

@@ -1,0 +1,429 @@
+//! A connection inside its processor: when it may be read and written, and when it ends.
+
+use super::{Action, CloseReason, Context, Event, Place, STALLED_MS, Timer};
+use crate::net::admission::Admission;
+use crate::net::budget::{Account, MemoryBudget, Waiter};
+use crate::net::inbound::{Inbound, READ_BYTES_MAX, ReadEnd};
+use crate::net::network::THREAD_CORES_MIN;
+use crate::net::outbound::{Outbound, WriteEnd};
+use crate::net::peers::QUEUE_BYTES_MAX;
+use crate::net::transport::Transport;
+use crate::runtime::clock::since_boot_us;
+use crate::tls::Session;
+use kq::config::BrokerSettings;
+use kq::event::PeerChannel;
+use kq::types::{ConnId, Millis};
+use rustix::event::epoll::{self, EventData, EventFlags};
+use rustix::fd::{AsFd, OwnedFd};
+use std::sync::Arc;
+
+/// Bytes of an incomplete frame that count as activity.
+const PROGRESS_BYTES: usize = 64 * 1024;
+/// The unwritten requests of a client, and the unwritten responses of a leader, at which reading pauses.
+const CLIENT_HELD_BYTES_MAX: usize = 8 << 20;
+const PEER_HELD_BYTES_MAX: usize = 64 << 20;
+/// The size from which copying a request takes longer than waking two threads.
+const LARGE_REQUEST_BYTES: usize = 256 * 1024;
+/// The same for decrypting. It is low because requests arrive several at a time.
+const TLS_REQUEST_BYTES: usize = 12 * 1024;
+/// The size from which encrypting or decrypting any message takes too long for the event loop.
+const TLS_BULK_BYTES: usize = 96 * 1024;
+
+/// Which end of a connection this node is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// The connection was accepted on this listener, and brings requests.
+    Server { listener: usize },
+    /// This node has connected to another node, and receives responses. `logs_in` says that TLS or SASL comes first.
+    Peer { channel: PeerChannel, logs_in: bool },
+}
+
+#[derive(Debug)]
+pub struct Connection {
+    pub id: ConnId,
+    pub admission: Admission,
+    pub out: Outbound,
+    /// No thread could be started for this connection.
+    pub stays_inline: bool,
+    pub(super) role: Role,
+    pub(super) inbound: Inbound,
+    /// The connection is not for the metadata quorum or the controller, whose messages must not queue behind records.
+    carries_records: bool,
+    /// The events registered with epoll.
+    interest: EventFlags,
+    /// Time of the last activity, for the idle timeout.
+    last_active: Millis,
+    progress_bytes: usize,
+    /// The connection is throttled and not read until this time (KIP-219).
+    muted_until: Millis,
+    /// The buffer may hold frames that could not be taken yet.
+    pub(super) has_backlog: bool,
+    /// A frame of the login is with the event loop. It may change the limit for the next one.
+    pub(super) awaits_login_step: bool,
+    pub(super) decompresses: bool,
+    /// The next request is large and is waiting for memory.
+    waiter: Option<Waiter>,
+    is_pushed_back: bool,
+    /// The next response bytes are being loaded into the page cache.
+    is_cold: bool,
+    /// The socket did not take everything, and epoll has not reported it as writable since.
+    awaits_writable: bool,
+    /// End once the ready responses are sent.
+    is_closing: bool,
+    /// [`Event::Closed`] has been reported.
+    pub(super) has_ended: bool,
+    is_dirty: bool,
+}
+
+impl Connection {
+    /// A connection that a listener has accepted. It is not read until it is admitted.
+    pub fn accepted(
+        id: ConnId,
+        socket: OwnedFd,
+        listener: usize,
+        settings: &BrokerSettings,
+        budget: &Arc<MemoryBudget>,
+    ) -> Box<Connection> {
+        let budget = (!settings.is_for_nodes(listener)).then(|| Arc::clone(budget));
+        let account = Account::new(budget, CLIENT_HELD_BYTES_MAX);
+        let mut link = Connection::new(id, Outbound::new(socket), Role::Server { listener }, account);
+        link.carries_records = !settings.is_controller_listener(listener);
+        link
+    }
+
+    /// An established connection to another node.
+    pub fn to_peer(id: ConnId, out: Outbound, channel: PeerChannel, logs_in: bool) -> Box<Connection> {
+        let account = Account::new(None, PEER_HELD_BYTES_MAX);
+        let mut link = Connection::new(id, out, Role::Peer { channel, logs_in }, account);
+        link.carries_records = matches!(channel, PeerChannel::Fetch | PeerChannel::DeadLetters);
+        link.admission = if link.out.transport.is_handshaking() { Admission::Handshake } else { Admission::Admitted };
+        link
+    }
+
+    fn new(id: ConnId, out: Outbound, role: Role, account: Arc<Account>) -> Box<Connection> {
+        Box::new(Connection {
+            id,
+            admission: Admission::Delayed,
+            out,
+            stays_inline: false,
+            role,
+            inbound: Inbound::new(account),
+            carries_records: false,
+            interest: EventFlags::empty(),
+            last_active: 0,
+            progress_bytes: 0,
+            muted_until: 0,
+            has_backlog: false,
+            awaits_login_step: false,
+            decompresses: false,
+            waiter: None,
+            is_pushed_back: false,
+            is_cold: false,
+            awaits_writable: false,
+            is_closing: false,
+            has_ended: false,
+            is_dirty: false,
+        })
+    }
+
+    pub fn is_client(&self) -> bool {
+        matches!(self.role, Role::Server { .. })
+    }
+
+    /// Joins a processor. The queues and timers of the previous one no longer apply.
+    pub(super) fn enter(&mut self, cx: &mut Context) {
+        (self.waiter, self.is_pushed_back, self.is_dirty) = (None, false, false);
+        (self.interest, self.has_backlog) = (EventFlags::IN, self.inbound.unread() > 0);
+        self.mark_active(cx.now);
+        self.mark_dirty(cx);
+        if let Err(e) = epoll::add(&cx.epoll, &self.out.socket, EventData::new_u64(self.id.0), self.interest) {
+            self.end(CloseReason::Limit(format!("cannot register it with epoll: {e}")), cx);
+        }
+        if self.muted_until > cx.now {
+            cx.timers.add(self.muted_until, Timer::Unmute(self.id));
+        }
+        if self.is_client() {
+            self.check_idle(cx);
+        }
+        cx.watch_memory(true);
+    }
+
+    pub(super) fn act(&mut self, action: Action, cx: &mut Context) {
+        match action {
+            Action::Reply { slot, parts, throttle_ms } => {
+                if let Some(slot) = self.out.fill(slot, parts, throttle_ms) {
+                    cx.metrics().answered(slot.api_key, since_boot_us().saturating_sub(slot.since_us));
+                }
+            }
+            Action::Send(frames) => {
+                for frame in frames {
+                    let queued = self.out.unsent_bytes();
+                    if queued > 0 && queued + frame.len() > QUEUE_BYTES_MAX {
+                        return self.end(CloseReason::Limit(format!("the send queue is full ({queued} bytes)")), cx);
+                    }
+                    self.out.push(frame);
+                }
+            }
+            Action::Admit(admission) => (self.admission, self.awaits_login_step) = (admission, false),
+            Action::Decompress(decompresses) => self.decompresses = decompresses,
+            Action::Warmed => {
+                self.is_cold = false;
+                self.out.warmed();
+            }
+            Action::Unreadable => {
+                self.out.discard_pending();
+                self.end(CloseReason::Ended, cx);
+            }
+            Action::Close => self.is_closing = true,
+            Action::Remove => unreachable!("the processor removes connections"),
+        }
+        self.mark_dirty(cx);
+    }
+
+    /// Records an epoll event. Returns whether the socket should be read.
+    pub(super) fn on_ready(&mut self, flags: EventFlags, cx: &mut Context) -> bool {
+        if flags.contains(EventFlags::OUT) {
+            self.awaits_writable = false;
+            self.mark_dirty(cx);
+        }
+        let has_failed = flags.intersects(EventFlags::HUP | EventFlags::ERR);
+        if self.interest.contains(EventFlags::IN) {
+            return has_failed || flags.contains(EventFlags::IN);
+        }
+        if has_failed {
+            // The other end is gone, and no read is pending that would detect it.
+            self.end(CloseReason::Ended, cx);
+        }
+        false
+    }
+
+    /// Reads the socket, and reports the frames that are complete.
+    pub(super) fn read(&mut self, cx: &mut Context) {
+        self.mark_dirty(cx);
+        if !self.may_read(cx.now) || self.belongs_on_thread(cx) {
+            return;
+        }
+        if self.inbound.account.is_pushed_back() {
+            self.is_pushed_back = true;
+            return cx.pushed_back.push(self.id);
+        }
+        // Before the login, the length prefix is checked before the buffer may grow.
+        let bytes_max = if self.admission == Admission::Admitted { READ_BYTES_MAX } else { 1 };
+        let (bytes, end) = match &mut self.out.transport {
+            Transport::Plaintext => self.inbound.read(self.out.socket.as_fd(), &cx.buffers, bytes_max),
+            // One read limits the time that the event loop spends on decryption.
+            Transport::Tls(session) if cx.place != Place::Thread => self.inbound.read_tls(session, &cx.buffers, 1),
+            Transport::Tls(session) => self.inbound.read_tls(session, &cx.buffers, bytes_max),
+        };
+        cx.watch_memory(true);
+        if self.is_client() {
+            cx.metrics().bytes_in += bytes as u64;
+        }
+        // Only every `PROGRESS_BYTES` count as activity, so a trickle still times out.
+        self.progress_bytes += bytes;
+        if self.progress_bytes >= PROGRESS_BYTES {
+            self.mark_active(cx.now);
+        }
+        self.take_frames(end == ReadEnd::Closed, cx);
+        match end {
+            ReadEnd::Drained | ReadEnd::More => {}
+            ReadEnd::MemoryThrottled => {
+                self.waiter = Some(cx.budget.wait());
+                cx.memory_waiters.push_back(self.id);
+                cx.metrics().requests_crowded += 1;
+            }
+            ReadEnd::Closed => self.end(CloseReason::Ended, cx),
+        }
+    }
+
+    pub(super) fn has_finished_handshake(&self) -> bool {
+        self.admission == Admission::Handshake && !self.has_ended && !self.out.transport.is_handshaking()
+    }
+
+    /// Writes the ready responses, takes the frames that had to wait, and updates epoll.
+    pub(super) fn flush(&mut self, cx: &mut Context) {
+        self.is_dirty = false;
+        if self.has_ended {
+            return;
+        }
+        let throttle_ms = self.out.advance();
+        if throttle_ms > 0 {
+            self.muted_until = self.muted_until.max(cx.now + Millis::from(throttle_ms));
+            cx.timers.add(self.muted_until, Timer::Unmute(self.id));
+        }
+        if self.belongs_on_thread(cx) {
+            return cx.leaving.push(self.id);
+        }
+        if !self.is_cold && !self.awaits_writable {
+            self.write(cx);
+        }
+        if self.is_closing && !self.out.has_unsent() {
+            self.end(CloseReason::Ended, cx);
+        }
+        if self.has_backlog && self.accepts_frames(cx.now) {
+            self.take_frames(false, cx);
+        }
+        let wanted = self.desired_interest(cx.now);
+        if wanted != self.interest && !self.has_ended {
+            self.interest = wanted;
+            if let Err(e) = epoll::modify(&cx.epoll, &self.out.socket, EventData::new_u64(self.id.0), wanted) {
+                self.end(CloseReason::Broken(format!("cannot update the epoll registration: {e}")), cx);
+            }
+        }
+    }
+
+    /// Sends a client the ready responses that its socket takes, before it is closed.
+    pub(super) fn write_last(&mut self, cx: &mut Context) {
+        if self.is_client() && !self.is_cold {
+            self.out.advance();
+            let sent = self.out.write().0;
+            cx.metrics().bytes_out += sent;
+        }
+    }
+
+    pub(super) fn shut_down(&mut self) {
+        if let Transport::Tls(session) = &mut self.out.transport {
+            session.close();
+        }
+        // This fails only if the client is already gone.
+        let _ = rustix::net::shutdown(&self.out.socket, rustix::net::Shutdown::Write);
+    }
+
+    /// Lets a waiting request have its memory.
+    pub(super) fn grant_memory(&mut self, cx: &mut Context) {
+        if self.waiter.take().is_some() {
+            self.inbound.reserve();
+            // Time spent waiting does not count as stalled.
+            self.mark_active(cx.now);
+            self.mark_dirty(cx);
+            cx.watch_memory(true);
+        }
+    }
+
+    /// Resumes a connection that was pushed back, if enough of its requests are written.
+    pub(super) fn try_resume(&mut self, cx: &mut Context) -> bool {
+        self.is_pushed_back = self.inbound.account.is_pushed_back();
+        if !self.is_pushed_back {
+            self.mark_active(cx.now);
+            self.mark_dirty(cx);
+        }
+        !self.is_pushed_back
+    }
+
+    pub(super) fn check_idle(&mut self, cx: &mut Context) {
+        let (now, idle_ms) = (cx.now, cx.settings.connections_max_idle_ms);
+        // A client that is waiting for the broker is not idle.
+        let is_throttled = self.waiter.is_some() || self.is_pushed_back || self.muted_until > now;
+        let is_busy = is_throttled || self.out.waiting() > 0 && !self.out.has_unsent();
+        let due = match idle_ms {
+            ..0 => now + 60_000,
+            _ if is_busy => now.saturating_add(idle_ms.max(1)),
+            _ => self.last_active.saturating_add(idle_ms.max(1)),
+        };
+        if due > now { cx.timers.add(due, Timer::Idle(self.id)) } else { self.end(CloseReason::Idle, cx) }
+    }
+
+    /// Ends a connection that has stalled in the middle of a large request while others wait for memory.
+    pub(super) fn close_if_stalled(&mut self, cx: &mut Context) {
+        // A connection that is muted by a quota or by its in-flight requests is not stalled.
+        let is_stalled = !self.desired_interest(cx.now).is_empty() && self.last_active + STALLED_MS <= cx.now;
+        if is_stalled && cx.budget.has_waiters() {
+            let reason = format!(
+                "its large request stalled for {STALLED_MS} ms while other requests were waiting for memory \
+                 (queued.max.request.bytes)"
+            );
+            self.end(CloseReason::Limit(reason), cx);
+        }
+    }
+
+    pub(super) fn mark_dirty(&mut self, cx: &mut Context) {
+        if !std::mem::replace(&mut self.is_dirty, true) {
+            cx.dirty.push(self.id);
+        }
+    }
+
+    /// Records activity: a frame was received or bytes were sent.
+    pub(super) fn mark_active(&mut self, now: Millis) {
+        (self.last_active, self.progress_bytes) = (now, 0);
+    }
+
+    /// Whether more frames from this connection may be processed now.
+    pub(super) fn accepts_frames(&self, now: Millis) -> bool {
+        // Another node's responses are always read, or both ends could wait for each other.
+        let is_full = self.is_client() && self.out.is_full();
+        let is_stopped = self.is_closing || self.has_ended || self.awaits_login_step;
+        self.admission >= Admission::Login && !is_stopped && !is_full && self.muted_until <= now
+    }
+
+    /// Stops using the connection and tells the event loop.
+    pub(super) fn end(&mut self, reason: CloseReason, cx: &mut Context) {
+        if std::mem::replace(&mut self.has_ended, true) {
+            return;
+        }
+        // epoll would report a hangup on every pass.
+        let _ = epoll::delete(&cx.epoll, &self.out.socket);
+        (self.interest, self.waiter) = (EventFlags::empty(), None);
+        // The session of an accepted connection logs its own failure.
+        let failure = self.out.transport.session().and_then(Session::failure).filter(|_| !self.is_client());
+        let reason = failure.map_or(reason, |why| CloseReason::Invalid(format!("TLS failed: {why}")));
+        cx.events.push(Event::Closed(self.id, reason));
+    }
+
+    fn write(&mut self, cx: &mut Context) {
+        let (sent, end) = self.out.write();
+        if sent > 0 && self.is_client() {
+            self.mark_active(cx.now);
+            cx.metrics().bytes_out += sent;
+        }
+        match end {
+            WriteEnd::Done => {}
+            WriteEnd::Blocked => self.awaits_writable = true,
+            WriteEnd::Cold(file, position, length) => {
+                self.is_cold = true;
+                cx.events.push(Event::Cold { conn: self.id, file, position, length });
+            }
+            WriteEnd::Broken(why) => {
+                self.out.discard_pending();
+                if let (Role::Peer { .. }, Transport::Tls(session)) = (self.role, &mut self.out.transport) {
+                    // This read may find the alert that explains the failure.
+                    self.inbound.read_tls(session, &cx.buffers, 1);
+                }
+                self.end(CloseReason::Broken(why), cx);
+            }
+        }
+    }
+
+    /// Whether the socket may be read now, for frames or for the TLS handshake.
+    fn may_read(&self, now: Millis) -> bool {
+        let is_wanted = self.accepts_frames(now) || (self.admission == Admission::Handshake && !self.has_ended);
+        is_wanted && !self.has_backlog && self.waiter.is_none() && !self.is_pushed_back
+    }
+
+    fn desired_interest(&self, now: Millis) -> EventFlags {
+        let mut wanted = EventFlags::empty();
+        wanted.set(EventFlags::IN, self.may_read(now));
+        wanted.set(EventFlags::OUT, self.out.has_unsent() && !self.is_cold);
+        wanted
+    }
+
+    /// Whether the connection is on the event loop and should leave it. On a small machine, a hand-over competes with
+    /// the loop for CPU time, so only bulk data is worth it.
+    fn belongs_on_thread(&self, cx: &Context) -> bool {
+        let Place::Inline { cores } = cx.place else { return false };
+        if self.admission != Admission::Admitted || self.stays_inline {
+            return false;
+        }
+        let frame_bytes = self.inbound.recent_frame_bytes();
+        match self.out.transport {
+            _ if self.carries_records && cores >= THREAD_CORES_MIN => true,
+            Transport::Plaintext => {
+                cores > 1 && self.is_client() && (self.decompresses || frame_bytes >= LARGE_REQUEST_BYTES)
+            }
+            Transport::Tls(_) => {
+                self.decompresses
+                    || frame_bytes >= if self.is_client() { TLS_REQUEST_BYTES } else { TLS_BULK_BYTES }
+                    || self.out.queued_bytes() >= TLS_BULK_BYTES as u64
+            }
+        }
+    }
+}
