@@ -93,6 +93,16 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn load(&mut self, read: &Read, buffer: &mut Vec<u8>) -> DiskResult<Option<FileRange>> {
+        self.load_up_to(LOADED_BYTES_MAX, read, buffer)
+    }
+
+    /// Like [`Log::load`], for a read of at most `bytes_max`.
+    pub(crate) fn load_up_to(
+        &mut self,
+        bytes_max: u32,
+        read: &Read,
+        buffer: &mut Vec<u8>,
+    ) -> DiskResult<Option<FileRange>> {
         let upto = read.upto.min(self.end);
         let segment = &self.segments[self.segment_floor(read.offset)];
         let (base, size) = (segment.base, segment.size);
@@ -101,7 +111,7 @@ impl<D: Disk> Log<D> {
         }
         let Some(position) = self.read_positions.take(base, read.offset) else { return Ok(None) };
         let len = read.max_bytes.min(size - position);
-        if len > LOADED_BYTES_MAX {
+        if len > bytes_max {
             return Ok(None);
         }
         buffer.resize(len as usize, 0);

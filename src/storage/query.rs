@@ -13,6 +13,8 @@ use std::path::Path;
 
 /// The number of ranges per pass whose bytes are kept from the lookup for the response.
 const LOADED_MAX: usize = 16;
+/// Up to this size, reading the batches costs no more than reading their headers.
+const SHORT_READ_BYTES: u32 = 8 << 10;
 /// The bytes that are prefetched beyond the reads of one fetch, shared equally within the following limits.
 const FETCH_AHEAD_BYTES: u64 = 32 << 20;
 const AHEAD_BYTES_MIN: u64 = 256 << 10;
@@ -217,8 +219,14 @@ impl<D: Disk> LogManager<D> {
 
     fn locate(&mut self, read: &Read) -> Result<Option<FileRange>, StorageError> {
         let mut bytes = Vec::new();
+        // A driver with writers has threads that copy the records, too.
+        let has_threads = self.uses_writers;
+        let load = |open: &mut Log<D>| match has_threads {
+            true => open.load_up_to(SHORT_READ_BYTES, read, &mut bytes),
+            false => open.load(read, &mut bytes),
+        };
         if self.loaded.len() < LOADED_MAX
-            && let Some(range) = self.with_log(read.log, |open| open.load(read, &mut bytes))?
+            && let Some(range) = self.with_log(read.log, load)?
         {
             self.loaded.push((range, bytes));
             return Ok(Some(range));

@@ -184,7 +184,8 @@ fn an_index_that_a_snapshot_rebuilds_is_written_only_if_the_segment_is_unchanged
         if is_rewritten {
             model.log.read_positions.clear();
         }
-        model.log.adopt_indexes(&snapshot).unwrap();
+        model.log.adopt_indexes(&snapshot);
+        model.log.write_side_files().unwrap();
         assert_eq!(model.disk.image().contains_key(&index), !is_rewritten);
         model.check(&mut Rng(1));
     }
