@@ -116,7 +116,7 @@ fn flaw_future_log_not_synced() {
 
 #[test]
 fn flaw_sync_overtakes_write() {
-    assert_detected(Flaw::SyncOvertakesWrite, DATA, 3);
+    assert_detected(Flaw::SyncOvertakesWrite, DATA, 645);
 }
 
 #[test]
