@@ -2538,6 +2538,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('--data-dir', '--data-dir', [CompletionResultType]::ParameterName, 'Directory for broker data, on the disk to measure [default: the system''s temporary directory]')
             [CompletionResult]::new('--kqd', '--kqd', [CompletionResultType]::ParameterName, 'kqd binary to measure [default: the kqd built into kq]')
             [CompletionResult]::new('--kafka-jars', '--kafka-jars', [CompletionResultType]::ParameterName, 'Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]')
+            [CompletionResult]::new('--bare-server', '--bare-server', [CompletionResultType]::ParameterName, 'Also run the rows tiny, 16k-16 and 1m-4 on this build of tests/bench/bare_server.c, and compare kqd with it')
             [CompletionResult]::new('--svg', '--svg', [CompletionResultType]::ParameterName, 'Write an SVG chart of the results to this file')
             [CompletionResult]::new('--markdown', '--markdown', [CompletionResultType]::ParameterName, 'Write the results to this file as a Markdown table')
             [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')

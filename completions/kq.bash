@@ -792,14 +792,14 @@ _kq() {
             return 0
             ;;
         kq__subcmd__bench__subcmd__compare)
-            opts="-o -v -q -h --row --brokers --only --rounds --seconds --warm-seconds --warm-bytes --data-dir --kqd --kafka-jars --svg --markdown --output --quiet --color --help"
+            opts="-o -v -q -h --row --brokers --only --rounds --seconds --warm-seconds --warm-bytes --data-dir --kqd --kafka-jars --bare-server --svg --markdown --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --row)
-                    COMPREPLY=($(compgen -W "tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 fetch-64k fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill topic-list group-join group-commits group-load consumer-tool txn share 1m-2 leader coordinator create idle" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 fetch-64k fetch-1m serial-tiny serial-16k serial-1m serial-fetch-64k serial-fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill topic-list group-join group-commits group-load consumer-tool txn share 1m-2 leader coordinator create idle" -- "${cur}"))
                     return 0
                     ;;
                 --brokers)
@@ -835,6 +835,10 @@ _kq() {
                     return 0
                     ;;
                 --kafka-jars)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bare-server)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

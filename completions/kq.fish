@@ -2289,6 +2289,11 @@ tiny-synced\t''
 1m-4\t''
 fetch-64k\t''
 fetch-1m\t''
+serial-tiny\t''
+serial-16k\t''
+serial-1m\t''
+serial-fetch-64k\t''
+serial-fetch-1m\t''
 cold-read\t''
 open-loop\t''
 tls-16k\t''
@@ -2326,6 +2331,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l data-dir -d 'Directory for broker data, on the disk to measure [default: the system\'s temporary directory]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kqd -d 'kqd binary to measure [default: the kqd built into kq]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kafka-jars -d 'Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l bare-server -d 'Also run the rows tiny, 16k-16 and 1m-4 on this build of tests/bench/bare_server.c, and compare kqd with it' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l svg -d 'Write an SVG chart of the results to this file' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l markdown -d 'Write the results to this file as a Markdown table' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
