@@ -106,9 +106,10 @@ def throttles(cluster, topic):
 
 
 def test_api_versions(tools):
-    for tool in tools:
-        assert tool("broker-api-versions").count("\tProduce(0): ") == 3
-    assert_same(tools)
+    # Kafka's tool prints brokers with the same hash bucket in a random order, and the ports decide the buckets.
+    theirs, ours = (sorted(tool("broker-api-versions").split("\n)\n")) for tool in tools)
+    assert ours == theirs
+    assert sum("\tProduce(0): " in broker for broker in ours) == 3
 
 
 def test_log_directories(cluster, tools, ours):
