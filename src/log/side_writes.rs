@@ -30,7 +30,7 @@ pub(super) enum IndexFile<F> {
     Extended,
     /// The file of a segment that has just been closed.
     Closed(F),
-    /// The file is missing or damaged, and starts anew.
+    /// The file is missing or damaged, and is recreated.
     Rebuilt,
 }
 

@@ -76,7 +76,7 @@ pub(super) enum Held {
 }
 
 impl Held {
-    /// Whether it still runs at shutdown. The others need another job, or have nobody left to answer.
+    /// Whether it still runs at shutdown. The others need another job, or their results are no longer used.
     fn runs_at_shutdown(&self) -> bool {
         match self {
             Held::Appends(_) | Held::Snapshot { .. } => true,

@@ -146,7 +146,7 @@ impl EventLoop {
         unwritten > UNWRITTEN_COPIES_BYTES_MAX
     }
 
-    /// Tells a connection's processor what its last requests have changed.
+    /// Sends the connection's processor its new login state or decompression setting.
     fn after_requests(&mut self, id: ConnId) {
         let Some(client) = self.executor.connections.get(id) else { return };
         if client.admission == Admission::Login {

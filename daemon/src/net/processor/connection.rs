@@ -355,7 +355,7 @@ impl Connection {
         self.admission >= Admission::Login && !is_stopped && !is_full && self.muted_until <= now
     }
 
-    /// Stops using the connection and tells the event loop.
+    /// Stops using the connection and reports [`Event::Closed`].
     pub(super) fn end(&mut self, reason: CloseReason, cx: &mut Context) {
         if std::mem::replace(&mut self.has_ended, true) {
             return;
