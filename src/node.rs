@@ -154,6 +154,11 @@ impl Node {
         self.broker.metadata.set_initial_credentials(credentials);
     }
 
+    /// Sets the feature levels that this node records as the first controller of a new cluster. Call before startup.
+    pub fn set_initial_features(&mut self, features: crate::meta::InitialFeatures) {
+        self.broker.metadata.set_initial_features(features);
+    }
+
     /// Sets the user that a connection's client certificate maps to. Call before the connection's first frame.
     pub fn set_certificate_principal(&mut self, conn: ConnId, name: &str) {
         self.broker.security.sessions.set_certificate_principal(conn, Principal::user(name));

@@ -69,6 +69,8 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let (mailbox, poller) = (Mailbox::new().map_err(no_loop)?, Poller::new().map_err(no_loop)?);
     let formatted_users =
         disk::read_initial_users(&settings.log_dirs).inspect_err(|why| log_failed_start(options, &settings, why))?;
+    let formatted_features =
+        disk::read_initial_features(&settings.log_dirs).inspect_err(|why| log_failed_start(options, &settings, why))?;
     let (required_id, cluster_name, topics) = (loaded.cluster_id, loaded.cluster_name, loaded.topics);
     let id = |stored, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
         cluster_id(&settings, &signals, require_cluster_id(stored, required_id)?, new_id)
@@ -115,6 +117,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     }
     node.set_entropy(entropy);
     node.set_initial_credentials(formatted_users);
+    node.set_initial_features(formatted_features);
     if let Some(validator) = validator {
         node.set_token_validator(validator);
     }

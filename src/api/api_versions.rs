@@ -1,7 +1,7 @@
-//! ApiVersions (18), v0–v4. The first request on a connection: returns the supported API keys and versions.
+//! ApiVersions (18), v0–v5. The first request on a connection: returns the supported API keys and versions.
 //!
 //! An unsupported version gets a v0 response with error 35 and the version ranges (KIP-511). The response header is
-//! always v0, without tagged fields.
+//! always v0, without tagged fields. In v5 a client can name the cluster and node that it expects (KIP-1242).
 
 use super::{Api, Context, OWN, Row, TABLE};
 use crate::broker::{Broker, ReplyTo};
@@ -21,6 +21,17 @@ impl Api for ApiVersions {
     type Response<'a> = ApiVersionsResponse<'a>;
 }
 
+/// [`ApiVersions`] up to v5, as the broker serves it.
+pub enum ApiVersionsV5 {}
+
+impl Api for ApiVersionsV5 {
+    const KEY: i16 = ApiVersions::KEY;
+    const NAME: &'static str = ApiVersions::NAME;
+    const SERVED: (i16, i16) = (0, 5);
+    type Request<'a> = v5::ApiVersionsRequest<'a>;
+    type Response<'a> = ApiVersionsResponse<'a>;
+}
+
 message! {
     ApiVersionsRequest<'a>: key 18, versions 0..=4, flexible 3;
     struct ApiVersionsRequest<'a> {
@@ -30,7 +41,7 @@ message! {
 }
 
 message! {
-    ApiVersionsResponse<'a>: key 18, versions 0..=4, flexible 3;
+    ApiVersionsResponse<'a>: key 18, versions 0..=5, flexible 3;
     struct ApiVersionsResponse<'a> {
         error_code: i16 [0..],
         api_keys: Vec<ApiVersion> [0..],
@@ -57,23 +68,65 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ApiVersionsRequest<'_>, out: &mut Vec<Effect<'_>>) {
-    let code = match cx.to.version {
-        3.. if !is_valid_software_name(&request.client_software_name)
-            || !is_valid_software_name(&request.client_software_version) =>
-        {
-            ErrorCode::InvalidRequest
+/// The messages that gain fields in v5.
+pub mod v5 {
+    use super::{Str, message};
+
+    message! {
+        ApiVersionsRequest<'a>: key 18, versions 0..=5, flexible 3;
+        struct ApiVersionsRequest<'a> {
+            client_software_name: Str<'a> [3..],
+            client_software_version: Str<'a> [3..],
+            cluster_id: Option<Str<'a>> [5.., null 5..],
+            node_id: i32 [5.., default -1],
+        }
+    }
+}
+
+/// The highest key that kafka-python knows. Its `api_versions()` raises an error for any other.
+const KAFKA_PYTHON_KEY_MAX: i16 = 92;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: v5::ApiVersionsRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let is_named = [&request.client_software_name, &request.client_software_version]
+        .iter()
+        .all(|name| is_valid_software_name(name));
+    let code = match (&request.cluster_id, request.node_id) {
+        _ if cx.to.version >= 3 && !is_named => ErrorCode::InvalidRequest,
+        (None, -1) => ErrorCode::None,
+        (None, _) | (_, -1) => ErrorCode::InvalidRequest,
+        (Some(cluster), node) if is_misrouted(broker, cx.peer.listener, cluster, node) => {
+            ErrorCode::RebootstrapRequired
         }
         _ => ErrorCode::None,
     };
-    // kafka-python's `api_versions()` raises an error for a key that Kafka does not have.
-    let own = if request.client_software_name == "kafka-python" { &[] } else { OWN };
-    send_response(broker, cx.to, cx.peer.listener, code, own, out);
+    let key_max = match &*request.client_software_name {
+        "kafka-python" => KAFKA_PYTHON_KEY_MAX,
+        // Kafka's tools would print kq's own keys as unknown. Requests before v3 have no name.
+        "apache-kafka-java" | "" => kafka_key_max(),
+        _ => i16::MAX,
+    };
+    send_response(broker, cx.to, cx.peer.listener, code, key_max, out);
 }
 
 /// Responds to an unsupported version with the version ranges (KIP-511).
 pub(super) fn refuse(broker: &Broker, to: ReplyTo, listener: usize, out: &mut Vec<Effect<'_>>) {
-    send_response(broker, to, listener, ErrorCode::UnsupportedVersion, &[], out);
+    send_response(broker, to, listener, ErrorCode::UnsupportedVersion, KAFKA_PYTHON_KEY_MAX, out);
+}
+
+fn kafka_key_max() -> i16 {
+    TABLE.last().expect("the table has rows").key
+}
+
+/// Whether the client expects another cluster or node. As in Kafka, controller listeners do not check that.
+fn is_misrouted(broker: &Broker, listener: usize, cluster: &str, node: i32) -> bool {
+    let state = &broker.state;
+    !state.settings.is_controller_listener(listener)
+        && (cluster != state.shown_cluster_id() || node != state.settings.node_id)
 }
 
 fn send_response(
@@ -81,7 +134,7 @@ fn send_response(
     to: ReplyTo,
     listener: usize,
     code: ErrorCode,
-    own: &[Row],
+    key_max: i16,
     out: &mut Vec<Effect<'_>>,
 ) {
     let is_served = match broker.state.settings.is_controller_listener(listener) {
@@ -89,10 +142,11 @@ fn send_response(
         false => Row::is_for_clients,
     };
     let api_keys = match code {
-        ErrorCode::InvalidRequest => Vec::new(),
+        ErrorCode::InvalidRequest | ErrorCode::RebootstrapRequired => Vec::new(),
         _ => TABLE
             .iter()
-            .chain(own)
+            .chain(OWN)
+            .take_while(|row| row.key <= key_max)
             .filter(|row| is_served(row))
             .map(|row| ApiVersion { api_key: row.key, min_version: row.advertised_min, max_version: row.served.1 })
             .collect(),

@@ -105,6 +105,7 @@ mod txn_errors;
 pub mod txn_offset_commit;
 mod txn_partitions;
 pub mod unregister_broker;
+pub mod unregister_controller;
 pub mod update_features;
 pub mod write_share_group_state;
 pub mod write_txn_markers;
@@ -173,7 +174,7 @@ pub trait Api {
 }
 
 /// Broker APIs that are also served on controller listeners.
-const ON_ALL_LISTENERS: [i16; 7] = [
+const ON_ALL_LISTENERS: &[i16] = &[
     sasl_handshake::SaslHandshake::KEY,
     api_versions::ApiVersions::KEY,
     describe_acls::DescribeAcls::KEY,
@@ -181,6 +182,7 @@ const ON_ALL_LISTENERS: [i16; 7] = [
     sasl_authenticate::SaslAuthenticate::KEY,
     describe_user_scram_credentials::DescribeUserScramCredentials::KEY,
     describe_cluster::DescribeCluster::KEY,
+    unregister_controller::UnregisterController::KEY,
 ];
 
 /// Maximum number of partitions taken from a request that lists them individually.
@@ -324,7 +326,7 @@ table! {
     describe_groups::DescribeGroups,
     list_groups::ListGroups,
     sasl_handshake::SaslHandshake,
-    api_versions::ApiVersions,
+    api_versions::ApiVersionsV5,
     create_topics::CreateTopics,
     delete_topics::DeleteTopics,
     delete_records::DeleteRecords,
@@ -334,7 +336,7 @@ table! {
     add_offsets_to_txn::AddOffsetsToTxn,
     end_txn::EndTxn,
     write_txn_markers::WriteTxnMarkers,
-    txn_offset_commit::TxnOffsetCommit,
+    txn_offset_commit::TxnOffsetCommitV6,
     describe_acls::DescribeAcls,
     create_acls::CreateAcls,
     delete_acls::DeleteAcls,
@@ -344,7 +346,7 @@ table! {
     describe_log_dirs::DescribeLogDirs,
     sasl_authenticate::SaslAuthenticate,
     create_partitions::CreatePartitions,
-    delete_groups::DeleteGroups,
+    delete_groups::DeleteGroupsV3,
     elect_leaders::ElectLeaders,
     incremental_alter_configs::IncrementalAlterConfigs,
     alter_partition_reassignments::AlterPartitionReassignments,
@@ -384,7 +386,8 @@ table! {
     read_share_group_state_summary::ReadShareGroupStateSummary,
     describe_share_group_offsets::DescribeShareGroupOffsets,
     alter_share_group_offsets::AlterShareGroupOffsets,
-    delete_share_group_offsets::DeleteShareGroupOffsets;
+    delete_share_group_offsets::DeleteShareGroupOffsets,
+    unregister_controller::UnregisterController;
     own transfer_quorum_leader::TransferQuorumLeader,
     alter_mirror::AlterMirror,
     describe_mirrors::DescribeMirrors,

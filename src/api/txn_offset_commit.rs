@@ -1,7 +1,7 @@
-//! TxnOffsetCommit (28), v0–v5. Commits a group's offsets as part of a transaction (KIP-98).
+//! TxnOffsetCommit (28), v0–v6. Commits a group's offsets as part of a transaction (KIP-98).
 //!
 //! v2 adds the leader epoch (KIP-320), and v3 the member's identity (KIP-447). From v5 the request also adds the
-//! group's partition of `__consumer_offsets` to the transaction (KIP-890).
+//! group's partition of `__consumer_offsets` to the transaction (KIP-890). v6 names topics by id (KIP-1319).
 
 use super::dispatch::release_ordering;
 use super::offset_commit::{check_offsets, fill_pending};
@@ -26,6 +26,17 @@ impl Api for TxnOffsetCommit {
     const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = TxnOffsetCommitRequest<'a>;
     type Response<'a> = TxnOffsetCommitResponse<'a>;
+}
+
+/// [`TxnOffsetCommit`] up to v6, as the broker serves it.
+pub enum TxnOffsetCommitV6 {}
+
+impl Api for TxnOffsetCommitV6 {
+    const KEY: i16 = TxnOffsetCommit::KEY;
+    const NAME: &'static str = TxnOffsetCommit::NAME;
+    const SERVED: (i16, i16) = (0, 6);
+    type Request<'a> = v6::TxnOffsetCommitRequest<'a>;
+    type Response<'a> = v6::TxnOffsetCommitResponse<'a>;
 }
 
 message! {
@@ -68,23 +79,66 @@ message! {
     }
 }
 
+/// The messages that gain fields in v6.
+pub mod v6 {
+    use super::{Str, TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition, message};
+    use crate::types::Uuid;
+
+    message! {
+        TxnOffsetCommitRequest<'a>: key 28, versions 0..=6, flexible 3;
+        struct TxnOffsetCommitRequest<'a> {
+            transactional_id: Str<'a> [0..],
+            group_id: Str<'a> [0..],
+            producer_id: i64 [0..],
+            producer_epoch: i16 [0..],
+            generation_id_or_member_epoch: i32 [3.., default -1],
+            member_id: Str<'a> [3..],
+            group_instance_id: Option<Str<'a>> [3.., null 3..],
+            topics: Vec<TxnOffsetCommitRequestTopic<'a>> [0..],
+        }
+        struct TxnOffsetCommitRequestTopic<'a> {
+            name: Str<'a> [0..=5],
+            topic_id: Uuid [6..],
+            partitions: Vec<TxnOffsetCommitRequestPartition<'a>> [0..],
+        }
+    }
+
+    message! {
+        TxnOffsetCommitResponse<'a>: key 28, versions 0..=6, flexible 3;
+        struct TxnOffsetCommitResponse<'a> {
+            throttle_time_ms: i32 [0..],
+            topics: Vec<TxnOffsetCommitResponseTopic<'a>> [0..],
+        }
+        struct TxnOffsetCommitResponseTopic<'a> {
+            name: Str<'a> [0..=5],
+            topic_id: Uuid [6..],
+            partitions: Vec<TxnOffsetCommitResponsePartition> [0..],
+        }
+    }
+}
+
 /// The first version whose clients all retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
 const LOAD_IN_PROGRESS_FROM: i16 = 2;
 /// The first version that knows TRANSACTION_ABORTABLE.
 const ABORTABLE_FROM: i16 = 4;
 /// The first version whose transactions use the second protocol.
 const PROTOCOL_V2_FROM: i16 = 5;
+/// The first version that names topics by id.
+pub(super) const TOPIC_IDS_FROM: i16 = 6;
 
 pub(super) fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
-    request: TxnOffsetCommitRequest<'_>,
+    request: v6::TxnOffsetCommitRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
     let (mut topics, mut commits) = (Vec::with_capacity(request.topics.len()), Vec::new());
     for topic in request.topics {
-        let known = broker.state.image.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition);
+        let known = match to.version {
+            TOPIC_IDS_FROM.. => broker.state.image.topic_by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId),
+            _ => broker.state.image.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition),
+        };
         let offsets = topic
             .partitions
             .into_iter()
@@ -92,7 +146,11 @@ pub(super) fn handle(
         let partitions = check_offsets(known, offsets, &mut commits, |partition_index, error_code| {
             TxnOffsetCommitResponsePartition { partition_index, error_code }
         });
-        topics.push(TxnOffsetCommitResponseTopic { name: topic.name.into_owned().into(), partitions });
+        topics.push(v6::TxnOffsetCommitResponseTopic {
+            name: topic.name.into_owned().into(),
+            topic_id: topic.topic_id,
+            partitions,
+        });
     }
     let response = PendingResponse { to, topics };
     if commits.is_empty() {
@@ -115,7 +173,7 @@ pub(super) fn handle(
     let who = Identity {
         member_id: request.member_id.into_owned(),
         instance_id: request.group_instance_id.map(Str::into_owned),
-        generation: request.generation_id,
+        generation: request.generation_id_or_member_epoch,
     };
     let pending = PendingCommit {
         response,
@@ -143,7 +201,7 @@ pub(super) fn handle(
 /// A response whose valid partitions have no error code yet.
 struct PendingResponse {
     to: ReplyTo,
-    topics: Vec<TxnOffsetCommitResponseTopic<'static>>,
+    topics: Vec<v6::TxnOffsetCommitResponseTopic<'static>>,
 }
 
 impl PendingResponse {
@@ -157,7 +215,7 @@ impl PendingResponse {
         });
         let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         fill_pending(partitions.map(|partition| &mut partition.error_code), result);
-        to.send(&TxnOffsetCommitResponse { topics, ..Default::default() }, out);
+        to.send(&v6::TxnOffsetCommitResponse { topics, ..Default::default() }, out);
     }
 }
 
@@ -177,7 +235,7 @@ impl PendingCommit {
         let offsets = |topic: &CommitTopic| {
             topic.name.len() + topic.partitions.iter().map(|offset| size_of_val(offset) + offset.3.len()).sum::<usize>()
         };
-        let results = |topic: &TxnOffsetCommitResponseTopic<'_>| {
+        let results = |topic: &v6::TxnOffsetCommitResponseTopic<'_>| {
             size_of_val(topic) + topic.name.len() + size_of_val(topic.partitions.as_slice())
         };
         self.commit.topics.iter().map(offsets).chain(self.response.topics.iter().map(results)).sum()

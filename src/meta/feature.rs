@@ -2,6 +2,7 @@
 
 pub use super::deprecated::feature_items::*;
 use super::image::Image;
+use super::record::Record;
 
 /// A feature and the levels that this kqd supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,18 +20,28 @@ pub const ELIGIBLE_LEADER_REPLICAS: Feature = Feature { name: "eligible.leader.r
 /// The consumer group protocol with server-side assignment (KIP-848). Level 0 disables it.
 pub const GROUP: Feature = Feature { name: "group.version", min: 0, max: 1 };
 
-/// The Kafka release whose behaviour kqd follows, 4.3-IV0. Tools ask for it; it has one level, and nothing depends on it.
-pub const METADATA: Feature = Feature { name: "metadata.version", min: 30, max: 30 };
+/// The quorum's voters can change (KIP-853). Kafka's tools set it when they upgrade to a release.
+const KRAFT: Feature = Feature { name: "kraft.version", min: 1, max: 1 };
 
-/// Share groups (KIP-932). Level 0 disables them. The level is recorded when they are first used.
-pub const SHARE: Feature = Feature { name: "share.version", min: 0, max: 1 };
+/// A Kafka release from 3.3-IV3 to 4.4-IV2. Tools read and set it; nothing in kqd depends on it.
+pub const METADATA: Feature = Feature { name: "metadata.version", min: 7, max: 33 };
+
+/// Share groups (KIP-932). Level 0 disables them. Kafka needs level 2 for dead letters (KIP-1191), which kqd also
+/// serves at level 1. The level is recorded when share groups are first used.
+pub const SHARE: Feature = Feature { name: "share.version", min: 0, max: 2 };
+
+/// Holds the level of [`SHARE`], whose own record stays at 1, because release 0.2.0 refuses to run at level 2.
+const SHARE_FULL_LEVEL: &str = "kq.share.level";
+
+/// Streams groups (KIP-1071). Level 0 disables them. The level is recorded when they are first used.
+pub const STREAMS: Feature = Feature { name: "streams.version", min: 0, max: 1 };
 
 /// Transactions. Level 2 offers the protocol of KIP-890, and level 0 keeps the state log in its oldest format. The
 /// level is recorded when transactions are first used.
 pub const TRANSACTION: Feature = Feature { name: "transaction.version", min: 0, max: 2 };
 
 /// All supported features, sorted by name.
-pub const SUPPORTED: &[Feature] = &[ELIGIBLE_LEADER_REPLICAS, GROUP, METADATA, SHARE, TRANSACTION];
+pub const SUPPORTED: &[Feature] = &[ELIGIBLE_LEADER_REPLICAS, GROUP, KRAFT, METADATA, SHARE, STREAMS, TRANSACTION];
 
 impl Feature {
     /// Looks up a feature by name.
@@ -40,8 +51,30 @@ impl Feature {
 
     /// The level in effect in the cluster. 0 means disabled, except for [`TRANSACTION`].
     pub fn level(self, image: &Image) -> i16 {
-        image.feature_level(self.name).unwrap_or(self.max)
+        match image.feature_level(self.name) {
+            Some(1) if self.name == SHARE.name => image.feature_level(SHARE_FULL_LEVEL).unwrap_or(1),
+            recorded => recorded.unwrap_or(self.max),
+        }
     }
+
+    /// This feature without the levels that a registered broker lacks. Brokers without the feature do not count.
+    pub(crate) fn limited_to_brokers(self, image: &Image) -> Feature {
+        let ranges = image.brokers().flat_map(|broker| &broker.features).filter(|(name, ..)| name == self.name);
+        Feature { max: ranges.map(|(_, _, max)| *max).fold(self.max, i16::min), ..self }
+    }
+}
+
+/// The records that set a level.
+pub(super) fn level_records(name: &str, level: i16) -> Vec<Record> {
+    match name == SHARE.name && level > 0 {
+        true => vec![Record::feature(SHARE_FULL_LEVEL, level), Record::feature(name, 1)],
+        false => vec![Record::feature(name, level)],
+    }
+}
+
+/// Whether the level was the highest in release 0.2.0 and behaves like today's highest. Scripts may upgrade to it.
+pub(super) fn equals_highest_level(name: &str, level: i16) -> bool {
+    [(METADATA.name, 30), (SHARE.name, 1)].contains(&(name, level))
 }
 
 /// Explains why a node that supports `range` cannot run at `level`, or returns `None` if it can.

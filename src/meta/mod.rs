@@ -10,6 +10,7 @@ pub mod directory;
 pub mod feature;
 mod first_use;
 mod image;
+mod initial_features;
 pub(crate) mod local_log;
 pub(crate) mod mirror;
 pub mod quorum;
@@ -29,6 +30,7 @@ pub use controller::{
 };
 pub use deprecated::*;
 pub use image::{BrokerImage, Image, Overrides, PartitionImage, ResourceType, TopicImage};
+pub use initial_features::InitialFeatures;
 pub use security::{InitialCredential, SCRAM_MECHANISMS, SecurityChange, has_secret_value};
 
 pub(crate) use controller::security::SECURITY_CHANGES_MAX;

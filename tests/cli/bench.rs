@@ -260,7 +260,7 @@ fn a_comparison_reports_missing_prerequisites() {
             ! For more information, try '--help'.
             exit 2
             $ kq bench compare --kafka-jars nowhere --row tiny
-            ! error: cannot find the Apache Kafka 4.3.1 jars in nowhere
+            ! error: cannot find the Apache Kafka 4.4.0 jars in nowhere
             !   hint:  download them with `tests/run golden`, set --kafka-jars DIR (or KAFKA_JARS), or skip Kafka with --only kqd
             exit 1
             $ kq bench compare --bare-server nowhere

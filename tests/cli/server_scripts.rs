@@ -127,7 +127,9 @@ fn the_formatted_id_becomes_the_id_of_the_cluster() {
     let format = |id: &str, flags: &[&str], code| {
         installation.run(STORAGE, &[["format", "-t", id, "-c", CONFIG].as_slice(), flags].concat(), code)
     };
-    for flags in [["--add-scram", "x"], ["--initial-controllers", "x"], ["--release-version", "3.9"]] {
+    for flags in
+        [["--add-scram", "x"], ["--initial-controllers", "x"], ["--release-version", "2.8"], ["--feature", "x=1"]]
+    {
         assert!(format(&id, &flags, 1).1.starts_with(flags[0]));
     }
     assert!(format(&id, &["--no-initial-controllers"], 1).1.contains("would create a cluster"));

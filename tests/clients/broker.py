@@ -27,9 +27,10 @@ LOG_FLAGS = ["-Dlog4j.provider=org.apache.logging.log4j.simple.internal.SimplePr
 def java(heap, main, *args, classes=None):
     """The command for a Java process that is at work soon and leaves the processors to others; `heap` as in -Xmx."""
     path = [str(classes)] if classes else []
+    jars = "/connect/*" if main.startswith("org.apache.kafka.connect.") else "/*"
     # A broker needs log4j-core for its broker-logger configs, and tests compare what the tools in Jvm write to stderr.
     logging = [f"-Dlog4j2.configurationFile={HERE}/log4j2.properties"] if main in ("kafka.Kafka", "Jvm") else LOG_FLAGS
-    return ["java", f"-Xmx{heap}", *JVM_FLAGS, *logging, "-cp", os.pathsep.join([*path, KAFKA_LIB + "/*"]),
+    return ["java", f"-Xmx{heap}", *JVM_FLAGS, *logging, "-cp", os.pathsep.join([*path, KAFKA_LIB + jars]),
             main, *map(str, args)]
 
 

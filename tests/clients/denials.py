@@ -1,4 +1,4 @@
-"""What Apache Kafka 4.3.1 answers to each API when the principal has no rights.
+"""What Apache Kafka 4.4.0 answers to each API when the principal has no rights.
 
 An answer is the list of the response's error codes in wire order, or CLOSED. The table was recorded from a running
 Kafka, and `KQ_BROKER=kafka pytest tests/clients/test_authorization.py` verifies it.
@@ -126,6 +126,7 @@ def rows(topic_id):
         ("BrokerRegistration", None, {"BrokerId": 9}, CLOSED, [31]),
         ("BrokerHeartbeat", None, {"BrokerId": 1}, CLOSED, [31]),
         ("UnregisterBroker", None, {"BrokerId": 9}, [31], [31]),
+        ("UnregisterController", None, {"ControllerId": 9}, [31], [31]),
         ("DescribeTransactions", None, {"TransactionalIds": [TRANSACTIONAL_ID]}, [53], CLOSED),
         ("ListTransactions", None, {}, [0], CLOSED),
         ("AllocateProducerIds", None, {"BrokerId": 1}, CLOSED, [31]),

@@ -204,7 +204,7 @@ def test_reassignment_with_a_throttle(same, whole, jvm, topic, tmp_path):
         cluster.wait_isr(topic, [1, 3])
     same(REASSIGN, "--verify", "--reassignment-json-file", there)
     for cluster in whole:
-        out = tool(jvm, cluster, "kafka.admin.ConfigCommand", "--describe", "--entity-type", "topics", "--entity-name", topic)[1]
+        out = tool(jvm, cluster, "ConfigCommand", "--describe", "--entity-type", "topics", "--entity-name", topic)[1]
         assert "throttled" not in out, f"{cluster.kind}: {out}"
 
 

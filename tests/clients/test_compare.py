@@ -25,7 +25,7 @@ PLACES = {"listeners", "advertised.listeners", "log.dir", "log.dirs", "metadata.
 def same(both, jvm):
     """same(tool, argument…): both brokers get it; exit code and output must be equal. Returns the output."""
     def run(name, *args):
-        main = name if name.startswith("kafka.") else TOOLS + name
+        main = TOOLS + name
         answers = []
         for b in both:
             r = jvm.run(main, "--bootstrap-server", b.bootstrap, *args)
@@ -82,7 +82,7 @@ def settings(text):
 def test_settings_of_a_topic(both, jvm, topic):
     """Every key, its value, source and synonyms."""
     create_on_both(both, topic, retention_ms="3600000", cleanup_policy="compact,delete")
-    ours, theirs = (settings(plain(jvm.run("kafka.admin.ConfigCommand", "--bootstrap-server", b.bootstrap, "--describe", "--all",
+    ours, theirs = (settings(plain(jvm.run(TOOLS + "ConfigCommand", "--bootstrap-server", b.bootstrap, "--describe", "--all",
                                            "--entity-type", "topics", "--entity-name", topic).ok(), b)) for b in both)
     assert len(theirs) >= 30 and set(ours) == set(theirs)
     assert {k: (ours[k], theirs[k]) for k in theirs if ours[k] != theirs[k] and k not in OTHER_VALUES} == {}
@@ -91,7 +91,7 @@ def test_settings_of_a_topic(both, jvm, topic):
 def test_settings_of_the_broker(both, jvm):
     """Every key that Apache Kafka's broker shows is known here, with the same value unless the list above says why not."""
     def values(b):
-        rows = settings(jvm.run("kafka.admin.ConfigCommand", "--bootstrap-server", b.bootstrap, "--describe", "--all",
+        rows = settings(jvm.run(TOOLS + "ConfigCommand", "--bootstrap-server", b.bootstrap, "--describe", "--all",
                                 "--entity-type", "brokers", "--entity-name", "1").ok())
         return {k: v.split(" sensitive=")[0] for k, v in rows.items()}
     ours, theirs = values(both[0]), values(both[1])
@@ -112,17 +112,17 @@ def test_altering_settings(both, same, topic):
     for change in [["--add-config", "retention.ms=1234567"], ["--add-config", "cleanup.policy=[compact,delete],segment.bytes=1048576"],
                    ["--add-config", "retention.ms=week"], ["--add-config", "no.such=1"], ["--delete-config", "retention.ms"],
                    ["--delete-config", "no.such"]]:
-        same("kafka.admin.ConfigCommand", "--alter", *entity, *change)
-    same("kafka.admin.ConfigCommand", "--alter", "--entity-type", "topics", "--entity-name", "no-such", "--add-config", "retention.ms=1")
+        same("ConfigCommand", "--alter", *entity, *change)
+    same("ConfigCommand", "--alter", "--entity-type", "topics", "--entity-name", "no-such", "--add-config", "retention.ms=1")
     # Only after the reference has settled: the topic's own metadata has arrived once its leader answers.
     create_on_both(both, topic + "-settled")
-    same("kafka.admin.ConfigCommand", "--describe", *entity)
+    same("ConfigCommand", "--describe", *entity)
 
 
 def test_settings_of_a_group(both, jvm, same, topic):
     """Told, changed, taken back and refused in the same words, whether there is such a group or not."""
     entity = ["--entity-type", "groups", "--entity-name", topic]
-    config = "kafka.admin.ConfigCommand"
+    config = "ConfigCommand"
     out = same(config, "--describe", "--all", *entity)
     assert "consumer.session.timeout.ms=6000 " in out and "streams.num.standby.replicas=0" in out
     same(config, "--alter", *entity, "--add-config",
@@ -133,7 +133,7 @@ def test_settings_of_a_group(both, jvm, same, topic):
     for all_of_them in ([], ["--all"]):
         out = same(config, "--describe", *all_of_them, *entity)
         assert "consumer.heartbeat.interval.ms=6000" in out
-    for wrong in ["no.such=1", "consumer.assignor.offload.enable=true", "consumer.session.timeout.ms=soon", "consumer.session.timeout.ms=0",
+    for wrong in ["no.such=1", "consumer.session.timeout.ms=soon", "consumer.session.timeout.ms=0",
                   "consumer.session.timeout.ms=5999", "consumer.session.timeout.ms=60001", "consumer.heartbeat.interval.ms=299",
                   "consumer.heartbeat.interval.ms=15001", "consumer.session.timeout.ms=6000", "consumer.assignment.interval.ms=15001",
                   "share.auto.offset.reset=never", "share.auto.offset.reset=by_duration:-PT1H", "share.auto.offset.reset=by_duration:1h",
@@ -141,7 +141,7 @@ def test_settings_of_a_group(both, jvm, same, topic):
                   "share.record.lock.duration.ms=14999", "share.partition.max.record.locks=99", "share.partition.max.record.locks=4001",
                   "share.renew.acknowledge.enable=perhaps", "streams.num.standby.replicas=3", "streams.num.standby.replicas=-1",
                   "streams.initial.rebalance.delay.ms=-1", "streams.session.timeout.ms=60001"]:
-        ours, theirs = (jvm.run(config, "--bootstrap-server", b.bootstrap, "--alter", *entity, "--add-config", wrong) for b in both)
+        ours, theirs = (jvm.run(TOOLS + config, "--bootstrap-server", b.bootstrap, "--alter", *entity, "--add-config", wrong) for b in both)
         assert (ours.code, plain(ours.out, both[0])) == (theirs.code, plain(theirs.out, both[1])), wrong
         assert plain(ours.err, both[0]) == plain(theirs.err, both[1]) and theirs.code != 0, wrong
         assert "Exception: " in theirs.out + theirs.err, wrong
@@ -167,14 +167,12 @@ def test_offsets_log_dirs_and_deleting_records(both, same, topic, tmp_path):
 
 
 def test_api_versions_served_are_apaches(both, jvm):
-    """A key that is served is served in Apache's versions: a client that works there works here."""
+    """The same keys in the same versions: a client that works there works here."""
     def rows(b):
         out = jvm.run(TOOLS + "BrokerApiVersionsCommand", "--bootstrap-server", b.bootstrap).ok()
         return dict(re.findall(r"\t(\w+\(\d+\)): (\d+(?: to \d+)?)", out))
     ours, theirs = rows(both[0]), rows(both[1])
-    # What only kq knows has a number that Kafka will hardly come to; its tool says so.
-    ours = {key: versions for key, versions in ours.items() if not key.startswith("UNKNOWN(160")}
-    assert len(ours) >= 20 and {k: (ours[k], theirs.get(k)) for k in ours if ours[k] != theirs.get(k)} == {}
+    assert len(ours) >= 70 and ours == theirs
 
 
 def test_cluster_id(both, jvm):

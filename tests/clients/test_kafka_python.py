@@ -106,7 +106,7 @@ def test_api_versions(admin):
 def test_get_broker_version_data(admin):
     data = admin.get_broker_version_data(1)
     assert data.broker_version == (4, 3)
-    assert data.api_versions[ApiKey.ApiVersions] == (0, 4)
+    assert data.api_versions[ApiKey.ApiVersions] == (0, 5)
 
 
 @pytest.mark.parametrize("to_controller", [False, True], ids=["broker", "controller"])

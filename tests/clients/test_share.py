@@ -40,7 +40,7 @@ def prepare(cluster, jvm, topic, partitions, groups):
     """Creates the topic and makes the groups start at its first record. Returns a producer."""
     admin = AdminClient(CLIENT | {"bootstrap.servers": cluster.bootstrap})
     for group in groups:
-        jvm.run("kafka.admin.ConfigCommand", "--bootstrap-server", cluster.bootstrap, "--alter", "--group", group,
+        jvm.run("org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", cluster.bootstrap, "--alter", "--group", group,
                 "--add-config", "share.auto.offset.reset=earliest").ok()
     admin.create_topics([NewTopic(topic, partitions, 3)])[topic].result(TIMEOUT_S)
     cluster.wait_for(lambda: all(cluster.partitions(topic, seat) for seat in cluster.up()), f"{topic} exists")

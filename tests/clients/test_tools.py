@@ -54,12 +54,12 @@ def test_topics(tool, topic):
 def test_configs(tool, broker, topic):
     created(broker, topic)
     entity = ["--entity-type", "topics", "--entity-name", topic]
-    tool("kafka.admin.ConfigCommand", "--alter", *entity, "--add-config", "retention.ms=12345678,cleanup.policy=[compact,delete]").ok()
-    out = tool("kafka.admin.ConfigCommand", "--describe", *entity).ok()
+    tool("ConfigCommand", "--alter", *entity, "--add-config", "retention.ms=12345678,cleanup.policy=[compact,delete]").ok()
+    out = tool("ConfigCommand", "--describe", *entity).ok()
     assert "retention.ms=12345678" in out and "cleanup.policy=compact,delete" in out
-    tool("kafka.admin.ConfigCommand", "--alter", *entity, "--delete-config", "retention.ms").ok()
-    assert "retention.ms" not in tool("kafka.admin.ConfigCommand", "--describe", *entity).ok()
-    assert "retention.ms=604800000" in tool("kafka.admin.ConfigCommand", "--describe", "--all", *entity).ok()
+    tool("ConfigCommand", "--alter", *entity, "--delete-config", "retention.ms").ok()
+    assert "retention.ms" not in tool("ConfigCommand", "--describe", *entity).ok()
+    assert "retention.ms=604800000" in tool("ConfigCommand", "--describe", "--all", *entity).ok()
 
 
 def test_get_offsets(tool, broker, topic):

@@ -35,7 +35,7 @@ public class GoldenRecords {
     }
 
     static void write() throws Exception {
-        System.out.println("# Made by GoldenRecords.java (see there) with Apache Kafka 4.3.1.");
+        System.out.println("# Made by GoldenRecords.java (see there) with Apache Kafka 4.4.0.");
         for (CompressionType type : CompressionType.values()) {
             batch(type.name + "-small", type, TimestampType.CREATE_TIME, 1000, false, 3, 1);
             if (type != CompressionType.NONE) batch(type.name + "-large", type, TimestampType.CREATE_TIME, 0, false, 40, 2500);
@@ -103,7 +103,7 @@ public class GoldenRecords {
         if (bytes == null) return "null";
         byte[] array = Utils.toArray(bytes);
         if (array.length <= 24) return "'" + HEX.formatHex(array) + "'";
-        return "'" + array.length + ":" + Long.toHexString(org.apache.kafka.common.utils.Crc32C.compute(array, 0, array.length)) + "'";
+        return "'" + array.length + ":" + Long.toHexString(org.apache.kafka.common.utils.internals.Crc32C.compute(array, 0, array.length)) + "'";
     }
 
     static void read() throws Exception {

@@ -1,20 +1,16 @@
-//! `kafka-storage.sh`: `random-uuid`, `format` and `info`. Formatting sets the cluster id and the first SCRAM users.
-//! kqd takes the quorum from its configuration, so the flags for the quorum are checked against that.
+//! `kafka-storage.sh`: `random-uuid`, `format` and `info`. Formatting sets the cluster id, the feature levels and the
+//! first SCRAM users. kqd takes the quorum from its configuration, so the flags for the quorum are checked against that.
 
 use super::add_scram;
 use super::options::{self, FAILED};
 use crate::output::printable;
 use kq::config::BrokerSettings;
 use kq::log::checkpoint::MetaProperties;
-use kq::meta::feature::Feature;
+use kq::meta::InitialFeatures;
 use kq::types::Uuid;
 use kqd::format;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-
-/// The Kafka release whose behaviour kqd follows, and its metadata version.
-const RELEASE: &str = "4.3";
-const METADATA_VERSION: &str = "4.3-IV0";
 
 /// Prepare and inspect log directories
 #[derive(clap::Parser, Debug)]
@@ -55,10 +51,10 @@ struct FormatOptions {
     /// Check that this node does not create a cluster on its own
     #[arg(short = 'N', long)]
     no_initial_controllers: bool,
-    /// Only 4.3 is supported
+    /// Start a new cluster with the feature levels of this Kafka release, such as 4.1
     #[arg(short = 'r', long, value_name = "VERSION")]
     release_version: Option<String>,
-    /// Only a feature's default level is supported
+    /// Start a new cluster with this feature level; may be repeated
     #[arg(short = 'f', long, value_name = "NAME=LEVEL")]
     feature: Vec<String>,
     #[arg(short = 'I', long, hide = true)]
@@ -91,7 +87,7 @@ pub(super) fn load(config: &Path) -> Result<BrokerSettings, String> {
 
 fn format_dirs(options: &FormatOptions) -> Result<(), String> {
     let settings = load(&options.config)?;
-    options.check_supported()?;
+    let features = options.features()?;
     options.check_quorum(&settings)?;
     let users = add_scram::parse_all(&options.add_scram)?;
     let given = &options.cluster_id;
@@ -129,9 +125,13 @@ fn format_dirs(options: &FormatOptions) -> Result<(), String> {
             (0, false) => "metadata",
             _ => "data",
         };
-        println!("Formatting {kind} directory {} with metadata.version {METADATA_VERSION}.", printable(dir));
+        println!(
+            "Formatting {kind} directory {} with metadata.version {}.",
+            printable(dir),
+            features.metadata_version()
+        );
         if index == 0 {
-            format::write_with_users(Path::new(dir), id, settings.node_id, &users)?;
+            format::write_with_features(Path::new(dir), id, settings.node_id, &users, &features)?;
         } else {
             format::write(Path::new(dir), id, settings.node_id)?;
         }
@@ -140,28 +140,19 @@ fn format_dirs(options: &FormatOptions) -> Result<(), String> {
 }
 
 impl FormatOptions {
-    fn check_supported(&self) -> Result<(), String> {
-        let refuse = |flag: &str, hint: &str| Err(format!("{flag} is not supported (hint: {hint})"));
-        if self.initial_controllers.is_some() {
-            return refuse("--initial-controllers", "list them in controller.quorum.voters; voters can change later");
-        }
-        let is_own = |version: &str| version == METADATA_VERSION || version.split('.').take(2).eq(RELEASE.split('.'));
-        if let Some(version) = self.release_version.as_deref().filter(|version| !is_own(version)) {
-            return refuse(&format!("--release-version {version}"), &format!("kqd follows {RELEASE}; omit the flag"));
-        }
-        let is_default = |text: &str| {
-            let Some((name, level)) = text.split_once('=') else { return false };
-            Feature::find(name.trim()).is_some_and(|feature| level.trim().parse::<i16>() == Ok(feature.max))
-        };
-        match self.feature.iter().find(|text| !is_default(text)) {
-            Some(text) => {
-                refuse(&format!("--feature {text}"), "change levels in the running cluster with `kq feature`")
-            }
-            None => Ok(()),
-        }
+    fn features(&self) -> Result<InitialFeatures, String> {
+        let of_release = self.release_version.as_deref().map(InitialFeatures::of_release).transpose();
+        let mut features = of_release.map_err(|why| format!("--release-version: {why}"))?.unwrap_or_default();
+        self.feature.iter().try_for_each(|text| features.set(text)).map_err(|why| format!("--feature: {why}"))?;
+        Ok(features)
     }
 
     fn check_quorum(&self, settings: &BrokerSettings) -> Result<(), String> {
+        if self.initial_controllers.is_some() {
+            return Err("--initial-controllers is not supported (hint: list them in controller.quorum.voters; voters \
+                        can change later)"
+                .to_owned());
+        }
         let (cluster, node) = (&settings.cluster, settings.node_id);
         let is_sole_founder = cluster.zookeeper.is_none() && cluster.founders(node) == [node];
         if self.standalone && !is_sole_founder {

@@ -1,16 +1,19 @@
 //! Formats log directories before the first start, for `kafka-storage.sh`. kqd formats new directories itself, so this
-//! is only needed to choose the cluster id or to add the first SCRAM users.
+//! is only needed to choose the cluster id, the feature levels or the first SCRAM users.
 
 use super::RealDisk;
-use super::initial_users;
 use super::lock::refuse_foreign;
 use super::log_dirs::lock_one;
+use super::{initial_features, initial_users};
 use crate::random::Random;
 use aws_lc_rs::digest::{SHA256, digest};
 use kq::config::excerpt;
 use kq::log::checkpoint::MetaProperties;
-use kq::meta::InitialCredential;
+use kq::meta::{InitialCredential, InitialFeatures};
 use kq::types::{NodeId, Uuid};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// The longest text that names a cluster.
@@ -77,12 +80,27 @@ pub fn write_with_users(
     node_id: NodeId,
     users: &[InitialCredential],
 ) -> Result<(), String> {
+    write_with_features(dir, cluster_id, node_id, users, &InitialFeatures::default())
+}
+
+/// Like [`write_with_users`], and stores the feature levels of a new cluster.
+///
+/// # Errors
+/// See [`write()`].
+pub fn write_with_features(
+    dir: &Path,
+    cluster_id: Uuid,
+    node_id: NodeId,
+    users: &[InitialCredential],
+    features: &InitialFeatures,
+) -> Result<(), String> {
     if read(dir)?.is_some() {
         return Err(format!("the log directory {} is already formatted", dir.display()));
     }
     let (disk, _lock) = lock_one(dir)?;
-    // The users come first, so that a formatted directory always has them.
+    // These files come first, so that a formatted directory always has them.
     initial_users::write(dir, users)?;
+    initial_features::write(dir, features)?;
     write_meta(&disk, dir, cluster_id, node_id)
 }
 
@@ -90,4 +108,17 @@ pub fn write_with_users(
 pub(crate) fn write_meta(disk: &RealDisk, dir: &Path, cluster_id: Uuid, node_id: NodeId) -> Result<(), String> {
     let meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id, directory_id: random_id()? };
     meta.write(disk).map_err(|error| format!("{}: {}", dir.display(), error.what))
+}
+
+/// Replaces a file with one that only its owner can read. Without text, there is no file.
+pub(super) fn replace_file(path: &Path, text: &str) -> Result<(), String> {
+    let failed = |error: io::Error| format!("cannot write {}: {error}", path.display());
+    // An existing file would keep its mode.
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(error)),
+        _ if text.is_empty() => return Ok(()),
+        _ => {}
+    }
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(path).map_err(failed)?;
+    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)
 }

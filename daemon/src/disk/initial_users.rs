@@ -3,32 +3,20 @@
 //! Each line is `MECHANISM ITERATIONS SALT STORED_KEY SERVER_KEY NAME`, with the binary fields in base64. These fields
 //! do not suffice to log in, but they allow password guessing, so only the owner can read the file.
 
+use super::format::replace_file;
 use crate::input::{CONFIG_BYTES_MAX, read_bytes};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kq::config::security::Mechanism;
 use kq::meta::InitialCredential;
 use kq::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 const FILE_NAME: &str = "initial-scram-users";
 
 /// Replaces the file. Without users, there is no file.
 pub(super) fn write(dir: &Path, users: &[InitialCredential]) -> Result<(), String> {
-    let path = dir.join(FILE_NAME);
-    let failed = |error: io::Error| format!("cannot write {}: {error}", path.display());
-    // An existing file would keep its mode.
-    match fs::remove_file(&path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(error)),
-        _ if users.is_empty() => return Ok(()),
-        _ => {}
-    }
-    let text: String = users.iter().map(encode).collect();
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path).map_err(failed)?;
-    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)
+    replace_file(&dir.join(FILE_NAME), &users.iter().map(encode).collect::<String>())
 }
 
 /// Reads the users of all log directories. An inaccessible directory is skipped; opening it reports the problem.

@@ -3,6 +3,7 @@
 mod file_cache;
 pub mod format;
 mod handle;
+mod initial_features;
 mod initial_users;
 mod lock;
 mod log_dirs;
@@ -13,6 +14,7 @@ mod workers;
 mod writeback;
 mod writers;
 
+pub(crate) use initial_features::read_initial_features;
 pub use initial_users::read_initial_users;
 pub use lock::refuse_foreign;
 pub use log_dirs::{LogDirs, Placeholders, StoredCluster, lock_one, open_all};

@@ -17,7 +17,7 @@ use crate::api::alter_replica_log_dirs::{
 use crate::api::alter_user_scram_credentials::{
     AlterUserScramCredentials, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
 };
-use crate::api::api_versions::ApiVersions;
+use crate::api::api_versions::ApiVersionsV5;
 use crate::api::assign_replicas_to_dirs::{AssignReplicasToDirs, AssignReplicasToDirsResponse};
 use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatResponse};
 use crate::api::broker_registration::{BrokerRegistration, BrokerRegistrationResponse};
@@ -45,6 +45,7 @@ use crate::api::sasl_authenticate::SaslAuthenticate;
 use crate::api::sasl_handshake::SaslHandshake;
 use crate::api::transfer_quorum_leader::{TransferQuorumLeader, TransferQuorumLeaderResponse};
 use crate::api::unregister_broker::{UnregisterBroker, UnregisterBrokerResponse};
+use crate::api::unregister_controller::{UnregisterController, UnregisterControllerResponse};
 use crate::api::update_features::{UpdateFeatures, UpdateFeaturesResponse};
 use crate::api::write_txn_markers::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult, WriteTxnMarkers,
@@ -73,7 +74,7 @@ macro_rules! open_to_all {
     )*};
 }
 
-open_to_all!(SaslHandshake, ApiVersions, SaslAuthenticate);
+open_to_all!(SaslHandshake, ApiVersionsV5, SaslAuthenticate);
 
 /// Each row names an API, the operation that it needs on the cluster, and the response to a request without it.
 macro_rules! requires {
@@ -190,6 +191,9 @@ requires! {
     BrokerHeartbeat: ClusterAction, _ => BrokerHeartbeatResponse { error_code: DENIED, ..Default::default() };
     UnregisterBroker: Alter, _ => {
         UnregisterBrokerResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
+    };
+    UnregisterController: Alter, _ => {
+        UnregisterControllerResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };
     AllocateProducerIds: ClusterAction, _ => AllocateProducerIdsResponse { error_code: DENIED, ..Default::default() };
     AssignReplicasToDirs: ClusterAction, _ => AssignReplicasToDirsResponse { error_code: DENIED, ..Default::default() };

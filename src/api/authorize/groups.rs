@@ -4,7 +4,8 @@ use super::denied::{Denied, message, owned, verdict};
 use super::{Authorize, Verdict, amend};
 use crate::api::consumer_group_describe::{self, ConsumerGroupDescribe};
 use crate::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatResponse};
-use crate::api::delete_groups::{DeletableGroupResult, DeleteGroups, DeleteGroupsResponse};
+use crate::api::delete_groups::DeleteGroupsV3;
+use crate::api::delete_groups::v3::{DeletableGroupResult, DeleteGroupsResponse};
 use crate::api::describe_groups::{self, DescribeGroups, DescribeGroupsResponse};
 use crate::api::find_coordinator::{self, Coordinator, FindCoordinator, FindCoordinatorResponse, error_coordinator};
 use crate::api::heartbeat::{Heartbeat, HeartbeatResponse};
@@ -360,13 +361,13 @@ impl Authorize for ListGroups {
     }
 }
 
-impl Authorize for DeleteGroups {
+impl Authorize for DeleteGroupsV3 {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
         let denied = Denied::remove_names(
             &mut request.groups_names,
             |id| access.allows(Delete, Group, id),
-            |group_id| DeletableGroupResult { group_id, error_code: GROUP_DENIED.code() },
+            |group_id| DeletableGroupResult { group_id, error_code: GROUP_DENIED.code(), error_message: None },
         );
-        verdict!(DeleteGroups, denied, request.groups_names, DeleteGroupsResponse.results)
+        verdict!(DeleteGroupsV3, denied, request.groups_names, DeleteGroupsResponse.results)
     }
 }

@@ -12,9 +12,8 @@ use crate::api::end_txn::{EndTxn, EndTxnResponse};
 use crate::api::init_producer_id::{InitProducerId, InitProducerIdResponse};
 use crate::api::list_transactions::ListTransactions;
 use crate::api::metadata::is_internal;
-use crate::api::txn_offset_commit::{
-    TxnOffsetCommit, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
-};
+use crate::api::txn_offset_commit::v6::{TxnOffsetCommitResponse, TxnOffsetCommitResponseTopic};
+use crate::api::txn_offset_commit::{TOPIC_IDS_FROM, TxnOffsetCommitResponsePartition, TxnOffsetCommitV6};
 use crate::broker::Access;
 use crate::error::ErrorCode;
 use crate::security::acl::Operation::{ClusterAction, Describe, IdempotentWrite, Read, Write};
@@ -109,23 +108,37 @@ impl Authorize for AddOffsetsToTxn {
     }
 }
 
-impl Authorize for TxnOffsetCommit {
-    fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
+impl Authorize for TxnOffsetCommitV6 {
+    fn authorize<'a>(
+        access: &Access<'_>,
+        version: i16,
+        request: &mut Self::Request<'a>,
+    ) -> Verdict<Self::Response<'a>> {
         let request_denial = offsets_denial(access, &request.transactional_id, &request.group_id);
         let denied = Denied::remove(&mut request.topics, |topic| {
-            let topic_denial =
-                || (!access.allows(Read, Topic, &topic.name)).then_some(ErrorCode::TopicAuthorizationFailed);
+            let topic_denial = || {
+                // The handler reports an unknown id.
+                let name: &str = match version {
+                    TOPIC_IDS_FROM.. => &access.image().topic_by_id(topic.topic_id)?.name,
+                    _ => &topic.name,
+                };
+                (!access.allows(Read, Topic, name)).then_some(ErrorCode::TopicAuthorizationFailed)
+            };
             let error_code = request_denial.or_else(topic_denial)?.code();
             let partitions = topic
                 .partitions
                 .iter()
                 .map(|offset| TxnOffsetCommitResponsePartition { partition_index: offset.partition_index, error_code });
-            Some(TxnOffsetCommitResponseTopic { name: owned(&topic.name), partitions: partitions.collect() })
+            Some(TxnOffsetCommitResponseTopic {
+                name: owned(&topic.name),
+                topic_id: topic.topic_id,
+                partitions: partitions.collect(),
+            })
         });
         if request_denial.is_some() {
             return Verdict::Refuse(TxnOffsetCommitResponse { topics: denied.into_entries(), ..Default::default() });
         }
-        verdict!(TxnOffsetCommit, denied, request.topics, TxnOffsetCommitResponse.topics)
+        verdict!(TxnOffsetCommitV6, denied, request.topics, TxnOffsetCommitResponse.topics)
     }
 }
 

@@ -224,7 +224,7 @@ impl GroupCoordinator {
         let token = cx.purgatory.put(Waiting::Group(map(operation, base_result)), Some(deadline));
         self.write_as(cx, replicas, partition, Some(producer), |shard, group_cx| {
             let mut outcome = AnyOutcome::default();
-            outcome.add_base(shard.commit_transactional(group_cx, token, group, producer.id, commit));
+            outcome.add_base(shard.commit_transactional_at_version(group_cx, token, group, producer.id, commit));
             outcome
         });
     }

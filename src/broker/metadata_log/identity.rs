@@ -23,6 +23,10 @@ impl MetadataLog {
         self.identity.is_placeholder = true;
     }
 
+    pub fn set_initial_features(&mut self, features: crate::meta::InitialFeatures) {
+        self.controller.set_initial_features(features);
+    }
+
     pub fn mark_partitions_found(&mut self) {
         self.identity.has_partitions = true;
     }

@@ -168,7 +168,7 @@ impl ShareCoordinator {
             Some(..=0) => cx.complete(operation, Err(disabled())),
             Some(_) => finish_preparing(cx, needs_topic, operation),
             None => {
-                let command = FirstUse::command(feature::SHARE);
+                let command = FirstUse::command(feature::SHARE.limited_to_brokers(cx.image));
                 cx.send_to_controller(command, ControllerCall::EnableShareGroups { needs_topic, operation });
             }
         }

@@ -50,7 +50,7 @@ fn is_effective_security(name: &str) -> bool {
 fn all_kafka_settings_are_known_and_only_listed_defaults_differ() {
     let mut different = Vec::new();
     let mut seen = 0;
-    for line in include_str!("../table/kafka-4.3.tsv").lines().filter(|line| !line.starts_with('#')) {
+    for line in include_str!("../table/kafka-4.4.tsv").lines().filter(|line| !line.starts_with('#')) {
         let fields: Vec<&str> = line.split('\t').collect();
         let [of, name, kind, default, dynamic] = fields[..] else { panic!("{line}") };
         let row = if of == "b" { table::find(name) } else { topic::find(name) };

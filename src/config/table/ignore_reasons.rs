@@ -28,6 +28,8 @@ pub(super) const QUORUM: &str = "all quorum timing is derived from controller.qu
 
 pub(super) const QUORUM_SENDS: &str = "kq's quorum leader pushes records, so followers do not fetch";
 
+pub(super) const RECORD_SIZE: &str = "kq limits each produced batch to 256 MiB after decompression";
+
 pub(super) const REPLICATION_QUOTAS: &str = "kq's replication throttles do not use this setting";
 
 pub(super) const RETIRED: &str = "it was removed in Kafka 4 or earlier";
@@ -40,6 +42,8 @@ pub(super) const STREAMS: &str = "streams groups are not supported yet";
 
 pub(super) const STORE_PLUGIN: &str = "kq has its own client for the remote store, and loads no plugin";
 pub(super) const MANIFESTS: &str = "the remote store itself records its segments";
+pub(super) const COPY_LAG: &str =
+    "a segment is uploaded as soon as it is closed, because the remote copy is also the backup";
 pub(super) const REMOTE_TASKS: &str = "one task per partition uploads and expires its remote segments";
 pub(super) const REMOTE_QUOTAS: &str = "remote quotas delay the next transfer, and keep no samples";
 

@@ -1,5 +1,6 @@
 //! Broker settings for log storage. Most are the default of a topic config.
 
+use super::ignore_reasons::{COPY_LAG, RECORD_SIZE};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
@@ -26,8 +27,11 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("log.message.timestamp.before.max.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "How far a record's timestamp may be behind the broker's clock before the record is rejected.").cluster_wide().topic("message.timestamp.before.max.ms"),
     Setting::new("log.message.timestamp.type", Kind::String, Some("CreateTime"), Rule::OneOf(&["CreateTime", "LogAppendTime"]), "Source of record timestamps: the producer (CreateTime) or the broker's clock at append (LogAppendTime).").cluster_wide().topic("message.timestamp.type"),
     Setting::new("log.preallocate", Kind::Boolean, Some("false"), Rule::Any, "Whether a new segment file is created at its full size.").cluster_wide().topic("preallocate"),
+    Setting::new("log.remote.copy.lag.bytes", Kind::Long, Some("-1"), Rule::AtLeast(-1), "Amount of newer data after which a segment is uploaded.").cluster_wide().topic("remote.copy.lag.bytes").ignored(COPY_LAG),
+    Setting::new("log.remote.copy.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(-1), "Age at which a segment is uploaded.").cluster_wide().topic("remote.copy.lag.ms").ignored(COPY_LAG),
     Setting::new("log.segment.bytes", Kind::Int, Some("1073741824"), Rule::AtLeast(1048576), "Size at which the active segment is rolled.").cluster_wide().topic("segment.bytes"),
     Setting::new("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "Delay before the files of a deleted segment are removed from disk.").cluster_wide().topic("file.delete.delay.ms"),
+    Setting::new("max.decompressed.message.bytes", Kind::Int, Some("2147483639"), Rule::Between(1, 2_147_483_639), "Maximum size of a record after decompression.").cluster_wide().topic("max.decompressed.message.bytes").ignored(RECORD_SIZE),
     Setting::new("message.max.bytes", Kind::Int, Some("1048588"), Rule::AtLeast(0), "Maximum size of a record batch as stored, after any compression.").cluster_wide().topic("max.message.bytes"),
     Setting::new("min.insync.replicas", Kind::Int, Some("1"), Rule::AtLeast(1), "Minimum number of in-sync replicas required to accept and acknowledge a write with acks=all.").cluster_wide().topic("min.insync.replicas"),
     Setting::new("server.log.dir", Kind::String, None, Rule::Any, "Directory of server.log. Defaults to the path of the first data directory with -logs appended (kq only)."),

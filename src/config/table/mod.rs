@@ -1,4 +1,4 @@
-//! The table of broker settings: all settings of Apache Kafka 4.3, older ones that files may still contain, and kq's
+//! The table of broker settings: all settings of Apache Kafka 4.4, older ones that files may still contain, and kq's
 //! own.
 //!
 //! Each category has its own file, sorted by name. Topic configs are in [`topic`] and per-group configs in [`group`].

@@ -1,4 +1,4 @@
-//! Settings that existing files may contain but Kafka 4.3's own table does not: legacy, plugin and dynamic-only
+//! Settings that existing files may contain but Kafka 4.4's own table does not: legacy, plugin and dynamic-only
 //! settings.
 
 use super::ignore_reasons::{METRICS, REPLICATION_QUOTAS, RETIRED, ZOOKEEPER};

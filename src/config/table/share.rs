@@ -6,8 +6,8 @@ use crate::config::setting::{Kind, Rule, Setting};
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
 pub(super) const ROWS: &[Setting] = &[
-    Setting::new("errors.deadletterqueue.auto.create.topics.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether a share group's dead-letter topic is created when it is first needed.").cluster_wide().unlisted(),
-    Setting::new("errors.deadletterqueue.topic.name.prefix", Kind::String, Some("dlq."), Rule::Any, "Required prefix of the names of dead-letter topics; empty allows any name.").cluster_wide().unlisted(),
+    Setting::new("errors.deadletterqueue.auto.create.topics.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether a share group's dead-letter topic is created when it is first needed.").cluster_wide(),
+    Setting::new("errors.deadletterqueue.topic.name.prefix", Kind::String, Some("dlq."), Rule::Any, "Required prefix of the names of dead-letter topics; empty allows any name.").cluster_wide(),
     Setting::new("group.share.assignment.interval.ms", Kind::Int, Some("1000"), Rule::AtLeast(0), "Minimum time between assignment computations for a share group.").cluster_wide(),
     Setting::new("group.share.assignors", Kind::List, Some("simple"), Rule::Any, "Server-side assignors that share groups may use.").ignored(SHARE_ASSIGNOR),
     Setting::new("group.share.delivery.count.limit", Kind::Int, Some("5"), Rule::Between(2, 10), "Maximum number of times that a record is delivered to a share group."),

@@ -1,5 +1,6 @@
 //! Topic configs, and the broker settings that provide their defaults.
 
+use super::ignore_reasons::{COPY_LAG, RECORD_SIZE};
 use crate::config::setting::{Kind, Rule, Setting};
 
 const MINUTE_MS: i64 = 60_000;
@@ -14,7 +15,7 @@ pub const TOPIC: &[Setting] = &[
     Setting::new("compression.type", Kind::String, Some("producer"), Rule::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), "Compression of stored batches. producer keeps the producer's codec; any other value converts batches to that codec.").cluster_wide(),
     Setting::new("compression.zstd.level", Kind::Int, Some("3"), Rule::Between(-131072, 22), "Compression level for zstd.").cluster_wide(),
     Setting::new("delete.retention.ms", Kind::Long, Some("86400000"), Rule::AtLeast(0), "How long compaction retains a tombstone, so that lagging consumers can still read it.").cluster_wide(),
-    Setting::new("errors.deadletterqueue.group.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether share groups may use the topic as their dead-letter topic.").cluster_wide().unlisted(),
+    Setting::new("errors.deadletterqueue.group.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether share groups may use the topic as their dead-letter topic.").cluster_wide(),
     Setting::new("file.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "Delay before the files of a deleted segment are removed from disk.").cluster_wide(),
     Setting::new("flush.messages", Kind::Long, Some("1"), Rule::AtLeast(1), "Number of records after which a partition is flushed to disk. With 1, records are flushed before they are acknowledged, and concurrent writes share one fsync (Kafka's default: never flush, and rely on the page cache).").cluster_wide(),
     Setting::new("flush.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "Maximum time that a record stays unflushed.").cluster_wide(),
@@ -25,6 +26,7 @@ pub const TOPIC: &[Setting] = &[
     Setting::new("local.retention.bytes", Kind::Long, Some("-2"), Rule::AtLeast(-2), "Size limit for the local part of a tiered partition; -2 uses retention.bytes.").cluster_wide(),
     Setting::new("local.retention.ms", Kind::Long, Some("-2"), Rule::AtLeast(-2), "Retention time for the local part of a tiered partition; -2 uses retention.ms.").cluster_wide(),
     Setting::new("max.compaction.lag.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(1), "Age at which a record makes its log due for compaction, regardless of the dirty ratio.").cluster_wide(),
+    Setting::new("max.decompressed.message.bytes", Kind::Int, Some("2147483639"), Rule::Between(1, 2_147_483_639), "Maximum size of a record after decompression.").cluster_wide().ignored(RECORD_SIZE),
     Setting::new("max.message.bytes", Kind::Int, Some("1048588"), Rule::AtLeast(0), "Maximum size of a record batch as stored, after any compression.").cluster_wide(),
     Setting::new("message.timestamp.after.max.ms", Kind::Long, Some("3600000"), Rule::AtLeast(0), "How far a record's timestamp may be ahead of the broker's clock before the record is rejected.").cluster_wide(),
     Setting::new("message.timestamp.before.max.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "How far a record's timestamp may be behind the broker's clock before the record is rejected.").cluster_wide(),
@@ -65,6 +67,7 @@ const SYNONYMS: &[(&str, &[(&str, i64)])] = &[
     ("local.retention.bytes", &[("log.local.retention.bytes", 1)]),
     ("local.retention.ms", &[("log.local.retention.ms", 1)]),
     ("max.compaction.lag.ms", &[("log.cleaner.max.compaction.lag.ms", 1)]),
+    ("max.decompressed.message.bytes", &[("max.decompressed.message.bytes", 1)]),
     ("max.message.bytes", &[("message.max.bytes", 1)]),
     ("message.timestamp.after.max.ms", &[("log.message.timestamp.after.max.ms", 1)]),
     ("message.timestamp.before.max.ms", &[("log.message.timestamp.before.max.ms", 1)]),
@@ -74,6 +77,8 @@ const SYNONYMS: &[(&str, &[(&str, i64)])] = &[
     ("min.insync.replicas", &[("min.insync.replicas", 1)]),
     ("preallocate", &[("log.preallocate", 1)]),
     ("remote.backup.enable", &[("log.remote.backup.enable", 1)]),
+    ("remote.copy.lag.bytes", &[("log.remote.copy.lag.bytes", 1)]),
+    ("remote.copy.lag.ms", &[("log.remote.copy.lag.ms", 1)]),
     ("retention.bytes", &[("log.retention.bytes", 1)]),
     (
         "retention.ms",

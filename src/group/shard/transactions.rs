@@ -7,6 +7,9 @@ use crate::group::command::{Commit, Reply, Token, UnstablePartitions};
 use crate::group::{Cx, Outcome, Record, Refusal};
 use crate::types::{Millis, ProducerId};
 
+/// The first version of TxnOffsetCommit that knows STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (KIP-1319).
+const GROUP_ERRORS_FROM: i16 = 6;
+
 impl Shard {
     /// TxnOffsetCommit. The caller must append all records of the outcome as part of the producer's transaction. The
     /// request's retention and version are ignored.
@@ -18,10 +21,25 @@ impl Shard {
         producer_id: ProducerId,
         commit: Commit,
     ) -> Outcome {
+        self.commit_transactional_at_version(cx, token, group, producer_id, Commit { version: 0, ..commit })
+    }
+
+    /// Like [`Self::commit_transactional`], with the errors of the request's version.
+    pub(crate) fn commit_transactional_at_version(
+        &mut self,
+        cx: &Cx<'_>,
+        token: Token,
+        group: &str,
+        producer_id: ProducerId,
+        commit: Commit,
+    ) -> Outcome {
         let cx = &cx.for_group(group);
         let mut out = Outcome::default();
         let reply = match self.check_transactional_commit(group, &commit) {
             Ok(()) => commit_records(cx, group, Commit { retention_ms: -1, ..commit }, &mut out.records),
+            Err(refusal) if refusal.code == ErrorCode::StaleMemberEpoch && commit.version < GROUP_ERRORS_FROM => {
+                Reply::Refused(Refusal { code: ErrorCode::IllegalGeneration, ..refusal })
+            }
             Err(refusal) => Reply::Refused(refusal),
         };
         for record in &out.records {
@@ -63,15 +81,10 @@ impl Shard {
     fn check_transactional_commit(&self, group: &str, commit: &Commit) -> Result<(), Refusal> {
         match self.groups.get(group) {
             Some(Group::Classic(group)) => group.check_transactional_commit(&commit.who).map_err(Refusal::from),
-            // Producers do not know STALE_MEMBER_EPOCH.
-            Some(Group::Consumer(group)) => {
-                check_consumer_commit(group, commit, None).map_err(|refusal| match refusal.code {
-                    ErrorCode::StaleMemberEpoch => Refusal { code: ErrorCode::IllegalGeneration, ..refusal },
-                    _ => refusal,
-                })
-            }
+            Some(Group::Consumer(group)) => check_consumer_commit(group, commit, None),
             Some(Group::Share(_)) => Err(not_a_consumer_group(group)),
             None if commit.who.generation < 0 => Ok(()),
+            None if commit.version >= GROUP_ERRORS_FROM => Err(ErrorCode::GroupIdNotFound.into()),
             None => Err(ErrorCode::IllegalGeneration.into()),
         }
     }

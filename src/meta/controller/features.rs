@@ -3,11 +3,25 @@
 use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
 use crate::error::ErrorCode;
-use crate::meta::feature::{Feature, SHARE, TRANSACTION, unsupported_reason};
+use crate::meta::InitialFeatures;
+use crate::meta::feature::{Feature, SHARE, TRANSACTION, equals_highest_level, level_records, unsupported_reason};
 use crate::meta::first_use::NOT_A_DOWNGRADE;
 use crate::meta::record::Record;
 
 impl Controller {
+    pub(crate) fn set_initial_features(&mut self, features: InitialFeatures) {
+        self.initial_features = features;
+    }
+
+    /// Records the levels that this node was formatted with, if the cluster is new.
+    pub(super) fn apply_initial_features(&mut self) {
+        if self.state.brokers().next().is_none() && self.state.feature_levels().next().is_none() {
+            let levels = self.initial_features.levels();
+            let records = levels.flat_map(|(feature, level)| level_records(feature.name, level)).collect();
+            self.apply(records);
+        }
+    }
+
     pub(super) fn decide_features(&mut self, updates: Vec<FeatureUpdate>, dry_run: DryRun) -> (Vec<Record>, Reply) {
         let checked: Vec<_> = updates
             .into_iter()
@@ -21,7 +35,7 @@ impl Controller {
             .collect();
         let all_good = checked.iter().all(|(_, result)| result.is_ok());
         let records = match dry_run {
-            DryRun::No if all_good => checked.iter().map(|(u, _)| Record::feature(&u.name, u.level)).collect(),
+            DryRun::No if all_good => checked.iter().flat_map(|(u, _)| level_records(&u.name, u.level)).collect(),
             _ => Vec::new(),
         };
         (records, Reply::Features(checked.into_iter().map(|(update, result)| (update.name, result)).collect()))
@@ -69,6 +83,7 @@ impl Controller {
         }
         let now = supported.map_or(0, |known| known.level(&self.state));
         match change {
+            LevelChange::Up if equals_highest_level(name, *level) => Ok(()),
             LevelChange::Up if *level < now => Err("Can't downgrade the version of this feature without setting the \
                                                     upgrade type to either safe or unsafe downgrade."
                 .to_owned()),

@@ -37,10 +37,10 @@ pub use command::{
 pub use replication_policy::static_config_features;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
-use super::NO_LEADER;
 use super::image::{BrokerImage, Image, ResourceType, TopicImage};
 use super::record::Record;
 use super::security::InitialCredential;
+use super::{InitialFeatures, NO_LEADER};
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -71,6 +71,7 @@ pub struct Controller {
     /// Seed for breaking ties in replica placement.
     place_seed: u64,
     entropy: Entropy,
+    initial_features: InitialFeatures,
     /// Initial users in addition to those of `sasl.scram.initial.users`.
     initial_credentials: Vec<InitialCredential>,
     /// The initial users have not been applied since activation.
@@ -113,6 +114,7 @@ impl Controller {
             seed,
             place_seed: seed[0].rotate_left(29) ^ seed[1],
             entropy: Entropy::default(),
+            initial_features: InitialFeatures::default(),
             initial_credentials: Vec::new(),
             initial_users_due: false,
             active: false,
@@ -149,6 +151,7 @@ impl Controller {
         let balance = cluster.auto_leader_rebalance_enable;
         self.balance_at = balance.then(|| now.saturating_add(cluster.leader_imbalance_check_interval_ms.max(1)));
         self.unclean_at = Some(now);
+        self.apply_initial_features();
         self.initial_users_due =
             !self.settings.security.initial_users.is_empty() || !self.initial_credentials.is_empty();
         self.apply_initial_users();

@@ -4,8 +4,8 @@ use crate::failure::Failure;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The Kafka version to compare against.
-pub const VERSION: &str = "4.3.1";
+/// The Kafka version that `tests/run` fetches. Other 4.x versions work too.
+pub const VERSION: &str = "4.4.0";
 /// Heap and garbage collector flags from Kafka's start script.
 const SERVER_FLAGS: [&str; 8] = [
     "-Xmx1G",
@@ -48,7 +48,7 @@ impl Jars {
         let names = std::fs::read_dir(&dir).map(|entries| entries.flatten().map(|entry| entry.file_name()));
         let broker = |name: std::ffi::OsString| {
             let name = name.to_string_lossy().into_owned();
-            name.starts_with("kafka_2.") && name.ends_with(&format!("-{VERSION}.jar"))
+            name.starts_with("kafka_2.") && name.contains("-4.") && name.ends_with(".jar")
         };
         if !names.is_ok_and(|mut names| names.any(broker)) {
             return Err(Failure::new(
@@ -85,7 +85,10 @@ impl Jars {
 
     /// The command that starts MirrorMaker 2 for the flows into the cluster with the alias `target`.
     pub fn mirror_maker(&self, config: &Path) -> Command {
-        let mut command = self.java(&SERVER_FLAGS);
+        // `tests/run` keeps Connect's jars apart, because they are of another version.
+        let connect = self.dir.join("connect");
+        let dir = if connect.is_dir() { connect } else { self.dir.clone() };
+        let mut command = Jars { dir, ..self.clone() }.java(&SERVER_FLAGS);
         command.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(config).args(["--clusters", "target"]);
         command
     }
@@ -106,9 +109,9 @@ mod tests {
     fn the_usual_place_is_that_of_the_tests() {
         let path = |text: &str| Some(PathBuf::from(text));
         let at = |cache, xdg, home| default_dir(cache, xdg, home).map(|dir| dir.display().to_string());
-        assert_eq!(at(path("/c"), path("/x"), path("/h")).as_deref(), Some("/c/kafka-4.3.1/lib"));
-        assert_eq!(at(None, path("/x"), path("/h")).as_deref(), Some("/x/kq-tests/kafka-4.3.1/lib"));
-        assert_eq!(at(None, None, path("/h")).as_deref(), Some("/h/.cache/kq-tests/kafka-4.3.1/lib"));
+        assert_eq!(at(path("/c"), path("/x"), path("/h")).as_deref(), Some("/c/kafka-4.4.0/lib"));
+        assert_eq!(at(None, path("/x"), path("/h")).as_deref(), Some("/x/kq-tests/kafka-4.4.0/lib"));
+        assert_eq!(at(None, None, path("/h")).as_deref(), Some("/h/.cache/kq-tests/kafka-4.4.0/lib"));
         assert_eq!(at(None, None, None), None);
     }
 

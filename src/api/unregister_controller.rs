@@ -1,0 +1,58 @@
+//! UnregisterController (94), v0. Removes the registration of a controller that has left the quorum.
+//!
+//! kq's controllers are known only as voters, so RemoveRaftVoter leaves no registration behind. The request changes
+//! nothing, and any node answers it.
+
+use super::{Api, Context};
+use crate::broker::Broker;
+use crate::error::{CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
+use crate::event::Effect;
+use crate::message;
+use crate::wire::Str;
+
+pub enum UnregisterController {}
+
+impl Api for UnregisterController {
+    const KEY: i16 = 94;
+    const NAME: &'static str = "UnregisterController";
+    const SERVED: (i16, i16) = (0, 0);
+    type Request<'a> = UnregisterControllerRequest;
+    type Response<'a> = UnregisterControllerResponse<'a>;
+}
+
+message! {
+    UnregisterControllerRequest: key 94, versions 0..=0, flexible 0;
+    struct UnregisterControllerRequest {
+        controller_id: i32 [0..],
+    }
+}
+
+message! {
+    UnregisterControllerResponse<'a>: key 94, versions 0..=0, flexible 0;
+    struct UnregisterControllerResponse<'a> {
+        throttle_time_ms: i32 [0..],
+        error_code: i16 [0..],
+        error_message: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
+    }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: UnregisterControllerRequest,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let id = request.controller_id;
+    let is_voter = broker.metadata.controllers(&broker.state.settings).into_iter().any(|(voter, _)| voter == id);
+    let (error_code, message) = if broker.status().controller == Some(id) {
+        (ErrorCode::InvalidRequest.code(), format!("Controller {id} cannot be unregistered while it is active."))
+    } else if is_voter {
+        let message = format!("Controller {id} is a voter. Remove it from the quorum, which also unregisters it.");
+        (ErrorCode::InvalidRequest.code(), message)
+    } else {
+        let message = format!("Controller {id} is not registered. Removing a voter also unregisters it.");
+        (CONTROLLER_ID_NOT_REGISTERED, message)
+    };
+    let error_message = Some(message.into());
+    cx.to.send(&UnregisterControllerResponse { error_code, error_message, ..Default::default() }, out);
+}

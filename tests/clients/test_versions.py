@@ -1,0 +1,109 @@
+"""The APIs, versions and feature levels of Kafka 4.4."""
+import uuid
+
+import pytest
+
+import raw
+from broker import Broker
+from calls import eventually
+from conftest import KIND
+from messages import call, error_codes
+from scripts import drop_in, kafka_tool
+
+ILLEGAL_GENERATION, UNSUPPORTED_VERSION, INVALID_REQUEST, GROUP_ID_NOT_FOUND = 22, 35, 42, 69
+UNKNOWN_TOPIC_ID, STALE_MEMBER_EPOCH, REBOOTSTRAP_REQUIRED, CONTROLLER_ID_NOT_REGISTERED = 100, 113, 129, 136
+
+
+@pytest.fixture
+def conn(broker):
+    with raw.Conn(broker) as connection:
+        yield connection
+
+
+def join(conn, group, topic):
+    return call(conn, "ConsumerGroupHeartbeat", GroupId=group, MemberId="m", RebalanceTimeoutMs=60000,
+                SubscribedTopicNames=[topic], TopicPartitions=[])
+
+
+def wait_for_coordinator(conn, group):
+    eventually(lambda: error_codes(call(conn, "FindCoordinator", CoordinatorKeys=[group])), [0])
+    eventually(lambda: error_codes(call(conn, "OffsetFetch", Groups=[{"GroupId": group}])), [0])
+
+
+def test_a_client_of_another_cluster_or_node_must_rebootstrap(conn):
+    cluster = call(conn, "DescribeCluster")["ClusterId"]
+    for cluster_id, node_id, expected in [
+        (None, -1, 0), (cluster, 1, 0), (cluster, 2, REBOOTSTRAP_REQUIRED), ("other", 1, REBOOTSTRAP_REQUIRED),
+        (None, 1, INVALID_REQUEST), (cluster, -1, INVALID_REQUEST),
+    ]:
+        response = call(conn, "ApiVersions", 5, ClientSoftwareName="a", ClientSoftwareVersion="1", ClusterId=cluster_id,
+                        NodeId=node_id)
+        assert (response["ErrorCode"], bool(response["ApiKeys"])) == (expected, expected == 0), (cluster_id, node_id)
+
+
+def test_transactional_offsets_by_topic_id(conn, topic):
+    topic_id = raw.create(conn, topic)[1]
+    wait_for_coordinator(conn, topic)
+    producer = {}
+
+    def init():
+        call(conn, "FindCoordinator", KeyType=1, CoordinatorKeys=[topic])
+        producer.update(call(conn, "InitProducerId", TransactionalId=topic, TransactionTimeoutMs=60000))
+        return producer["ErrorCode"]
+    eventually(init, 0)
+    txn = {"TransactionalId": topic, "ProducerId": producer["ProducerId"], "ProducerEpoch": producer["ProducerEpoch"]}
+
+    def commit(version, epoch, ids=(topic_id,)):
+        topics = [{"Name": topic, "TopicId": one, "Partitions": [{"CommittedOffset": 7}]} for one in ids]
+        response = call(conn, "TxnOffsetCommit", version, **txn, GroupId=topic, MemberId="m",
+                        GenerationIdOrMemberEpoch=epoch, Topics=topics)
+        codes = {entry.get("TopicId", topic_id): error_codes(entry)[0] for entry in response["Topics"]}
+        return [codes[one] for one in ids]
+
+    assert commit(5, 1) + commit(6, 1) == [ILLEGAL_GENERATION, GROUP_ID_NOT_FOUND]
+    epoch = join(conn, topic, topic)["MemberEpoch"]
+    assert commit(5, epoch + 1) + commit(6, epoch + 1) == [ILLEGAL_GENERATION, STALE_MEMBER_EPOCH]
+    assert commit(6, epoch, (uuid.uuid4().bytes, topic_id)) == [UNKNOWN_TOPIC_ID, 0]
+    assert call(conn, "EndTxn", **txn, Committed=True)["ErrorCode"] == 0
+
+    def committed():
+        response = call(conn, "OffsetFetch", 7, GroupId=topic, Topics=[{"Name": topic, "PartitionIndexes": [0]}])
+        return response["Topics"][0]["Partitions"][0]["CommittedOffset"]
+    eventually(committed, 7)
+
+
+def test_deleting_groups_in_v3(conn, topic):
+    wait_for_coordinator(conn, topic)
+    results = call(conn, "DeleteGroups", 3, GroupsNames=[topic])["Results"]
+    assert results == [{"GroupId": topic, "ErrorCode": GROUP_ID_NOT_FOUND, "ErrorMessage": None}]
+
+
+def test_an_active_or_unknown_controller_is_not_unregistered(conn):
+    codes = [call(conn, "UnregisterController", ControllerId=node)["ErrorCode"] for node in (1, 9)]
+    assert codes == [INVALID_REQUEST, CONTROLLER_ID_NOT_REGISTERED]
+
+
+def test_formatted_levels_apply_once(tmp_path, jvm):
+    broker = Broker(KIND, tmp_path / "formatted")
+    storage = drop_in if KIND == "kqd" else kafka_tool
+    done = storage("storage", "format", "-t", broker.cluster_id, "-c", broker.config, "--release-version", "4.1",
+                   "--feature", "group.version=0")
+    assert "with metadata.version 4.1-IV1." in done.stdout, done
+
+    def levels():
+        with raw.Conn(broker) as conn:
+            finalized = raw.finalized_features(conn)
+        return [finalized.get(f"{name}.version", 0) for name in ("metadata", "group", "share", "streams", "transaction")]
+
+    try:
+        broker.start()
+        assert levels() == [27, 0, 0, 0, 2]
+        with raw.Conn(broker) as conn:
+            assert join(conn, "g", "t")["ErrorCode"] == UNSUPPORTED_VERSION
+        jvm.run("org.apache.kafka.tools.FeatureCommand", "--bootstrap-server", broker.bootstrap, "upgrade",
+                "--release-version", "4.4").ok()
+        broker.stop()
+        broker.start()
+        eventually(levels, [33, 1, 2, 1, 2])
+    finally:
+        broker.close()
