@@ -25,6 +25,7 @@ use std::sync::Arc;
 mod deprecated;
 mod services;
 
+pub use crate::broker::telemetry::TelemetryPush;
 pub use crate::broker::{MetricsCursor, RemoteJob, RemoteResult};
 
 /// Startup parameters of a node.
@@ -162,6 +163,11 @@ impl Node {
     /// Sets the user that a connection's client certificate maps to. Call before the connection's first frame.
     pub fn set_certificate_principal(&mut self, conn: ConnId, name: &str) {
         self.broker.security.sessions.set_certificate_principal(conn, Principal::user(name));
+    }
+
+    /// Sets a connection's source port, which client metrics subscriptions can match. Call before its first frame.
+    pub fn set_client_port(&mut self, conn: ConnId, port: u16) {
+        self.broker.telemetry.set_port(&self.broker.state, conn, port);
     }
 
     /// Whether a connection has logged in with SASL.
@@ -366,6 +372,12 @@ impl Node {
         let earlier = out.len();
         api::peer::fetch::reply(&mut self.broker, now, node, bytes, Some(verified), out);
         self.finish_step(now, earlier, out);
+    }
+
+    /// Takes the metrics that clients have pushed. Call it after every step if `telemetry.otlp.endpoint` is set.
+    #[inline]
+    pub fn take_telemetry(&mut self) -> Vec<TelemetryPush> {
+        self.broker.telemetry.take_pushes()
     }
 
     /// Takes what the mirrors need done with their sources. Call it after every step.

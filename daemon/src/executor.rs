@@ -19,6 +19,7 @@ use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
 use crate::services::calls::LoopCall;
+use crate::telemetry::Exporter;
 use crate::tls::Contexts;
 use crate::zookeeper::ZooKeeper;
 use kq::config::BrokerSettings;
@@ -62,6 +63,8 @@ pub struct EffectExecutor {
     pub remote: Option<RemoteWorkers>,
     /// Results that wait for [`EffectExecutor::perform`], which has the node.
     remote_results: Vec<RemoteResult>,
+    /// Forwards clients' metrics, if there is a collector.
+    pub telemetry: Option<Exporter>,
     /// Completions from worker threads.
     pub mailbox: Mailbox<Completion>,
     /// The current broker settings.
@@ -114,6 +117,7 @@ impl EffectExecutor {
             cold_fetches: Vec::new(),
             remote: None,
             remote_results: Vec::new(),
+            telemetry: None,
             mailbox,
             settings,
             metrics: Metrics::default(),
@@ -197,6 +201,9 @@ impl EffectExecutor {
             }
         }
         node.take_source_requests().into_iter().for_each(|request| self.sources.perform(request, &self.mailbox));
+        if let Some(exporter) = &self.telemetry {
+            node.take_telemetry().into_iter().for_each(|push| exporter.export(push));
+        }
         self.storage.drop_loaded();
         if self.storage.all_dirs_offline() {
             self.fatal.get_or_insert_with(|| "all log directories are offline".into());

@@ -10,6 +10,7 @@
 //! remote                    the object store
 //! admin                     HTTP: health checks, probes and metrics
 //! services                  the tokio runtime, the HTTP server and the schema registry
+//! telemetry                 forwards clients' metrics to a collector
 //! runtime                   clock, timers, thread pool and completions
 //! tls, oauth                stores and encryption; OAuth tokens and keys. Both are also for the CLI
 //! logging, zookeeper        server.log; the ZooKeeper session
@@ -36,6 +37,7 @@ pub mod remote;
 mod runtime;
 mod services;
 mod startup;
+mod telemetry;
 pub mod tls;
 mod zookeeper;
 

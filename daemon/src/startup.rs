@@ -16,6 +16,7 @@ use crate::runtime::mailbox::Mailbox;
 use crate::runtime::poller::Poller;
 use crate::services::calls::LoopHandle;
 use crate::services::ports::Ports;
+use crate::telemetry::Exporter;
 use crate::tls::Contexts;
 use crate::zookeeper;
 use kq::broker::Endpoint;
@@ -64,6 +65,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let seed = [random.number()?, random.number()?];
     let entropy = random.bytes::<32>()?;
     let tls = Arc::new(load_stores(&settings).inspect_err(|why| log_failed_start(options, &settings, why))?);
+    let telemetry = Exporter::start(&settings).inspect_err(|why| log_failed_start(options, &settings, why))?;
     // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
     let no_loop = |e| format!("cannot set up the event loop: {e}");
     let (mailbox, poller) = (Mailbox::new().map_err(no_loop)?, Poller::new().map_err(no_loop)?);
@@ -134,6 +136,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let mut executor = EffectExecutor::new(storage, workers, network, mailbox, settings, options.clone(), tls);
     executor.placeholders = placeholders;
     executor.remote = remote;
+    executor.telemetry = telemetry;
     node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
         node.mark_log_dirs_incomplete();

@@ -3,7 +3,7 @@
 //! An unsupported version gets a v0 response with error 35 and the version ranges (KIP-511). The response header is
 //! always v0, without tagged fields. In v5 a client can name the cluster and node that it expects (KIP-1242).
 
-use super::{Api, Context, OWN, Row, TABLE};
+use super::{Api, Context, OWN, Row, TABLE, push_telemetry};
 use crate::broker::{Broker, ReplyTo};
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -104,6 +104,10 @@ pub(super) fn handle(
         }
         _ => ErrorCode::None,
     };
+    if code == ErrorCode::None {
+        let (name, version) = (&request.client_software_name, &request.client_software_version);
+        broker.telemetry.set_software(&broker.state, cx.to.conn, name, version);
+    }
     let key_max = match &*request.client_software_name {
         "kafka-python" => KAFKA_PYTHON_KEY_MAX,
         // Kafka's tools would print kq's own keys as unknown. Requests before v3 have no name.
@@ -147,7 +151,7 @@ fn send_response(
             .iter()
             .chain(OWN)
             .take_while(|row| row.key <= key_max)
-            .filter(|row| is_served(row))
+            .filter(|row| is_served(row) && !push_telemetry::is_hidden(row.key, &broker.state.settings))
             .map(|row| ApiVersion { api_key: row.key, min_version: row.advertised_min, max_version: row.served.1 })
             .collect(),
     };

@@ -62,6 +62,7 @@ pub mod envelope;
 pub mod fetch;
 pub mod fetch_backup_offsets;
 pub mod find_coordinator;
+pub mod get_telemetry_subscriptions;
 pub mod heartbeat;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
@@ -83,6 +84,7 @@ pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
 pub mod peer;
 pub mod produce;
+pub mod push_telemetry;
 pub mod quorum_message;
 pub mod read_share_group_state;
 pub mod read_share_group_state_summary;
@@ -370,6 +372,8 @@ table! {
     allocate_producer_ids::AllocateProducerIds,
     consumer_group_heartbeat::ConsumerGroupHeartbeat,
     consumer_group_describe::ConsumerGroupDescribe,
+    get_telemetry_subscriptions::GetTelemetrySubscriptions,
+    push_telemetry::PushTelemetry,
     assign_replicas_to_dirs::AssignReplicasToDirs,
     list_config_resources::ListConfigResources,
     describe_topic_partitions::DescribeTopicPartitions,

@@ -172,6 +172,7 @@ impl Broker {
     fn on_disconnect(&mut self, conn: ConnId, out: &mut Vec<Effect<'_>>) {
         self.fetch.sessions.disconnected(conn);
         self.fetch.followers.disconnected(conn);
+        self.telemetry.disconnected(conn);
         self.share_partitions.disconnected(cx!(self, out), &mut self.replicas, conn);
         self.metadata.disconnected(conn);
         self.cluster.checks.disconnected(conn);

@@ -25,6 +25,7 @@ mod remote;
 mod replica_manager;
 pub(crate) mod security;
 pub(crate) mod share;
+pub(crate) mod telemetry;
 mod topic_creation;
 mod txn;
 
@@ -154,6 +155,7 @@ pub struct Broker {
     pub(crate) end_offsets: EndOffsets,
     pub(crate) end_offset_waiters: coordinator::EndOffsetWaiters,
     pub(crate) mirror_inbox: mirror_inbox::MirrorInbox,
+    pub(crate) telemetry: telemetry::ClientMetricsManager,
     /// `Some` while the metadata log is being driven: whether it must be driven once more.
     drive_again: Option<bool>,
 }
@@ -194,6 +196,7 @@ impl Broker {
             end_offsets: EndOffsets::default(),
             end_offset_waiters: coordinator::EndOffsetWaiters::default(),
             mirror_inbox: mirror_inbox::MirrorInbox::default(),
+            telemetry: telemetry::ClientMetricsManager::new([seed[0].rotate_left(37), seed[1].rotate_left(59)]),
             drive_again: None,
             state: NodeState {
                 now: 0,

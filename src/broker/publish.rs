@@ -45,6 +45,7 @@ impl Broker {
             // The controller's address comes from its broker registration.
             self.cluster.peers.brokers_changed();
         }
+        self.telemetry.subscriptions_changed();
         self.apply_broker_settings(out);
         self.groups.configure_all(cx!(self, out));
         self.replicas.open_logs(cx!(self, out));
@@ -205,6 +206,9 @@ impl Broker {
         if !changed(ResourceType::Broker).is_empty() {
             return self.apply_all_configs(out);
         }
+        if !changed(ResourceType::ClientMetrics).is_empty() {
+            self.telemetry.subscriptions_changed();
+        }
         let cx = cx!(self, out);
         changed(ResourceType::Group).into_iter().for_each(|group| self.groups.configure(cx, group));
         changed(ResourceType::Topic).into_iter().for_each(|topic| self.replicas.reconfigure(cx, topic));
@@ -222,6 +226,7 @@ impl Broker {
     }
 
     fn apply_all_configs(&mut self, out: &mut Vec<Effect<'_>>) {
+        self.telemetry.subscriptions_changed();
         self.apply_broker_settings(out);
         let cx = cx!(self, out);
         self.groups.configure_all(cx);

@@ -1,11 +1,13 @@
-//! Client metrics subscriptions (KIP-714). They are validated, stored and described; kqd does not collect the metrics.
+//! Client metrics subscriptions (KIP-714): which clients push which metrics, and how often.
 
 use super::describe::{Described, Source, Synonym, described};
 use super::error::{ConfigError, excerpt};
+use super::java_regex::{Regex, compile_whole};
 use super::setting::{Kind, Rule, Setting, list};
 use std::collections::BTreeMap;
 
-const UNUSED: &str = "client metrics are not collected";
+/// The default push interval, and the longest one that a client is given.
+pub(crate) const INTERVAL_MS_DEFAULT: i32 = 300_000;
 
 const ROWS: &[Setting] = &[
     Setting::new(
@@ -14,13 +16,12 @@ const ROWS: &[Setting] = &[
         Some("300000"),
         Rule::Between(100, 3_600_000),
         "Interval between metric pushes.",
-    )
-    .ignored(UNUSED),
-    Setting::new("match", Kind::List, Some(""), Rule::Any, "Client filters, as NAME=PATTERN pairs.").ignored(UNUSED),
-    Setting::new("metrics", Kind::List, Some(""), Rule::Any, "Prefixes of metric names, or *.").ignored(UNUSED),
+    ),
+    Setting::new("match", Kind::List, Some(""), Rule::Any, "Client filters, as NAME=PATTERN pairs."),
+    Setting::new("metrics", Kind::List, Some(""), Rule::Any, "Prefixes of metric names, or *."),
 ];
 
-const MATCH_NAMES: [&str; 6] = [
+pub(crate) const MATCH_NAMES: [&str; 6] = [
     "client_id",
     "client_instance_id",
     "client_software_name",
@@ -28,6 +29,34 @@ const MATCH_NAMES: [&str; 6] = [
     "client_source_address",
     "client_source_port",
 ];
+
+/// A client's values for [`MATCH_NAMES`], in that order.
+pub(crate) type Selectors = [String; MATCH_NAMES.len()];
+
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    /// Prefixes of metric names.
+    pub metrics: Vec<String>,
+    pub interval_ms: i32,
+    /// Each with its index in [`MATCH_NAMES`].
+    patterns: Vec<(usize, Regex)>,
+}
+
+impl Subscription {
+    /// Returns `None` if a pattern is invalid: earlier releases stored patterns without compiling them.
+    pub fn read(own: &BTreeMap<String, String>) -> Option<Subscription> {
+        let value = |name: &str| own.get(name).map_or("", String::as_str);
+        Some(Subscription {
+            metrics: list(value("metrics")).filter(|prefix| !prefix.is_empty()).map(str::to_owned).collect(),
+            interval_ms: value("interval.ms").trim().parse().unwrap_or(INTERVAL_MS_DEFAULT),
+            patterns: compile_patterns(value("match")).ok()?,
+        })
+    }
+
+    pub fn matches(&self, selectors: &Selectors) -> bool {
+        self.patterns.iter().all(|(index, pattern)| pattern.is_match(&selectors[*index]))
+    }
+}
 
 /// Looks up a subscription config's definition.
 pub(crate) fn find(name: &str) -> Option<&'static Setting> {
@@ -38,12 +67,27 @@ pub(crate) fn find(name: &str) -> Option<&'static Setting> {
 pub(super) fn check(name: &str, value: &str) -> Result<(), ConfigError> {
     let unknown = || ConfigError::new(format!("Unknown client metrics configuration: {}", excerpt(name)));
     find(name).ok_or_else(unknown)?.check(value)?;
-    let is_valid = |pair: &str| pair.split_once('=').is_some_and(|(name, _)| MATCH_NAMES.contains(&name.trim()));
-    match list(value).find(|pair| name == "match" && !pair.is_empty() && !is_valid(pair)) {
-        Some(pair) => Err(ConfigError::new(format!("Illegal client matching pattern: {}", excerpt(pair)))
-            .hint(format!("write NAME=PATTERN with one of {}", MATCH_NAMES.join(", ")))),
-        None => Ok(()),
+    if name == "match" {
+        compile_patterns(value)?;
     }
+    Ok(())
+}
+
+/// As in Kafka, only the last pattern for each name counts.
+fn compile_patterns(value: &str) -> Result<Vec<(usize, Regex)>, ConfigError> {
+    let illegal = |pair: &str| ConfigError::new(format!("Illegal client matching pattern: {}", excerpt(pair)));
+    let mut patterns = BTreeMap::new();
+    for pair in list(value).filter(|pair| !pair.is_empty()) {
+        let (name, pattern) = pair.split_once('=').unwrap_or_default();
+        let Some(index) = MATCH_NAMES.iter().position(|known| *known == name.trim()) else {
+            return Err(illegal(pair).hint(format!("write NAME=PATTERN with one of {}", MATCH_NAMES.join(", "))));
+        };
+        patterns.insert(index, (pair, pattern.trim()));
+    }
+    patterns
+        .into_iter()
+        .map(|(index, (pair, pattern))| Ok((index, compile_whole(pattern).map_err(|why| illegal(pair).hint(why))?)))
+        .collect()
 }
 
 /// Describes every config of a subscription, given its overrides.

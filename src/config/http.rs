@@ -1,4 +1,5 @@
-//! The schema registry's settings, and the listeners whose TLS and logins the HTTP ports use.
+//! The settings of what kqd does over HTTP: the schema registry, the TLS and logins of its ports, and the export of
+//! client metrics.
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
@@ -8,6 +9,8 @@ const REGISTRY_LISTENER: &str = "schema.registry.listener";
 const REGISTRY_SECURITY: &str = "schema.registry.security.listener";
 const REGISTRY_TOPIC: &str = "schema.registry.topic";
 const HTTP_SECURITY: &str = "http.security.listener";
+const OTLP_ENDPOINT: &str = "telemetry.otlp.endpoint";
+const OTLP_AUTHORIZATION: &str = "telemetry.otlp.authorization";
 const TOPIC_BYTES_MAX: usize = 249;
 
 /// The settings of a broker that serves the schema registry.
@@ -34,7 +37,23 @@ impl BrokerSettings {
         self.security_listener(HTTP_SECURITY, None).ok().flatten()
     }
 
+    /// `telemetry.otlp.endpoint`: the collector of client metrics, if there is one.
+    pub fn otlp_endpoint(&self) -> Option<&str> {
+        Some(self.trimmed(OTLP_ENDPOINT)).filter(|url| !url.is_empty())
+    }
+
+    /// `telemetry.otlp.authorization`, which is a secret.
+    pub fn otlp_authorization(&self) -> Option<&str> {
+        Some(self.trimmed(OTLP_AUTHORIZATION)).filter(|value| !value.is_empty())
+    }
+
+    pub(crate) fn telemetry_max_bytes(&self) -> i32 {
+        // An invalid value was refused when the settings were loaded.
+        self.trimmed("telemetry.max.bytes").parse().unwrap_or_default()
+    }
+
     pub(super) fn check_http(&self) -> Result<(), ConfigError> {
+        self.otlp_endpoint().map_or(Ok(()), check_otlp_endpoint)?;
         self.security_listener(HTTP_SECURITY, None)?;
         self.read_registry().map(drop)
     }
@@ -80,6 +99,20 @@ impl BrokerSettings {
     }
 }
 
+/// The errors do not quote the URL, which may hold a password.
+fn check_otlp_endpoint(url: &str) -> Result<(), ConfigError> {
+    if url.contains('@') {
+        return Err(ConfigError::new(format!("{OTLP_ENDPOINT} must not contain a user or password"))
+            .hint(format!("set {OTLP_AUTHORIZATION}")));
+    }
+    match url.split_once("://") {
+        Some(("http" | "https", rest)) if rest.starts_with(|c: char| c.is_alphanumeric() || c == '[') => Ok(()),
+        _ => {
+            Err(ConfigError::new(format!("{OTLP_ENDPOINT} is not an http or https URL")).hint("write http://HOST:4318"))
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use crate::config::{BrokerSettings, parse_properties};
@@ -121,6 +154,16 @@ mod tests {
         ] {
             let error = load(&format!("{SECURED}{line}")).unwrap_err();
             assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_collector_is_an_http_url_without_credentials() {
+        let settings = load("telemetry.otlp.endpoint=https://c/x\ntelemetry.otlp.authorization=Bearer t").unwrap();
+        assert_eq!((settings.otlp_endpoint(), settings.otlp_authorization()), (Some("https://c/x"), Some("Bearer t")));
+        for url in ["c:4318", "grpc://c:4317", "http://", "http://:4318", "http://user:hunter2@c"] {
+            let error = load(&format!("telemetry.otlp.endpoint={url}")).unwrap_err();
+            assert!(error.contains("telemetry.otlp.endpoint") && !error.contains("hunter2"), "{error}");
         }
     }
 }

@@ -133,6 +133,8 @@ def rows(topic_id):
         ("ConsumerGroupHeartbeat", None, member | subscription, [30], CLOSED),
         ("ConsumerGroupDescribe", None, {"GroupIds": [GROUP]}, [30], CLOSED),
         ("AssignReplicasToDirs", None, {"BrokerId": 1}, CLOSED, [31]),
+        ("GetTelemetrySubscriptions", None, {}, [0], CLOSED),
+        ("PushTelemetry", None, {"ClientInstanceId": b"i" * 16}, [117], CLOSED),
         ("ListConfigResources", None, {}, [31], CLOSED),
         ("DescribeTopicPartitions", None, {"Topics": [{"Name": TOPIC}]}, [29], CLOSED),
         ("DescribeTopicPartitions", None, {}, [], CLOSED),

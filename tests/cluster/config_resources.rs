@@ -51,6 +51,7 @@ fn subscriptions_and_custom_configs_are_kept() {
     for (name, value) in [("interval.ms", "soon"), ("interval.ms", "99"), ("match", "host=a"), ("other", "1")] {
         assert_eq!(set(&mut client, CLIENT_METRICS, "s", name, value), ErrorCode::InvalidConfig, "{name}");
     }
+    assert_eq!(set(&mut client, CLIENT_METRICS, "s", "match", "client_id=("), ErrorCode::InvalidConfig);
     assert_eq!(set(&mut client, CLIENT_METRICS, "s", "match", "client_id=a.*"), ErrorCode::None);
     assert_eq!(set(&mut client, TOPIC, "", "retention.ms", "1"), ErrorCode::InvalidRequest);
     assert_eq!(set(&mut client, BROKER, "", "plugin.token", "secret"), ErrorCode::None);

@@ -10,9 +10,10 @@ const ROUTING: [&str; 4] =
 /// Files that define how a delayed operation continues, which it does with the whole broker.
 const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
 
-const COMPONENTS: [&str; 21] = [
+const COMPONENTS: [&str; 22] = [
     "Backups",
     "BrokerLifecycle",
+    "ClientMetricsManager",
     "Connection",
     "Connections",
     "ControllerChannel",

@@ -8,6 +8,7 @@ pub mod node;
 
 mod script_runner;
 mod security;
+mod telemetry;
 mod trio;
 
 use expect_test::{Expect, expect};

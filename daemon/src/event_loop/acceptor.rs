@@ -85,9 +85,8 @@ impl EventLoop {
                     return self.handle_fd_exhaustion();
                 }
                 Ok((client, address)) => {
-                    let address = address.and_then(|any| SocketAddr::try_from(any).ok());
-                    let Some(ip) = address.map(|address| address.ip().to_canonical()) else { continue };
-                    self.admit(client, ip, listener);
+                    let Some(address) = address.and_then(|any| SocketAddr::try_from(any).ok()) else { continue };
+                    self.admit(client, address.ip().to_canonical(), address.port(), listener);
                 }
                 Err(Errno::AGAIN) => return,
                 Err(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => return self.handle_fd_exhaustion(),
@@ -109,7 +108,7 @@ impl EventLoop {
         }
     }
 
-    fn admit(&mut self, client: OwnedFd, ip: IpAddr, listener: usize) {
+    fn admit(&mut self, client: OwnedFd, ip: IpAddr, port: u16, listener: usize) {
         let executor = &mut self.executor;
         let node = executor.settings.is_controller_listener(listener);
         if !executor.settings.is_for_nodes(listener) && !executor.connections.admits(ip, &executor.settings) {
@@ -130,6 +129,7 @@ impl EventLoop {
         let id = executor.connections.insert(ip, listener);
         executor.network.add(Connection::accepted(id, client, listener, &executor.settings, &executor.network.budget));
         executor.metrics.connections_accepted += 1;
+        self.node.set_client_port(id, port);
         self.begin_admission(id);
     }
 }

@@ -115,7 +115,7 @@ pub fn parse_json(bytes: &[u8]) -> Result<Value, String> {
     })
 }
 
-fn http_client(url: &Url, options: &EndpointOptions) -> Result<Client, String> {
+pub fn http_client(url: &Url, options: &EndpointOptions) -> Result<Client, String> {
     // Credentials go to the configured host only, and a redirect cannot downgrade https to http.
     let builder = Client::builder()
         .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
@@ -175,7 +175,7 @@ fn describe_failure(status: StatusCode, body: &[u8]) -> String {
     }
 }
 
-fn with_causes(error: &dyn Error) -> String {
+pub fn with_causes(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {

@@ -12,4 +12,5 @@ mod validator;
 pub use client::{fetch_token, fetch_token_with};
 
 pub(crate) use client::Tokens;
+pub(crate) use endpoint::{http_client, with_causes};
 pub(crate) use validator::start_validator;

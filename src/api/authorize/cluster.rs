@@ -35,9 +35,11 @@ use crate::api::describe_user_scram_credentials::{
 use crate::api::elect_leaders::{ElectLeaders, ElectLeadersResponse, PartitionResult, ReplicaElectionResult};
 use crate::api::envelope::{Envelope, EnvelopeResponse};
 use crate::api::fetch_backup_offsets::{FetchBackupOffsets, FetchBackupOffsetsResponse};
+use crate::api::get_telemetry_subscriptions::GetTelemetrySubscriptions;
 use crate::api::list_backups::{ListBackups, ListBackupsResponse};
 use crate::api::list_config_resources::{ListConfigResources, ListConfigResourcesResponse};
 use crate::api::list_partition_reassignments::{ListPartitionReassignments, ListPartitionReassignmentsResponse};
+use crate::api::push_telemetry::PushTelemetry;
 use crate::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterResponse};
 use crate::api::report_mirrors::{ReportMirrors, ReportMirrorsResponse};
 use crate::api::restore_backup::{RestoreBackup, RestoreBackupResponse};
@@ -74,7 +76,7 @@ macro_rules! open_to_all {
     )*};
 }
 
-open_to_all!(SaslHandshake, ApiVersionsV5, SaslAuthenticate);
+open_to_all!(SaslHandshake, ApiVersionsV5, SaslAuthenticate, GetTelemetrySubscriptions, PushTelemetry);
 
 /// Each row names an API, the operation that it needs on the cluster, and the response to a request without it.
 macro_rules! requires {

@@ -55,7 +55,9 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("socket.receive.buffer.bytes", Kind::Int, Some("-1"), Rule::Any, "Socket receive buffer size for accepted connections; -1 lets the kernel tune it automatically (Kafka's default: 102400)."),
     Setting::new("socket.request.max.bytes", Kind::Int, Some("104857600"), Rule::AtLeast(1), "Maximum size of a request. A client that sends a larger one is disconnected."),
     Setting::new("socket.send.buffer.bytes", Kind::Int, Some("-1"), Rule::Any, "Socket send buffer size for accepted connections; -1 lets the kernel tune it automatically (Kafka's default: 102400)."),
-    Setting::new("telemetry.max.bytes", Kind::Int, Some("1048576"), Rule::AtLeast(1), "Maximum size of a client metrics push.").ignored(METRICS),
+    Setting::new("telemetry.max.bytes", Kind::Int, Some("1048576"), Rule::AtLeast(1), "Maximum size of a client metrics push, before decompression."),
+    Setting::new("telemetry.otlp.authorization", Kind::Password, None, Rule::Any, "Authorization header for telemetry.otlp.endpoint, such as Bearer TOKEN (kq only)."),
+    Setting::new("telemetry.otlp.endpoint", Kind::String, Some(""), Rule::Any, "URL of the OTLP/HTTP collector that receives client metrics. The default path is /v1/metrics. If empty, clients push no metrics (kq only)."),
     Setting::new("unstable.api.versions.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether API versions that are still in development are accepted. The only one is InitProducerId 6.").unlisted(),
     Setting::new("unstable.feature.versions.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether feature versions that are still in development are enabled.").unlisted().ignored("kq serves released versions only"),
 ];
