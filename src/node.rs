@@ -15,7 +15,7 @@ use crate::metrics::Sink;
 use crate::mirror::{Mirrors, SourceEvent, SourceId, SourceRequest};
 use crate::record::ValidationSummary;
 use crate::security::principal::Principal;
-use crate::security::sasl::TokenValidator;
+use crate::security::sasl::{GssAcceptor, TokenValidator};
 use crate::share::SHARE_STATE_TOPIC;
 use crate::storage::LogManager;
 use crate::types::{ConnId, Epoch, Millis, NodeId, Partition, TopicId, Uuid};
@@ -135,6 +135,11 @@ impl Node {
     /// startup.
     pub fn accept_damaged_metadata(&mut self) {
         self.broker.metadata.accept_damaged_metadata();
+    }
+
+    /// Sets the acceptor of Kerberos tickets. Without one, every GSSAPI login is refused.
+    pub fn set_gss_acceptor(&mut self, acceptor: Arc<dyn GssAcceptor>) {
+        self.broker.security.sessions.set_gss_acceptor(acceptor);
     }
 
     /// Sets the validator of OAUTHBEARER tokens. Without one, every token is refused.

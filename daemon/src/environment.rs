@@ -38,11 +38,14 @@ const FIRST_LINE: usize = 1 << 30;
 /// The line number of the entries from `KAFKA_OPTS`.
 const JAVA_OPTIONS_LINE: usize = FIRST_LINE - 1;
 /// The Java system properties that configure security, each with the setting that takes precedence over it.
-const JAVA_PROPERTIES: [(&str, &str); 8] = [
+const JAVA_PROPERTIES: [(&str, &str); 11] = [
     (jaas::FILE, jaas::FILE),
+    (jaas::KRB5_CONF, jaas::KRB5_CONF),
     ("zookeeper.client.secure", "zookeeper.ssl.client.enable"),
     ("zookeeper.sasl.client", "zookeeper.sasl.client"),
+    ("zookeeper.sasl.client.username", "zookeeper.sasl.client.username"),
     ("zookeeper.sasl.clientconfig", "zookeeper.sasl.clientconfig"),
+    ("zookeeper.server.principal", "zookeeper.server.principal"),
     ("zookeeper.ssl.keyStore.location", "zookeeper.ssl.keystore.location"),
     ("zookeeper.ssl.keyStore.password", "zookeeper.ssl.keystore.password"),
     ("zookeeper.ssl.trustStore.location", "zookeeper.ssl.truststore.location"),

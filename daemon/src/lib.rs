@@ -13,6 +13,7 @@
 //! telemetry                 forwards clients' metrics to a collector
 //! runtime                   clock, timers, thread pool and completions
 //! tls, oauth                stores and encryption; OAuth tokens and keys. Both are also for the CLI
+//! kerberos                  checks and gets Kerberos tickets, also for the CLI
 //! logging, zookeeper        server.log; the ZooKeeper session
 //! recovery                  reads stored metadata, also for the CLI; rebuilds a lost quorum
 //! input                     reads users' files, also for the CLI
@@ -28,6 +29,7 @@ mod environment;
 mod event_loop;
 mod executor;
 pub mod input;
+pub mod kerberos;
 pub mod logging;
 mod net;
 pub mod oauth;

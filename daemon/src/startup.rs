@@ -5,6 +5,7 @@ use crate::cli::{LoadedConfig, Options};
 use crate::disk::{self, LogDirs, StorageWorkers, StoredCluster};
 use crate::event_loop::{EventLoop, ListenSocket, LoopExit, SIGNAL_DEBOUNCE};
 use crate::executor::EffectExecutor;
+use crate::kerberos::{self, Acceptor};
 use crate::logging;
 use crate::logging::Logger;
 use crate::net::listener::{SocketSizes, bind_all};
@@ -66,6 +67,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let entropy = random.bytes::<32>()?;
     let tls = Arc::new(load_stores(&settings).inspect_err(|why| log_failed_start(options, &settings, why))?);
     let telemetry = Exporter::start(&settings).inspect_err(|why| log_failed_start(options, &settings, why))?;
+    let acceptor = Acceptor::start(&settings).inspect_err(|why| log_failed_start(options, &settings, why))?;
     // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
     let no_loop = |e| format!("cannot set up the event loop: {e}");
     let (mailbox, poller) = (Mailbox::new().map_err(no_loop)?, Poller::new().map_err(no_loop)?);
@@ -118,6 +120,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         node.mark_partitions_found();
     }
     node.set_entropy(entropy);
+    node.set_gss_acceptor(acceptor);
     node.set_initial_credentials(formatted_users);
     node.set_initial_features(formatted_features);
     if let Some(validator) = validator {
@@ -175,14 +178,16 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     finish(executor, end, can_mark_clean, closing)
 }
 
-/// Reads and checks the key stores and trust stores, including those for ZooKeeper.
+/// Reads and checks the key stores, trust stores and listeners' keytabs, and prepares the login to ZooKeeper.
 ///
 /// # Errors
 /// Returns a one-line message for the first store that cannot be used.
 pub fn load_stores(settings: &BrokerSettings) -> Result<Contexts, String> {
     if settings.cluster.zookeeper.is_some() {
+        kerberos::set_zookeeper_login(settings.zookeeper_kerberos());
         zookeeper::zookeeper_connector(&settings.security.zookeeper)?;
     }
+    Acceptor::load(settings)?;
     Contexts::load(settings).map_err(|error| error.to_string())
 }
 

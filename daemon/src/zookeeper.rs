@@ -142,7 +142,7 @@ async fn read_cluster(
         }
     };
     let client = tokio::time::timeout(timeout, connected).await.map_err(|_| {
-        if let Some(why) = tls_failure(settings, security) {
+        if let Some(why) = crate::kerberos::zookeeper_failure().or_else(|| tls_failure(settings, security)) {
             return why;
         }
         let tls = if security.tls.is_some() { "that it accepts this node's certificate, " } else { "" };

@@ -110,9 +110,7 @@ fn handshake(
         to.send(&response, out);
         return Ok(());
     }
-    let reason = if request.mechanism == "GSSAPI" {
-        "GSSAPI (Kerberos) is not supported"
-    } else if sessions.is_authenticated(frame.conn) {
+    let reason = if sessions.is_authenticated(frame.conn) {
         "a re-authentication cannot change the mechanism"
     } else {
         "the mechanism is not in sasl.enabled.mechanisms"
@@ -157,8 +155,10 @@ fn token(
 fn bare_token(sessions: &mut Sessions, attempt: Attempt<'_>, frame: Frame<'_>, out: &mut Vec<Effect<'_>>) {
     match sessions.on_token(attempt, frame.bytes) {
         Ok((token, _)) => {
-            // An empty token is still one chunk, so the client receives a frame of length 0.
-            let chunks = vec![Chunk::Bytes(token)];
+            // An empty token is still one chunk, so the client receives a frame of length 0. GSSAPI alone ends with
+            // the client's token, which has no response.
+            let is_silent = sessions.login_mechanism(frame.conn) == Some(Mechanism::Gssapi);
+            let chunks = if is_silent { Vec::new() } else { vec![Chunk::Bytes(token)] };
             out.push(Effect::Reply { conn: frame.conn, slot: frame.slot, chunks, throttle_ms: 0 });
         }
         Err(_) => sessions.close_after_delay(attempt, Vec::new()),

@@ -7,14 +7,14 @@ use crate::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest};
 use crate::config::excerpt;
 use crate::config::security::Mechanism;
 use crate::error::ErrorCode;
-use crate::security::sasl::Client;
+use crate::security::sasl::{Client, GssContext};
 use crate::types::Millis;
 use crate::wire::{Message, Reader, WireError};
 use std::fmt;
 
 /// The version of both APIs. Kafka has served it since 2.2.
 const VERSION: i16 = 1;
-/// The first of the eight correlation ids that Kafka's clients reserve for SASL. A login uses at most three.
+/// The first of the eight correlation ids that Kafka's clients reserve for SASL. A login uses at most four.
 const CORRELATION_ID_MIN: i32 = i32::MAX - 7;
 
 /// The next action of a login.
@@ -102,6 +102,12 @@ impl Login {
         client_id: &str,
     ) -> Login {
         let state = State::Handshake(Client::start(mechanism, username, secret, extensions, nonce));
+        Login { mechanism, client_id: client_id.to_owned(), correlation_id: CORRELATION_ID_MIN, state }
+    }
+
+    /// A Kerberos login. `token` is the first token of `context`, and must ask for mutual authentication.
+    pub fn gssapi(context: Box<dyn GssContext>, token: Vec<u8>, client_id: &str) -> Login {
+        let (mechanism, state) = (Mechanism::Gssapi, State::Handshake(Ok((Client::gssapi(context), token))));
         Login { mechanism, client_id: client_id.to_owned(), correlation_id: CORRELATION_ID_MIN, state }
     }
 

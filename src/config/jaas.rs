@@ -16,6 +16,8 @@ use std::str::Chars;
 pub const FILE: &str = "java.security.auth.login.config";
 /// The setting that holds the text of a JAAS file.
 pub const SECTIONS: &str = "sasl.jaas.sections";
+/// The setting, and the Java system property, that names `krb5.conf`.
+pub const KRB5_CONF: &str = "java.security.krb5.conf";
 /// The environment variable in which Kafka's scripts take Java system properties.
 pub const JAVA_OPTIONS: &str = "KAFKA_OPTS";
 

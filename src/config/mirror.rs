@@ -2,7 +2,7 @@
 
 use super::listener::split_host_port;
 use super::provider::Environment;
-use super::security::{ClientSecurity, EndpointOptions, KeyStore, TlsSettings, TrustStore};
+use super::security::{ClientSecurity, Credentials, EndpointOptions, KeyStore, TlsSettings, TrustStore};
 use super::{ConfigError, Entry, excerpt, java_regex};
 use crate::types::Millis;
 use regex::Regex;
@@ -142,6 +142,10 @@ pub(crate) fn source_security(
     if client.tls.iter().chain(&options.tls).any(has_file) {
         return Err(file_error("sasl.jaas.config"));
     }
+    if matches!(&client.sasl, Some(Credentials::Kerberos(login)) if !login.is_inline()) {
+        let error = ConfigError::new("The Kerberos login needs a file, and a mirror reads no files");
+        return Err(error.hint("use kq mirror, which stores the keytab and krb5.conf with the mirror"));
+    }
     Ok((client, options))
 }
 
@@ -173,6 +177,22 @@ mod tests {
         for (name, value) in [(BOOTSTRAP, "a"), (TOPICS_INCLUDE, "("), (RATE, "-1"), (ACLS, "yes"), ("topics", "a")] {
             let error = MirrorSettings::read(&values(&[(BOOTSTRAP, "a:1"), (name, value)])).unwrap_err();
             assert!(error.to_string().contains(name), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_kerberos_login_cannot_use_the_keytab_or_the_tickets_of_the_broker() {
+        let protocol = ("security.protocol", "SASL_PLAINTEXT");
+        assert!(source_security(&values(&[protocol])).is_err());
+        for (options, is_allowed) in [
+            ("keyTabData=a krb5ConfData=b", true),
+            ("keyTabData=a", false),
+            ("keyTabData=a krb5ConfData=b useTicketCache=true", false),
+            ("useKeyTab=true krb5ConfData=b", false),
+        ] {
+            let jaas = format!("com.sun.security.auth.module.Krb5LoginModule required {options};");
+            let security = source_security(&values(&[protocol, ("sasl.jaas.config", jaas.as_str())]));
+            assert_eq!(security.is_ok(), is_allowed, "{options}");
         }
     }
 

@@ -127,6 +127,9 @@ fn security(report: &mut Report, link: &Link, settings: &Settings) {
     let value = match credentials {
         Credentials::Password { username, .. } => format!("{} as {}", mechanism.name(), excerpt(username)),
         Credentials::OAuth(_) => mechanism.name().to_owned(),
+        Credentials::Kerberos(login) => {
+            format!("{} as {}", mechanism.name(), kqd::kerberos::client_principal(login).unwrap_or_default())
+        }
     };
     if config.tls.is_none() && matches!(mechanism, Mechanism::Plain | Mechanism::OAuthBearer) {
         report.warn("SASL login", format!("{value}, with credentials sent unencrypted"), "use a SASL_SSL listener");

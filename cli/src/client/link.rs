@@ -55,8 +55,8 @@ impl Link {
             return Err(overlong(format!("client.id exceeds the limit of {STRING_BYTES_MAX} bytes")));
         }
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        // A broker allows little time for the login, so an OAuth token is fetched before connecting.
-        let sasl = settings.security.sasl_session(settings.client_id());
+        // A broker allows little time for the login, so an OAuth token or a ticket is fetched before connecting.
+        let sasl = settings.security.sasl_session(settings.client_id(), host);
         let login = sasl.as_ref().map(|session| session.start()).transpose()?;
         let socket = connect(host, port, &address, settings.connect_timeout, deadline)?;
         let _ = socket.set_nodelay(true);

@@ -74,13 +74,14 @@ impl Security {
     }
 
     /// Creates the SASL state of a new connection, if SASL is configured.
-    pub(super) fn sasl_session(&self, client_id: &str) -> Option<SaslSession> {
+    pub(super) fn sasl_session(&self, client_id: &str, host: &str) -> Option<SaslSession> {
         let credentials = self.config.sasl.clone()?;
         Some(SaslSession {
             credentials,
             token_options: Arc::clone(&self.token_options),
             token: Arc::clone(&self.token),
             client_id: client_id.into(),
+            host: host.into(),
             renew_at: None,
         })
     }
@@ -92,6 +93,7 @@ pub struct SaslSession {
     token_options: Arc<EndpointOptions>,
     token: Arc<Mutex<Option<(Secret, Instant)>>>,
     client_id: String,
+    host: String,
     /// `None` before the first login, and if the session does not expire.
     renew_at: Option<Instant>,
 }
@@ -102,10 +104,10 @@ impl SaslSession {
         self.renew_at.is_some_and(|renew_at| now >= renew_at)
     }
 
-    /// Prepares a login. With OAUTHBEARER, it may wait for the token endpoint.
+    /// Prepares a login. It may wait for the OAuth token endpoint or the KDC.
     ///
     /// # Errors
-    /// If no token can be obtained.
+    /// If no token or ticket can be obtained.
     pub fn start(&self) -> Result<Login, Failure> {
         let mut nonce = [0; 24];
         SystemRandom::new()
@@ -118,6 +120,12 @@ impl SaslSession {
             }
             Credentials::OAuth(client) => {
                 Login::new(mechanism, "", self.token(client)?.expose(), &client.extensions, nonce, client_id)
+            }
+            Credentials::Kerberos(login) => {
+                kqd::kerberos::start_login(login, &self.host, client_id).map_err(|why| {
+                    let message = format!("cannot get a Kerberos ticket for {}", excerpt(&self.host));
+                    explained(unauthenticated("KERBEROS_TICKET", message), &why, "check the keytab and krb5.conf")
+                })?
             }
         })
     }
@@ -143,6 +151,10 @@ impl SaslSession {
                     }),
             ),
             Credentials::OAuth(_) => (String::new(), "check the token's issuer, audience and expiry".to_owned()),
+            Credentials::Kerberos(login) => (
+                kqd::kerberos::client_principal(login).map(|name| format!(" as {name}")).unwrap_or_default(),
+                "check sasl.kerberos.service.name, the hostname in the broker's principal, and its log".to_owned(),
+            ),
         };
         let message = format!("cannot log in to {address}{user} with {mechanism}");
         let failure = match error {
@@ -154,7 +166,10 @@ impl SaslSession {
                 .hint("set security.protocol to PLAINTEXT or SSL, or use the port of a SASL listener"),
             LoginError::UnsupportedMechanism(_) => unauthenticated(ErrorCode::UnsupportedSaslMechanism.name(), message)
                 .hint("set sasl.mechanism to a mechanism that the listener offers"),
-            LoginError::Refused(_) => unauthenticated(ErrorCode::SaslAuthenticationFailed.name(), message).hint(hint),
+            LoginError::Refused(_) => {
+                let failure = unauthenticated(ErrorCode::SaslAuthenticationFailed.name(), message);
+                return explained(failure, &error.to_string(), &hint);
+            }
             LoginError::Protocol(_) => unauthenticated(ErrorCode::SaslAuthenticationFailed.name(), message)
                 .hint("check the credentials and the broker's log"),
         };
@@ -196,10 +211,14 @@ pub(super) fn unauthenticated(code: &str, message: impl Into<String>) -> Failure
 /// Explains a failed TLS handshake with the broker at `address`.
 pub(super) fn handshake_failure(address: &str, error: &rustls::Error) -> Failure {
     let failure = unauthenticated(TLS_HANDSHAKE_FAILED, format!("the TLS handshake with {address} failed"));
-    let text = kqd::tls::explain(error);
+    explained(failure, &kqd::tls::explain(error), "check the ssl.* settings and the broker's log")
+}
+
+/// Adds a cause in kqd's form, which may end in a hint of its own.
+fn explained(failure: Failure, text: &str, default_hint: &str) -> Failure {
     match text.strip_suffix(')').and_then(|text| text.rsplit_once(" (hint: ")) {
         Some((cause, hint)) => failure.because(cause).hint(hint),
-        None => failure.because(&text).hint("check the ssl.* settings and the broker's log"),
+        None => failure.because(text).hint(default_hint),
     }
 }
 
@@ -234,7 +253,7 @@ mod tests {
             let mut lines = BufReader::new(listener.accept().unwrap().0).lines().map(Result::unwrap);
             lines.find_map(|line| line.strip_prefix("authorization: Basic ").map(str::to_owned))
         });
-        assert!(settings.security.sasl_session("kq").unwrap().start().is_err(), "the endpoint does not answer");
+        assert!(settings.security.sasl_session("kq", "h").unwrap().start().is_err(), "the endpoint does not answer");
         let credentials = STANDARD.decode(server.join().unwrap().unwrap()).unwrap();
         assert_eq!(String::from_utf8(credentials).unwrap(), "my%3Aapp:a%2Bb%2Fc%3D+%C3%A9*%7E");
     }
@@ -243,7 +262,7 @@ mod tests {
     fn a_refused_login_points_out_a_password_in_quotes() {
         let password = Secret::new("\"p\"");
         let sasl = Some(Credentials::Password { mechanism: Mechanism::Plain, username: "u".into(), password });
-        let session = Security::new(ClientSecurity { tls: None, sasl }).unwrap().sasl_session("kq").unwrap();
+        let session = Security::new(ClientSecurity { tls: None, sasl }).unwrap().sasl_session("kq", "h").unwrap();
         let failure = session.failure("h:1", &LoginError::Refused("wrong password".to_owned()));
         assert_eq!(failure.hint.as_deref(), Some("the password is in quotes, which are part of it"));
     }
@@ -253,7 +272,7 @@ mod tests {
         let password = Secret::new("p");
         let sasl = Some(Credentials::Password { mechanism: Mechanism::Plain, username: "u".into(), password });
         let security = Security::new(ClientSecurity { tls: None, sasl }).unwrap();
-        let mut session = security.sasl_session("kq").unwrap();
+        let mut session = security.sasl_session("kq", "h").unwrap();
         for (lifetime_ms, early_ms, due_ms) in [(10_000, 8_499, 8_500), (10, 999, 1_000)] {
             let before = Instant::now();
             session.succeeded(Some(lifetime_ms));

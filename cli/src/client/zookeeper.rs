@@ -2,7 +2,7 @@
 
 use super::UNREACHABLE;
 use crate::failure::{Failure, Kind};
-use kq::config::security::ZooKeeperSecurity;
+use kq::config::security::{KerberosLogin, ZooKeeperSecurity};
 use kq::config::{BrokerSettings, Entry, ZooKeeperSettings, excerpt};
 use serde_json::Value;
 use std::path::Path;
@@ -54,7 +54,9 @@ fn tool_security(tls_config: Option<&Path>) -> Result<ZooKeeperSecurity, Failure
         })
     };
     let entries = tls_config.map(read).transpose()?.unwrap_or_default();
-    ZooKeeperSecurity::from_entries_in(&entries, &kqd::input::Process)
+    KerberosLogin::for_zookeeper(&entries, &kqd::input::Process)
+        .map(kqd::kerberos::set_zookeeper_login)
+        .and_then(|()| ZooKeeperSecurity::from_entries_in(&entries, &kqd::input::Process))
         .map_err(|error| Failure::usage("the security settings for ZooKeeper are invalid").because(error))
 }
 
@@ -162,6 +164,9 @@ async fn run_in_new_session<T>(
         }
     };
     let Ok(result) = tokio::time::timeout(timeout, run).await else {
+        if let Some(why) = kqd::kerberos::zookeeper_failure() {
+            return Err(Failure { kind: Kind::Unauthenticated, ..Failure::new(LOOKUP_FAILED, why) });
+        }
         let message = format!("cannot reach ZooKeeper at {servers} within {} ms", timeout.as_millis());
         // The library reports a failed TLS handshake like an unreachable server.
         let tls = if security.tls.is_some() { ", the zookeeper.ssl.* settings" } else { "" };
@@ -172,8 +177,9 @@ async fn run_in_new_session<T>(
     let (client, value) = result.map_err(|error| {
         let failure = Failure::new(LOOKUP_FAILED, format!("cannot {action} ZooKeeper at {servers}")).because(&error);
         match error {
-            Error::AuthFailed => Failure { kind: Kind::Unauthenticated, ..failure }
-                .hint("check the user name and password in the Client section of the JAAS configuration"),
+            Error::AuthFailed => Failure { kind: Kind::Unauthenticated, ..failure }.hint(
+                "check the user name and password, or the keytab, in the Client section of the JAAS configuration",
+            ),
             Error::NoAuth => failure.hint("the znodes have ACLs; use the brokers' ZooKeeper login or certificate"),
             _ => failure,
         }

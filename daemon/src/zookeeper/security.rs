@@ -1,7 +1,7 @@
 //! TLS and SASL for connections to ZooKeeper, and the ACLs of kq's znodes.
 
 use crate::net::peers::blocking;
-use crate::tls;
+use crate::{kerberos, tls};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
@@ -23,8 +23,9 @@ const PIPELINED_REQUESTS_MAX: usize = 256;
 /// Connect and read timeout of the handshake that explains a failed start.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Creates a connector with the TLS stores and the DIGEST-MD5 credentials. If `security.tls` is set, the caller must
-/// use [`Connector::secure_connect`]. The connector's `Debug` output shows the password.
+/// Creates a connector with the TLS stores, and with the DIGEST-MD5 credentials or the login of
+/// [`kerberos::set_zookeeper_login`]. If `security.tls` is set, the caller must use [`Connector::secure_connect`].
+/// The connector's `Debug` output shows the password.
 ///
 /// # Errors
 /// Returns a one-line message if a store cannot be loaded.
@@ -36,8 +37,20 @@ pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, St
     }
     if let Some((username, password)) = &security.digest {
         connector = connector.with_sasl(SaslOptions::digest_md5(username.clone(), password.expose().to_owned()));
+    } else if kerberos::has_zookeeper_login() {
+        connector = connector.with_sasl(gssapi_options()?);
     }
     Ok(connector)
+}
+
+#[cfg(feature = "zookeeper-kerberos")]
+fn gssapi_options() -> Result<SaslOptions, String> {
+    Ok(SaslOptions::gssapi().into())
+}
+
+#[cfg(not(feature = "zookeeper-kerberos"))]
+fn gssapi_options() -> Result<SaslOptions, String> {
+    Err("this kqd cannot log in to ZooKeeper with Kerberos (hint: build it with --features zookeeper-kerberos)".into())
 }
 
 fn tls_options(settings: &TlsSettings) -> Result<TlsOptions, String> {
@@ -94,7 +107,11 @@ pub fn tls_failure(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -
 
 /// The error, with a hint if the security settings are its cause.
 pub fn explain(error: &Error) -> String {
+    if let Some(why) = kerberos::zookeeper_failure() {
+        return why;
+    }
     let hint = match error {
+        Error::AuthFailed if kerberos::has_zookeeper_login() => "ZooKeeper refused the Kerberos ticket; see its log",
         Error::AuthFailed => "check the user name and password in the Client section of the JAAS file",
         Error::NoAuth => "the znodes have ACLs; all nodes need the same SASL user or the same certificate subject",
         Error::InvalidAcl => "zookeeper.set.acl needs SASL credentials, or a certificate that ZooKeeper asks for",

@@ -5,7 +5,9 @@ use crate::config::security::{Mechanism, SaslSettings};
 use crate::event::{CloseKind, Effect, Peer};
 use crate::security::principal::Principal;
 use crate::security::sasl::scram::ScramCredential;
-use crate::security::sasl::{Entropy, Failure, Server, Step, TokenValidator, Users, ValidToken};
+use crate::security::sasl::{
+    AcceptedTicket, Entropy, Failure, GssAcceptor, Server, Step, TokenValidator, Users, ValidToken,
+};
 use crate::types::{ConnId, Millis};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,6 +61,7 @@ impl Attempt<'_> {
 struct ListenerUsers<'a> {
     attempt: Attempt<'a>,
     validator: Option<&'a Arc<dyn TokenValidator>>,
+    acceptor: Option<&'a Arc<dyn GssAcceptor>>,
 }
 
 impl Users for ListenerUsers<'_> {
@@ -68,6 +71,11 @@ impl Users for ListenerUsers<'_> {
 
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
         self.attempt.state.image.scram_credential(user, mechanism)
+    }
+
+    fn accept_ticket(&self, token: &[u8]) -> Result<AcceptedTicket, String> {
+        let acceptor = self.acceptor.ok_or("this node has no keytab")?;
+        acceptor.accept(self.attempt.peer.listener, token, self.attempt.wall_clock())
     }
 
     fn validate_token(&self, token: &str) -> Result<ValidToken, String> {
@@ -113,6 +121,7 @@ pub(crate) struct Sessions {
     delayed_failures: BTreeMap<(Millis, ConnId), Vec<Effect<'static>>>,
     entropy: Entropy,
     validator: Option<Arc<dyn TokenValidator>>,
+    acceptor: Option<Arc<dyn GssAcceptor>>,
     anonymous: Principal,
 }
 
@@ -124,12 +133,17 @@ impl Sessions {
             delayed_failures: BTreeMap::new(),
             entropy: Entropy::new(seed.map(u64::to_be_bytes).as_flattened()),
             validator: None,
+            acceptor: None,
             anonymous: Principal::anonymous(),
         }
     }
 
     pub fn set_token_validator(&mut self, validator: Arc<dyn TokenValidator>) {
         self.validator = Some(validator);
+    }
+
+    pub fn set_gss_acceptor(&mut self, acceptor: Arc<dyn GssAcceptor>) {
+        self.acceptor = Some(acceptor);
     }
 
     /// Sets the key of the SCRAM nonces. The node's seed is too weak for that, because topic ids reveal it.
@@ -158,7 +172,12 @@ impl Sessions {
 
     /// Whether a SASL login has succeeded on the connection.
     pub fn is_authenticated(&self, conn: ConnId) -> bool {
-        self.by_conn.get(&conn).is_some_and(|session| session.mechanism.is_some())
+        self.login_mechanism(conn).is_some()
+    }
+
+    /// The mechanism with which a SASL login has succeeded on the connection.
+    pub fn login_mechanism(&self, conn: ConnId) -> Option<Mechanism> {
+        self.by_conn.get(&conn)?.mechanism
     }
 
     pub fn remove(&mut self, conn: ConnId) {
@@ -214,7 +233,7 @@ impl Sessions {
 
     /// The mechanisms that the connection may choose from. A re-authentication must keep that of the first login.
     pub fn mechanisms(&self, attempt: Attempt<'_>) -> Vec<Mechanism> {
-        let first = self.by_conn.get(&attempt.conn).and_then(|session| session.mechanism);
+        let first = self.login_mechanism(attempt.conn);
         attempt.sasl.mechanisms.iter().copied().filter(|offered| first.is_none_or(|first| first == *offered)).collect()
     }
 
@@ -234,7 +253,7 @@ impl Sessions {
             return Err("Authentication failed: no SASL exchange is in progress".to_owned());
         };
         let (mechanism, is_recorded) = (server.mechanism(), server.pending_failure().is_some());
-        let users = ListenerUsers { attempt, validator: self.validator.as_ref() };
+        let users = ListenerUsers { attempt, validator: self.validator.as_ref(), acceptor: self.acceptor.as_ref() };
         let failure = match server.step(token, &users, &self.entropy) {
             Ok(Step::Challenge(server, token)) => {
                 // Recorded now, because the client need not respond to the challenge.

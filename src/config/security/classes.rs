@@ -18,6 +18,7 @@ pub(super) const SASL_SERVER: &[ClassSetting] = &[
     (
         "sasl.server.callback.handler.class",
         &[
+            "authenticator.SaslServerCallbackHandler",
             "plain.internals.PlainServerCallbackHandler",
             "scram.internals.ScramServerCallbackHandler",
             "oauthbearer.OAuthBearerValidatorCallbackHandler",
@@ -30,13 +31,20 @@ pub(super) const SASL_SERVER: &[ClassSetting] = &[
 pub(super) const SASL_LOGIN: &[ClassSetting] = &[
     (
         "sasl.client.callback.handler.class",
-        &["authenticator.SaslClientCallbackHandler", "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler"],
+        &[
+            "authenticator.SaslClientCallbackHandler",
+            "kerberos.KerberosClientCallbackHandler",
+            "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler",
+        ],
     ),
     (
         "sasl.login.callback.handler.class",
         &["oauthbearer.OAuthBearerLoginCallbackHandler", "oauthbearer.secured.OAuthBearerLoginCallbackHandler"],
     ),
-    ("sasl.login.class", &["authenticator.DefaultLogin", "oauthbearer.internals.OAuthBearerRefreshingLogin"]),
+    (
+        "sasl.login.class",
+        &["authenticator.DefaultLogin", "kerberos.KerberosLogin", "oauthbearer.internals.OAuthBearerRefreshingLogin"],
+    ),
     (
         "sasl.oauthbearer.jwt.retriever.class",
         &[

@@ -3,8 +3,8 @@
 use super::lookup::{Lookup, Source};
 use super::sasl::{self, JAAS_CONFIG};
 use super::{
-    ClientSecurity, Credentials, EndpointOptions, KeyStore, Mechanism, TlsSettings, ZooKeeperSecurity, endpoint, tls,
-    zookeeper,
+    ClientSecurity, Credentials, EndpointOptions, KerberosLogin, KeyStore, Mechanism, TlsSettings, ZooKeeperSecurity,
+    endpoint, tls, zookeeper,
 };
 use crate::config::error::ConfigError;
 use crate::config::jaas;
@@ -61,7 +61,7 @@ impl ClientSecurity {
         if has_sasl && value(JAAS_CONFIG).is_empty() && value(USERNAME).is_empty() {
             return read(&with_jaas_file(entries, environment)?, client_and_options);
         }
-        read(entries, client_and_options)
+        read(&with_java_properties(entries, environment, &[jaas::KRB5_CONF]), client_and_options)
     }
 }
 
@@ -78,11 +78,31 @@ impl ZooKeeperSecurity {
     }
 }
 
-fn with_jaas_file(entries: &[Entry], environment: &impl Environment) -> Result<Vec<Entry>, ConfigError> {
+impl KerberosLogin {
+    /// The Kerberos login that goes with [`ZooKeeperSecurity::from_entries_in`], if the JAAS file has one.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn for_zookeeper(
+        entries: &[Entry],
+        environment: &impl Environment,
+    ) -> Result<Option<KerberosLogin>, ConfigError> {
+        read(&with_jaas_file(entries, environment)?, zookeeper::kerberos_login)
+    }
+}
+
+/// Adds these system properties from `KAFKA_OPTS`. The entries take precedence.
+fn with_java_properties(entries: &[Entry], environment: &impl Environment, names: &[&str]) -> Vec<Entry> {
     let options = environment.variable(jaas::JAVA_OPTIONS).unwrap_or_default();
-    let path = jaas::java_property(&options, jaas::FILE);
-    let file = path.map(|path| Entry { line: 0, key: jaas::FILE.to_owned(), value: path.to_owned() });
-    let mut all: Vec<Entry> = file.into_iter().chain(entries.iter().cloned()).collect();
+    let entry = |name: &str| {
+        Some(Entry { line: 0, key: name.to_owned(), value: jaas::java_property(&options, name)?.to_owned() })
+    };
+    names.iter().copied().filter_map(entry).chain(entries.iter().cloned()).collect()
+}
+
+fn with_jaas_file(entries: &[Entry], environment: &impl Environment) -> Result<Vec<Entry>, ConfigError> {
+    let names = [jaas::FILE, jaas::KRB5_CONF, zookeeper::SERVICE_NAME, zookeeper::SERVER_PRINCIPAL];
+    let mut all = with_java_properties(entries, environment, &names);
     jaas::load_file(&mut all, environment, Path::new("")).map_err(|error| ConfigError { line: None, ..error })?;
     Ok(all)
 }
@@ -148,7 +168,8 @@ fn tls_settings(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {
 
 fn credentials(lookup: &Lookup<'_>) -> Result<Credentials, ConfigError> {
     let mechanism = sasl::mechanism(lookup, MECHANISM, lookup.optional(MECHANISM).unwrap_or("GSSAPI"))?;
-    if let Some(username) = lookup.optional(USERNAME).filter(|_| mechanism != Mechanism::OAuthBearer) {
+    if let Some(username) = lookup.optional(USERNAME).filter(|_| mechanism == Mechanism::Plain || mechanism.is_scram())
+    {
         let password = lookup.secret("sasl.password");
         let password = password.ok_or_else(|| lookup.missing(format!("{USERNAME} is set and sasl.password is not")))?;
         return Ok(Credentials::Password { mechanism, username: username.to_owned(), password });

@@ -6,6 +6,8 @@ mod classes;
 mod client;
 mod endpoint;
 mod initial_users;
+mod kerberos;
+mod kerberos_rules;
 mod lookup;
 mod node;
 mod principal_rules;
@@ -17,6 +19,8 @@ mod zookeeper;
 
 pub use endpoint::EndpointOptions;
 pub use initial_users::{ScramEntry, ScramEntryError};
+pub use kerberos::{KerberosFile, KerberosListener, KerberosLogin};
+pub use kerberos_rules::KerberosRules;
 pub use principal_rules::PrincipalRules;
 
 use super::listener::SecurityProtocol;
@@ -161,10 +165,12 @@ pub enum Mechanism {
     ScramSha512,
     /// `OAUTHBEARER` (RFC 7628).
     OAuthBearer,
+    /// `GSSAPI` (RFC 4752), which is Kerberos.
+    Gssapi,
 }
 
 impl Mechanism {
-    /// All supported mechanisms.
+    /// All mechanisms with a password or a token, which excludes GSSAPI.
     pub const ALL: [Mechanism; 4] =
         [Mechanism::Plain, Mechanism::ScramSha256, Mechanism::ScramSha512, Mechanism::OAuthBearer];
 
@@ -175,12 +181,13 @@ impl Mechanism {
             Mechanism::ScramSha256 => "SCRAM-SHA-256",
             Mechanism::ScramSha512 => "SCRAM-SHA-512",
             Mechanism::OAuthBearer => "OAUTHBEARER",
+            Mechanism::Gssapi => "GSSAPI",
         }
     }
 
     /// Looks up a mechanism by its exact name, which is in upper case.
     pub fn from_name(name: &str) -> Option<Mechanism> {
-        Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name)
+        Mechanism::ALL.into_iter().chain([Mechanism::Gssapi]).find(|mechanism| mechanism.name() == name)
     }
 
     /// Whether this is one of the SCRAM mechanisms.
@@ -194,7 +201,7 @@ impl Mechanism {
 pub enum Credentials {
     /// A user name and password, for PLAIN and SCRAM.
     Password {
-        /// Never [`Mechanism::OAuthBearer`].
+        /// Never [`Mechanism::OAuthBearer`] or [`Mechanism::Gssapi`].
         mechanism: Mechanism,
         /// The user name.
         username: String,
@@ -203,6 +210,8 @@ pub enum Credentials {
     },
     /// An OAuth client, for OAUTHBEARER.
     OAuth(OAuthClient),
+    /// A keytab or a ticket cache, for GSSAPI.
+    Kerberos(KerberosLogin),
 }
 
 impl Credentials {
@@ -211,6 +220,7 @@ impl Credentials {
         match self {
             Credentials::Password { mechanism, .. } => *mechanism,
             Credentials::OAuth(_) => Mechanism::OAuthBearer,
+            Credentials::Kerberos(_) => Mechanism::Gssapi,
         }
     }
 }

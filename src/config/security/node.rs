@@ -5,8 +5,9 @@
 
 use super::lookup::{Lookup, Source};
 use super::{
-    AuthorizerSettings, ClientSecurity, Credentials, EndpointOptions, ListenerSecurity, OAuthClient, PrincipalRules,
-    SecuritySettings, ZooKeeperSecurity, classes, endpoint, initial_users, sasl, tls, zookeeper,
+    AuthorizerSettings, ClientSecurity, Credentials, EndpointOptions, KerberosListener, KerberosLogin,
+    ListenerSecurity, Mechanism, OAuthClient, PrincipalRules, SecuritySettings, ZooKeeperSecurity, classes, endpoint,
+    initial_users, kerberos, sasl, tls, zookeeper,
 };
 use crate::config::broker::BrokerSettings;
 use crate::config::change::Layer;
@@ -200,6 +201,22 @@ impl BrokerSettings {
             .unwrap_or_default()
     }
 
+    /// The Kerberos settings of the listener with this index, if it enables GSSAPI.
+    pub fn kerberos_listener(&self, listener: usize) -> Option<KerberosListener> {
+        if !self.security.listeners.get(listener)?.sasl.as_ref()?.mechanisms.contains(&Mechanism::Gssapi) {
+            return None;
+        }
+        let name = &self.listeners.iter().chain(&self.cluster.controller_listeners).nth(listener)?.name;
+        let source = Source::new(&self.static_values);
+        kerberos::listener(&source.lookup().for_listener(name), name).ok()
+    }
+
+    /// The Kerberos login to ZooKeeper, if the JAAS file has one.
+    pub fn zookeeper_kerberos(&self) -> Option<KerberosLogin> {
+        let source = Source::new(&self.static_values);
+        zookeeper::kerberos_login(&source.lookup()).ok()?
+    }
+
     /// The options for the token endpoint of `client`, with which this node logs in to brokers or to controllers.
     pub fn token_options(&self, client: &OAuthClient) -> EndpointOptions {
         let source = Source::new(&self.static_values);
@@ -218,7 +235,7 @@ impl BrokerSettings {
         if read_node(&source.lookup(), &self.listeners, &self.cluster).is_err() {
             return Vec::new();
         }
-        let read_by_other_modules = ["security.inter.broker.protocol", jaas::FILE, jaas::SECTIONS];
+        let read_by_other_modules = ["security.inter.broker.protocol", jaas::FILE, jaas::SECTIONS, jaas::KRB5_CONF];
         let unused = self.static_values.iter().filter(|&(key, value)| {
             let plain = || table::security_setting(key).filter(|setting| setting.default != Some(value));
             let setting = table::listener_setting(key).map(|(_, setting)| setting).or_else(plain);

@@ -19,16 +19,35 @@ enum MappingRule {
 
 /// A part of a replacement.
 #[derive(Clone, Debug)]
-enum ReplacementPart {
+pub(super) enum ReplacementPart {
     Literal(char),
     Group(usize),
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Case {
+pub(super) enum Case {
     Keep,
     Lower,
     Upper,
+}
+
+impl Case {
+    pub(super) fn from_flag(flag: &str) -> Option<Case> {
+        match flag {
+            "" => Some(Case::Keep),
+            "L" => Some(Case::Lower),
+            "U" => Some(Case::Upper),
+            _ => None,
+        }
+    }
+
+    pub(super) fn apply(self, name: String) -> String {
+        match self {
+            Case::Keep => name,
+            Case::Lower => name.to_lowercase(),
+            Case::Upper => name.to_uppercase(),
+        }
+    }
 }
 
 impl Default for PrincipalRules {
@@ -68,14 +87,7 @@ impl PrincipalRules {
         self.rules.iter().find_map(|rule| match rule {
             MappingRule::Default => Some(subject.to_owned()),
             MappingRule::Replace { full_match, pattern, replacement, case } => {
-                full_match.is_match(subject).then(|| {
-                    let name = replace_all(pattern, subject, replacement);
-                    match case {
-                        Case::Keep => name,
-                        Case::Lower => name.to_lowercase(),
-                        Case::Upper => name.to_uppercase(),
-                    }
-                })
+                full_match.is_match(subject).then(|| case.apply(replace_all(pattern, subject, replacement)))
             }
         })
     }
@@ -91,12 +103,7 @@ fn parse_rule(text: &str) -> Result<(MappingRule, &str), String> {
     let (pattern, text) = split_at_slash(text).ok_or_else(malformed)?;
     let (replacement, text) = split_at_slash(text).ok_or_else(malformed)?;
     let (flag, rest) = text.split_once(',').unwrap_or((text, ""));
-    let case = match flag.trim_end() {
-        "" => Case::Keep,
-        "L" => Case::Lower,
-        "U" => Case::Upper,
-        _ => return Err(malformed()),
-    };
+    let case = Case::from_flag(flag.trim_end()).ok_or_else(malformed)?;
     let unusable = |why: String| format!("has a pattern that kq cannot use ({why})");
     let (pattern, full_match) = (compile(pattern).map_err(unusable)?, compile_whole(pattern).map_err(unusable)?);
     let replacement = parse_replacement(replacement, &pattern).ok_or("has a $ that refers to no group")?;
@@ -116,7 +123,7 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
 
 /// Parses a replacement as Java does: a group number takes as many digits as still name a group. As in Kafka, a number
 /// that names no group is literal text.
-fn parse_replacement(text: &str, pattern: &Regex) -> Option<Vec<ReplacementPart>> {
+pub(super) fn parse_replacement(text: &str, pattern: &Regex) -> Option<Vec<ReplacementPart>> {
     let groups = pattern.captures_len();
     let mut replacement_parts = Vec::new();
     let mut chars = text.chars().peekable();
@@ -151,7 +158,7 @@ fn parse_replacement(text: &str, pattern: &Regex) -> Option<Vec<ReplacementPart>
 
 /// Java's `String.replaceAll`, which Kafka applies once the whole subject matches. Unlike Rust's, it also replaces an
 /// empty match that directly follows another match, and existing ACLs depend on the resulting names.
-fn replace_all(pattern: &Regex, subject: &str, replacement: &[ReplacementPart]) -> String {
+pub(super) fn replace_all(pattern: &Regex, subject: &str, replacement: &[ReplacementPart]) -> String {
     let (mut name, mut copied, mut from) = (String::new(), 0, 0);
     while let Some(groups) = pattern.captures_at(subject, from)
         && let Some(found) = groups.get(0)
@@ -168,7 +175,7 @@ fn replace_all(pattern: &Regex, subject: &str, replacement: &[ReplacementPart]) 
     name + &subject[copied..]
 }
 
-fn expand(groups: &Captures<'_>, replacement: &[ReplacementPart], name: &mut String) {
+pub(super) fn expand(groups: &Captures<'_>, replacement: &[ReplacementPart], name: &mut String) {
     for part in replacement {
         match part {
             ReplacementPart::Literal(c) => name.push(*c),

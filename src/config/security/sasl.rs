@@ -1,7 +1,7 @@
 //! Reads the `sasl.*` settings: the mechanisms and users of a listener, and the credentials of a client or a node.
 
 use super::lookup::Lookup;
-use super::{Credentials, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret, classes, endpoint};
+use super::{Credentials, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret, classes, endpoint, kerberos};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::jaas::{self, LoginModule};
 use crate::config::setting::list;
@@ -15,7 +15,7 @@ pub(super) const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.Pl
 const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 const OAUTH_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const ENABLED: &str = "sasl.enabled.mechanisms";
-const MECHANISMS_HINT: &str = "the mechanisms are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
+const MECHANISMS_HINT: &str = "the mechanisms are GSSAPI, PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
 /// The SASL settings of the listener with this name.
 pub(super) fn server(lookup: &Lookup<'_>, listener: &str) -> Result<SaslSettings, ConfigError> {
@@ -39,6 +39,7 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &str) -> Result<SaslSettings
             Mechanism::Plain => settings.plain_users = plain_users(&lookup, listener)?,
             Mechanism::ScramSha256 | Mechanism::ScramSha512 => refuse_delegation_tokens(&lookup)?,
             Mechanism::OAuthBearer => settings.oauth = Some(oauth_server(&lookup, listener)?),
+            Mechanism::Gssapi => drop(kerberos::listener(&lookup, listener)?),
         }
         let reauth_ms: Millis = lookup.number("connections.max.reauth.ms")?;
         if reauth_ms > 0 {
@@ -54,10 +55,7 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &str) -> Result<SaslSettings
 /// Parses `text`, which is the value or an item of the setting `name`.
 pub(super) fn mechanism(lookup: &Lookup<'_>, name: &str, text: &str) -> Result<Mechanism, ConfigError> {
     Mechanism::from_name(text).ok_or_else(|| {
-        let why = match text {
-            "GSSAPI" => "kq does not support Kerberos (GSSAPI), which is Kafka's default for this setting".to_owned(),
-            _ => format!("kq does not support the mechanism {}", excerpt(text)),
-        };
+        let why = format!("kq does not support the mechanism {}", excerpt(text));
         ConfigError::invalid(&lookup.key(name), text, why).hint(MECHANISMS_HINT)
     })
 }
@@ -67,6 +65,9 @@ pub(super) fn credentials(lookup: &Lookup<'_>, mechanism: Mechanism) -> Result<C
     let lookup = lookup.for_mechanism(mechanism);
     classes::check(&lookup, classes::SASL_LOGIN)?;
     let mut modules = login_modules(&lookup)?;
+    if mechanism == Mechanism::Gssapi {
+        return kerberos::login(&lookup, &modules).map(Credentials::Kerberos);
+    }
     if mechanism == Mechanism::OAuthBearer {
         let module = modules.iter().find(|module| module.class.ends_with(OAUTH_MODULE));
         return oauth_client(&lookup, module).map(Credentials::OAuth);
@@ -105,7 +106,7 @@ pub(super) fn file_section(lookup: &Lookup<'_>, names: &[&str]) -> Result<Vec<Lo
     Ok(names.iter().find_map(|name| sections.remove(*name)).unwrap_or_default())
 }
 
-fn option<'m>(module: &'m LoginModule, name: &str) -> Option<&'m str> {
+pub(super) fn option<'m>(module: &'m LoginModule, name: &str) -> Option<&'m str> {
     module.options.get(name).map(Secret::expose).filter(|value| !value.is_empty())
 }
 
@@ -118,20 +119,19 @@ fn inline_module(lookup: &Lookup<'_>) -> Result<Option<LoginModule>, ConfigError
         lookup.invalid(JAAS_CONFIG, error).hint(hint)
     })?;
     // A shaded client library has a prefix before Kafka's package.
-    if [PLAIN_MODULE, SCRAM_MODULE, OAUTH_MODULE].iter().any(|known| module.class.ends_with(*known)) {
+    if [PLAIN_MODULE, SCRAM_MODULE, OAUTH_MODULE, kerberos::MODULE].iter().any(|known| module.class.ends_with(*known)) {
         return Ok(Some(module));
     }
     let why = match module.class.as_str() {
-        class if class.ends_with("Krb5LoginModule") => "kq does not support Kerberos (GSSAPI)".to_owned(),
         class if class.ends_with("LoginModule") => format!("kq cannot load the Java class {}", excerpt(class)),
         _ => "kq cannot load the Java class of this login module".to_owned(),
     };
-    let hint = "Kafka's PlainLoginModule, ScramLoginModule and OAuthBearerLoginModule are built in";
+    let hint = "Krb5LoginModule and Kafka's PlainLoginModule, ScramLoginModule and OAuthBearerLoginModule are built in";
     Err(lookup.invalid(JAAS_CONFIG, why).hint(hint))
 }
 
 /// The module in `sasl.jaas.config`, or else the modules of the JAAS file's section for this listener or client.
-fn login_modules(lookup: &Lookup<'_>) -> Result<Vec<LoginModule>, ConfigError> {
+pub(super) fn login_modules(lookup: &Lookup<'_>) -> Result<Vec<LoginModule>, ConfigError> {
     match (inline_module(lookup)?, &lookup.listener) {
         (Some(module), _) => Ok(vec![module]),
         (None, Some(listener)) => file_section(lookup, &[format!("{listener}.KafkaServer").as_str(), "KafkaServer"]),

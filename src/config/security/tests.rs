@@ -201,7 +201,7 @@ fn a_broken_setting_stops_the_start() {
         (format!("{cluster}super.users=admin"), "Type:name"),
         (format!("{zookeeper}zookeeper.set.acl=true"), "does not authenticate to ZooKeeper"),
         (format!("{zookeeper}zookeeper.ssl.client.enable=true\nzookeeper.ssl.crl.enable=true"), "revocation"),
-        (format!("{zookeeper}sasl.jaas.sections=Client {{ a.Krb5LoginModule required; }};"), "not Kerberos"),
+        (format!("{zookeeper}sasl.jaas.sections=Client {{ a.LdapLoginModule required; }};"), "no user name"),
         (users.to_owned(), "Entry 1 does not have the form"),
         (format!("{users},iterations=1]"), "outside 4096 to 16384"),
         (format!("{users},hunter2=1]"), "a field other than"),
@@ -265,7 +265,8 @@ fn clients_take_the_names_of_java_and_librdkafka() {
     assert_eq!(client("sasl.mechanism=GSSAPI"), Ok(ClientSecurity::default()));
     let sasl = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism";
     for (text, why) in [
-        (format!("{sasl}s=GSSAPI"), "line 2: Invalid value GSSAPI"),
+        (format!("{sasl}s=NTLM"), "line 2: Invalid value NTLM"),
+        (format!("{sasl}=GSSAPI\nsasl.username=a"), "No Krb5LoginModule"),
         (format!("{sasl}=PLAIN"), "No user name and password"),
         (format!("{sasl}=OAUTHBEARER"), "unsigned tokens"),
         (format!("{sasl}=SCRAM-SHA-256\nsasl.jaas.config={SCRAM} {LOGIN} tokenauth=true;"), "delegation tokens"),

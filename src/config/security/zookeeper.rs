@@ -2,17 +2,21 @@
 
 use super::lookup::Lookup;
 use super::sasl::{self, PLAIN_MODULE};
-use super::{Secret, TlsSettings, ZooKeeperSecurity, tls};
+use super::{KerberosLogin, Secret, TlsSettings, ZooKeeperSecurity, kerberos, tls};
 use crate::config::error::{ConfigError, excerpt};
-use crate::config::jaas;
+use crate::config::jaas::{self, LoginModule};
 
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 const SET_ACL: &str = "zookeeper.set.acl";
+const SECTION: &str = "zookeeper.sasl.clientconfig";
+pub(super) const SERVICE_NAME: &str = "zookeeper.sasl.client.username";
+pub(super) const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
 
 pub(super) fn read(lookup: &Lookup<'_>) -> Result<ZooKeeperSecurity, ConfigError> {
     let (tls, digest, set_acl) = (tls_settings(lookup)?, digest(lookup)?, lookup.boolean(SET_ACL)?);
     let has_certificate = tls.as_ref().is_some_and(|tls| tls.keystore.is_some());
-    if set_acl && digest.is_none() && !has_certificate {
+    let has_kerberos = kerberos_login(lookup)?.is_some();
+    if set_acl && digest.is_none() && !has_kerberos && !has_certificate {
         let error = lookup.invalid(SET_ACL, "ACLs need an identity, and this node does not authenticate to ZooKeeper");
         return Err(error.hint(format!(
             "set {} to a JAAS file with a Client section, or use TLS with zookeeper.ssl.keystore.location",
@@ -34,20 +38,35 @@ fn tls_settings(lookup: &Lookup<'_>) -> Result<Option<TlsSettings>, ConfigError>
     tls::client(&lookup.for_zookeeper()).map(Some)
 }
 
-fn digest(lookup: &Lookup<'_>) -> Result<Option<(String, Secret)>, ConfigError> {
+fn login_modules(lookup: &Lookup<'_>) -> Result<Vec<LoginModule>, ConfigError> {
     if !lookup.boolean("zookeeper.sasl.client")? {
-        return Ok(None);
+        return Ok(Vec::new());
     }
-    let section = lookup.text("zookeeper.sasl.clientconfig");
-    let modules = sasl::file_section(lookup, &[section])?;
-    if modules.is_empty() {
+    sasl::file_section(lookup, &[lookup.text(SECTION)])
+}
+
+pub(super) fn kerberos_login(lookup: &Lookup<'_>) -> Result<Option<KerberosLogin>, ConfigError> {
+    let modules = login_modules(lookup)?;
+    let Some(module) = kerberos::find_module(&modules).filter(|_| password_login(&modules).is_none()) else {
         return Ok(None);
+    };
+    let service_name = lookup.optional(SERVER_PRINCIPAL).unwrap_or_else(|| lookup.text(SERVICE_NAME));
+    kerberos::from_module(lookup, module, service_name).map(Some)
+}
+
+fn digest(lookup: &Lookup<'_>) -> Result<Option<(String, Secret)>, ConfigError> {
+    let modules = login_modules(lookup)?;
+    let login = password_login(&modules);
+    if login.is_some() || modules.is_empty() || kerberos::find_module(&modules).is_some() {
+        return Ok(login);
     }
-    // ZooKeeper takes the password from either module, and Kafka's documentation has used both.
-    let mut usable = modules.iter().filter(|module| module.class == DIGEST_MODULE || module.class == PLAIN_MODULE);
-    usable.find_map(sasl::login).map(Some).ok_or_else(|| {
-        let message = format!("The JAAS section {} has no user name and password for ZooKeeper", excerpt(section));
-        let error = ConfigError { name: Some(jaas::FILE.to_owned()), ..ConfigError::new(message) };
-        error.hint(format!("kq supports {DIGEST_MODULE}, but not Kerberos"))
-    })
+    let section = excerpt(lookup.text(SECTION));
+    let message = format!("The JAAS section {section} has no user name and password for ZooKeeper");
+    let error = ConfigError { name: Some(jaas::FILE.to_owned()), ..ConfigError::new(message) };
+    Err(error.hint(format!("kq supports {DIGEST_MODULE} and {}", kerberos::MODULE)))
+}
+
+/// ZooKeeper takes the password from either module, and Kafka's documentation has used both.
+fn password_login(modules: &[LoginModule]) -> Option<(String, Secret)> {
+    modules.iter().filter(|module| module.class == DIGEST_MODULE || module.class == PLAIN_MODULE).find_map(sasl::login)
 }

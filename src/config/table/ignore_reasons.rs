@@ -10,7 +10,7 @@ pub(super) const DELEGATION_TOKENS: &str = "delegation tokens are not supported"
 
 pub(super) const JAVA_TLS: &str = "it configures Java's TLS implementation, which kq does not use";
 
-pub(super) const KERBEROS: &str = "Kerberos is not supported";
+pub(super) const KERBEROS: &str = "kq gets Kerberos tickets itself, when a login needs them";
 
 pub(super) const LINGER: &str = "kq writes immediately and batches the records that arrive during a write";
 

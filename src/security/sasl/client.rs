@@ -1,7 +1,7 @@
 //! The client's side of a SASL exchange, for every mechanism.
 
 use super::scram::{self, ClientExchange};
-use super::{oauthbearer, plain};
+use super::{GssContext, gssapi, oauthbearer, plain};
 use crate::config::security::Mechanism;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -15,6 +15,9 @@ enum State {
     ScramFinal { server_signature: Vec<u8> },
     OAuth,
     OAuthRejected,
+    GssapiReply(Box<dyn GssContext>),
+    GssapiOffer(Box<dyn GssContext>),
+    GssapiEnd,
 }
 
 impl Client {
@@ -38,7 +41,13 @@ impl Client {
                 (Client(State::ScramFirst(exchange)), token)
             }
             Mechanism::OAuthBearer => (Client(State::OAuth), oauthbearer::message(secret, extensions)?),
+            Mechanism::Gssapi => return Err("GSSAPI needs a Kerberos ticket, not a password".to_owned()),
         })
+    }
+
+    /// A client whose context has made the first token, which asks for mutual authentication.
+    pub(crate) fn gssapi(context: Box<dyn GssContext>) -> Client {
+        Client(State::GssapiReply(context))
     }
 
     /// Processes the server's token. Returns the client and its next token, or `None` if the exchange has succeeded.
@@ -47,7 +56,7 @@ impl Client {
     /// The reason why the server's token is unacceptable.
     pub fn step(self, token: &[u8]) -> Result<Option<(Client, Vec<u8>)>, String> {
         match self.0 {
-            State::Plain | State::OAuth if token.is_empty() => Ok(None),
+            State::Plain | State::OAuth | State::GssapiEnd if token.is_empty() => Ok(None),
             State::Plain => Err("the broker sent a challenge, which PLAIN does not have".to_owned()),
             State::ScramFirst(exchange) => {
                 let (server_signature, token) = exchange.prove(token)?;
@@ -59,6 +68,12 @@ impl Client {
             }
             State::OAuth => Ok(Some((Client(State::OAuthRejected), vec![oauthbearer::SEPARATOR as u8]))),
             State::OAuthRejected => Err("the broker continued the exchange after rejecting the token".to_owned()),
+            State::GssapiReply(mut context) => {
+                context.verify_reply(token)?;
+                Ok(Some((Client(State::GssapiOffer(context)), Vec::new())))
+            }
+            State::GssapiOffer(context) => Ok(Some((Client(State::GssapiEnd), gssapi::choose(&*context, token)?))),
+            State::GssapiEnd => Err("the broker sent a challenge after the end of the GSSAPI exchange".to_owned()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! SASL mechanisms without I/O: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.
+//! SASL mechanisms without I/O: GSSAPI, PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.
 //!
 //! A [`Server`] and a [`Client`] exchange opaque tokens. `api::authenticate` and `client::Login` put the tokens into
 //! Kafka's frames.
@@ -6,6 +6,7 @@
 mod client;
 mod entropy;
 mod gs2;
+mod gssapi;
 mod oauthbearer;
 mod plain;
 pub mod scram;
@@ -13,6 +14,7 @@ mod server;
 
 pub use client::Client;
 pub use entropy::Entropy;
+pub use gssapi::{AcceptedTicket, GssAcceptor, GssContext};
 pub use server::{Failure, Server, Step, Users};
 
 use crate::types::Millis;

@@ -1,7 +1,7 @@
 //! The server's side of a SASL exchange, for every mechanism.
 
 use super::scram::{ScramCredential, ServerExchange};
-use super::{Entropy, ValidToken, oauthbearer, plain};
+use super::{AcceptedTicket, Entropy, ValidToken, oauthbearer, plain};
 use crate::config::security::Mechanism;
 use crate::types::Millis;
 
@@ -18,6 +18,14 @@ pub trait Users {
     /// # Errors
     /// The reason for the audit log.
     fn validate_token(&self, token: &str) -> Result<ValidToken, String>;
+
+    /// Checks the first token of GSSAPI.
+    ///
+    /// # Errors
+    /// The reason, for the client and the audit log.
+    fn accept_ticket(&self, _token: &[u8]) -> Result<AcceptedTicket, String> {
+        Err("the listener has no keytab".to_owned())
+    }
 }
 
 /// A failed login. It never contains a password, a proof or a token.
@@ -83,6 +91,10 @@ enum State {
     OAuth,
     /// The error challenge is sent. The client must respond to it before the exchange fails (RFC 7628, section 3.2.3).
     OAuthRejected(Failure),
+    GssapiTicket,
+    /// The reply for mutual authentication is sent, to which the client responds with an empty token.
+    GssapiReplied(AcceptedTicket),
+    GssapiOffered(AcceptedTicket),
 }
 
 impl Server {
@@ -92,6 +104,7 @@ impl Server {
             Mechanism::Plain => State::Plain,
             Mechanism::ScramSha256 | Mechanism::ScramSha512 => State::ScramFirst { nonce: entropy.nonce() },
             Mechanism::OAuthBearer => State::OAuth,
+            Mechanism::Gssapi => State::GssapiTicket,
         };
         Server { mechanism, state }
     }
@@ -113,6 +126,7 @@ impl Server {
         let Server { mechanism, state } = self;
         let text = str::from_utf8(token).map_err(|_| Failure::disclosed(None, "the SASL token is not UTF-8"));
         let challenge = |state: State, token: Vec<u8>| Step::Challenge(Server { mechanism, state }, token);
+        let offer = |ticket: AcceptedTicket| ticket.offer().map(|token| challenge(State::GssapiOffered(ticket), token));
         match state {
             State::Plain => Ok(Step::Done { user: plain::verify(text?, users)?, expires_at: None, token: Vec::new() }),
             State::ScramFirst { nonce } => {
@@ -138,6 +152,19 @@ impl Server {
                 }
             }
             State::OAuthRejected(failure) => Err(failure),
+            State::GssapiTicket => {
+                let mut ticket = users.accept_ticket(token).map_err(|why| Failure::disclosed(None, &why))?;
+                match ticket.reply.take() {
+                    Some(reply) => Ok(challenge(State::GssapiReplied(ticket), reply)),
+                    None => offer(ticket),
+                }
+            }
+            State::GssapiReplied(ticket) => offer(ticket),
+            State::GssapiOffered(ticket) => {
+                ticket.check_choice(token)?;
+                // As in Kafka, the session outlives the ticket.
+                Ok(Step::Done { user: ticket.user, expires_at: None, token: Vec::new() })
+            }
         }
     }
 }

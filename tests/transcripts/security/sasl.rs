@@ -156,7 +156,7 @@ fn an_unknown_mechanism_gets_the_enabled_ones() {
     assert_eq!(world.next_frame(conn), None);
     let conn = world.connect(1);
     assert_eq!(call::<SaslHandshake>(&mut world, conn, 1, &handshake("GSSAPI")).error_code, 33);
-    assert_eq!(count_logged(&world, "GSSAPI (Kerberos) is not supported"), 1);
+    assert_eq!(count_logged(&world, "mechanism=\"GSSAPI\" reason=\"the mechanism is not in"), 1);
 }
 
 #[test]

@@ -13,6 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 const MODULE_PACKAGE: &str = "org.apache.kafka.common.security";
+const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 /// The length of a base64 line in PEM (RFC 7468).
 const PEM_LINE_BYTES: usize = 64;
 /// The options of the request for an OAuth token.
@@ -72,7 +73,7 @@ pub fn connect(source: &mut Kafka, mirror: &Mirror) -> Result<(), Failure> {
 /// The client's TLS and SASL settings, with the content of every store and JAAS file in place of its name.
 ///
 /// # Errors
-/// A usage error if a store cannot be read, or the OAuth token comes from a file.
+/// A usage error if a store cannot be read, the OAuth token comes from a file, or Kerberos has no keytab.
 pub fn inline_security(settings: &Settings) -> Result<BTreeMap<String, Secret>, Failure> {
     let config = settings.security.config();
     let protocol = match (&config.tls, &config.sasl) {
@@ -99,6 +100,14 @@ pub fn inline_security(settings: &Settings) -> Result<BTreeMap<String, Secret>, 
                 all.push(jaas_config(module, &[pair("username", username), pair("password", password.expose())]));
             }
             Credentials::OAuth(client) => all.extend(inline_oauth(settings, client)?),
+            Credentials::Kerberos(login) => {
+                let options = kqd::kerberos::inline_options(login).map_err(|why| {
+                    Failure::usage("a mirror cannot use this Kerberos login")
+                        .because(why)
+                        .hint("set useKeyTab=true, keyTab and principal in sasl.jaas.config")
+                })?;
+                all.push(jaas_entry(KERBEROS_MODULE, &options));
+            }
         }
     }
     Ok(all.into_iter().map(|(name, value)| (name, Secret::new(value))).collect())
@@ -157,9 +166,13 @@ fn pem(label: &str, der: &[u8]) -> String {
 }
 
 fn jaas_config(module: &str, options: &[(String, String)]) -> (String, String) {
+    jaas_entry(&format!("{MODULE_PACKAGE}.{module}"), options)
+}
+
+fn jaas_entry(class: &str, options: &[(String, String)]) -> (String, String) {
     let options: Vec<String> =
         options.iter().map(|(name, value)| format!("{}={}", quoted(name), quoted(value))).collect();
-    pair("sasl.jaas.config", &format!("{MODULE_PACKAGE}.{module} required {};", options.join(" ")))
+    pair("sasl.jaas.config", &format!("{class} required {};", options.join(" ")))
 }
 
 /// A JAAS string. A backslash keeps any character but a letter or a digit as it is.

@@ -8,6 +8,7 @@ use crate::client::zookeeper::{parse_connect, registered_brokers};
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::NodeSettings;
 use kq::config::listener::split_host_port;
+use kq::config::security::ZooKeeperSecurity;
 use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -35,8 +36,15 @@ impl AgentRequest for ReadOwner {
     type Response = Owner;
 
     fn handle(self, _: &mut Link) -> Result<Owner, Failure> {
-        znodes::owner(&self.0, &self.1.load()?.security.zookeeper, READ_TIMEOUT)
+        znodes::owner(&self.0, &load_security(self.1)?, READ_TIMEOUT)
     }
+}
+
+/// The node's security settings for ZooKeeper. Its Kerberos login becomes that of this process.
+fn load_security(node: NodeSettings) -> Result<ZooKeeperSecurity, Failure> {
+    let settings = node.load()?;
+    kqd::kerberos::set_zookeeper_login(settings.zookeeper_kerberos());
+    Ok(settings.security.zookeeper)
 }
 
 /// Request: inspect the ensemble. The fields are those of [`ReadOwner`].
@@ -59,7 +67,7 @@ impl AgentRequest for InspectEnsemble {
     type Response = EnsembleInspection;
 
     fn handle(self, link: &mut Link) -> Result<EnsembleInspection, Failure> {
-        let (connect, security) = (self.0, self.1.load()?.security.zookeeper);
+        let (connect, security) = (self.0, load_security(self.1)?);
         let servers: Vec<(String, u16)> =
             parse_connect(&connect)?.servers.iter().filter_map(|server| split_host_port(server)).collect();
         let errors = TryConnect(servers.clone()).handle(link)?;
@@ -108,7 +116,7 @@ impl AgentRequest for DeleteZnodes {
 
     fn handle(self, _: &mut Link) -> Result<ZnodesDeleted, Failure> {
         let DeleteZnodes { connect, settings, data_dirs, within } = self;
-        let security = settings.load()?.security.zookeeper;
+        let security = load_security(settings)?;
         let meta = data_dirs
             .iter()
             .find_map(|dir| MetaProperties::parse(&fs::read_to_string(dir.join(META_PROPERTIES)).ok()?).ok());

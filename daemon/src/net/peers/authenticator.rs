@@ -1,5 +1,6 @@
 //! Authenticates a connection to another node before its first frame, and again before its session expires (KIP-368).
 
+use crate::kerberos;
 use crate::oauth::Tokens;
 use crate::random::Random;
 use kq::client::{Connection, Login, LoginError, LoginStep};
@@ -7,12 +8,12 @@ use kq::config::security::{ClientSecurity, Credentials, Secret};
 use kq::types::Millis;
 
 /// The client id of a node's login requests.
-const CLIENT_ID: &str = "kqd";
+pub(super) const CLIENT_ID: &str = "kqd";
 /// A session is used for this share of its lifetime. The rest allows for frames that are still in transit.
 const SESSION_PERCENT: i64 = 85;
 /// A broker closes a connection that re-authenticates more than once a second.
 const REAUTHENTICATION_INTERVAL_MS: Millis = 1100;
-/// How often a login checks whether the node's first OAuth token has arrived.
+/// How often a login checks whether the node's first OAuth token or its Kerberos ticket has arrived.
 const TOKEN_POLL_MS: Millis = 20;
 
 /// The authentication state of one connection.
@@ -128,6 +129,7 @@ impl Authenticator {
         &mut self,
         now: Millis,
         credentials: Option<&Credentials>,
+        host: &str,
         tokens: &mut Tokens,
         out: &mut Vec<Vec<u8>>,
     ) -> Result<bool, String> {
@@ -146,7 +148,7 @@ impl Authenticator {
                 Err(format!("authentication timed out after {} ms", self.timeout_ms))
             }
             Phase::Due { at } if now >= at => {
-                self.phase = start(now, credentials, tokens, out)?;
+                self.phase = start(now, credentials, host, tokens, out)?;
                 Ok(false)
             }
             _ => Ok(false),
@@ -202,7 +204,7 @@ impl Authenticator {
     }
 }
 
-/// Creates the client side of a login. `secret` is the password or the token.
+/// Creates the client side of a login whose `secret` is a password or a token.
 ///
 /// # Errors
 /// Fails if no random nonce is available.
@@ -210,6 +212,7 @@ pub fn new_login(credentials: &Credentials, secret: &Secret) -> Result<Login, St
     let (username, extensions) = match credentials {
         Credentials::Password { username, .. } => (username.as_str(), &[][..]),
         Credentials::OAuth(client) => ("", client.extensions.as_slice()),
+        Credentials::Kerberos(_) => unreachable!("a Kerberos login has no secret"),
     };
     let nonce = Random::open()?.bytes::<24>()?;
     Ok(Login::new(credentials.mechanism(), username, secret.expose(), extensions, nonce, CLIENT_ID))
@@ -218,6 +221,7 @@ pub fn new_login(credentials: &Credentials, secret: &Secret) -> Result<Login, St
 fn start(
     now: Millis,
     credentials: Option<&Credentials>,
+    host: &str,
     tokens: &mut Tokens,
     out: &mut Vec<Vec<u8>>,
 ) -> Result<Phase, String> {
@@ -225,12 +229,14 @@ fn start(
         send(out, Connection::new(CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION"))).negotiate());
         return Ok(Phase::AwaitingApiVersions);
     };
-    let secret = match credentials {
-        Credentials::Password { password, .. } => Some(password.clone()),
-        Credentials::OAuth(client) => tokens.current(client)?,
+    let login = match credentials {
+        Credentials::Password { password, .. } => Some(new_login(credentials, password)?),
+        Credentials::OAuth(client) => {
+            tokens.current(client)?.map(|token| new_login(credentials, &token)).transpose()?
+        }
+        Credentials::Kerberos(login) => kerberos::poll_login(login, host, CLIENT_ID)?,
     };
-    let Some(secret) = secret else { return Ok(Phase::Due { at: now + TOKEN_POLL_MS }) };
-    let mut login = Box::new(new_login(credentials, &secret)?);
+    let Some(mut login) = login.map(Box::new) else { return Ok(Phase::Due { at: now + TOKEN_POLL_MS }) };
     send(out, login.first_frame());
     Ok(Phase::AwaitingResponse(Exchange { login, is_scram: credentials.mechanism().is_scram(), responses: 0 }))
 }

@@ -1,8 +1,8 @@
 //! Blocking connections to other nodes, with TLS and SASL, for the requests that precede the event loop and for
 //! the sources of mirrors.
 
-use super::authenticator::new_login;
-use crate::{oauth, tls};
+use super::authenticator::{CLIENT_ID, new_login};
+use crate::{kerberos, oauth, tls};
 use kq::client::{LoginStep, frame_length};
 use kq::config::BrokerSettings;
 use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, Secret};
@@ -22,8 +22,9 @@ impl<T: Read + Write> Stream for T {}
 /// The stores and credentials for connections to one kind of listener.
 pub struct Connector {
     tls: Option<Arc<ClientConfig>>,
-    /// The credentials, with their password or token.
-    sasl: Option<(Credentials, Secret)>,
+    sasl: Option<Credentials>,
+    /// The password or the token.
+    secret: Option<Secret>,
 }
 
 impl Connector {
@@ -46,14 +47,14 @@ impl Connector {
         let secret = match &security.sasl {
             Some(Credentials::Password { password, .. }) => Some(password.clone()),
             Some(Credentials::OAuth(client)) => Some(oauth::fetch_token_with(client, options)?),
-            None => None,
+            Some(Credentials::Kerberos(_)) | None => None,
         };
-        Ok(Connector { tls, sasl: security.sasl.clone().zip(secret) })
+        Ok(Connector { tls, sasl: security.sasl.clone(), secret })
     }
 
     /// A connector that performs only the TLS handshake.
     pub fn with_tls(config: Arc<ClientConfig>) -> Connector {
-        Connector { tls: Some(config), sasl: None }
+        Connector { tls: Some(config), sasl: None, secret: None }
     }
 
     /// Whether connections use TLS or SASL.
@@ -76,8 +77,12 @@ impl Connector {
             }
             None => Box::new(tcp),
         };
-        if let Some((credentials, secret)) = &self.sasl {
-            let mut login = new_login(credentials, secret)?;
+        let login = match (&self.sasl, &self.secret) {
+            (Some(Credentials::Kerberos(login)), _) => Some(kerberos::start_login(login, host, CLIENT_ID)?),
+            (Some(credentials), Some(secret)) => Some(new_login(credentials, secret)?),
+            _ => None,
+        };
+        if let Some(mut login) = login {
             let mut step = LoginStep::Send(login.first_frame());
             while let LoginStep::Send(frame) = step {
                 step = login.on_response(&exchange(&mut *stream, &frame)?).map_err(|error| error.to_string())?;

@@ -284,7 +284,7 @@ impl PeerConnection {
                         open.authenticator.reauthenticate_if_due(now);
                     }
                     let credentials = target(self.channel, context.settings).1.sasl.as_ref();
-                    if open.authenticator.poll(now, credentials, tokens, &mut open.out)? {
+                    if open.authenticator.poll(now, credentials, &self.host, tokens, &mut open.out)? {
                         self.waiting_bytes = 0;
                         open.out.append(&mut self.waiting);
                     }
