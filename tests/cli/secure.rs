@@ -75,6 +75,7 @@ fn a_profile_connects_over_sasl_ssl_and_each_mistake_is_explained() {
     expect("bench consume", 0, ", 600,");
     assert_eq!(run("console-consumer -t kq-bench --group g --from-beginning --max-messages 1 -vv").0, Some(0));
     expect("doctor -o json", 0, "PLAIN as alice");
+    assert!(!run("doctor -o json").1.contains("certificate expiry"), "the certificate is valid for centuries");
     expect("bench consume -X sasl.username=bob -X sasl.password=b", 1, "kq acl check");
 
     let plaintext = format!("-b {}", kqd().address);

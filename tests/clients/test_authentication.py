@@ -7,12 +7,14 @@ import re
 import shutil
 import ssl
 import time
+import types
 
 import identity_provider
 import pytest
 import raw
 import secured
 import stores
+from mirroring import run
 from secured import (
     MECHANISMS,
     Login,
@@ -22,7 +24,7 @@ from secured import (
     plain_jaas,
     prefixed,
 )
-from secured_clients import ROUND_TRIPS, VALUE, ClientError
+from secured_clients import ROUND_TRIPS, VALUE, ClientError, client_properties
 from stores import KEY_PASSWORD, STORE_PASSWORD
 
 TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_SASL_MECHANISM, SASL_AUTHENTICATION_FAILED = 29, 33, 58
@@ -291,6 +293,23 @@ def test_a_renewed_certificate_is_served_without_a_restart(server):
         replace_store("renewed.pem")
         server.eventually("the renewed certificate is served", lambda: serves("renewed"))
         earlier.ok("Metadata", Topics=[])
+
+
+def test_doctor_warns_once_about_each_certificate_that_expires_soon(server, tmp_path):
+    """The certificates of these tests are valid for two days. This listener does not send its CA's."""
+    login, config = Login("INLINE", ca="ca"), tmp_path / "client.properties"
+    listener = types.SimpleNamespace(bootstrap=server.address(login))
+
+    def warnings(login):
+        config.write_text(client_properties(login))
+        rows = run(listener, "doctor", "--command-config", config)["data"]
+        return [row["value"].partition(", expires at 2")[0].split(", in the chain of ")
+                for row in rows if (row["check"], row["result"]) == ("certificate expiry", "Warn")]
+
+    node = [stores.NODE_NAME, listener.bootstrap]
+    assert warnings(login) == [node, ["CN=kq test CA", listener.bootstrap]]
+    assert warnings(login.but(certificate="client")) == [
+        [stores.CLIENT_NAME, "this client"], ["CN=kq test CA", "this client"], node]
 
 
 def leaked_secrets(text):

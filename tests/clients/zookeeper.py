@@ -25,7 +25,9 @@ def launch(directory, settings):
 
 
 class ZooKeeper:
-    """It has no plaintext port. Its one SASL user is `kafka`."""
+    """It has no plaintext port. Its one SASL user is `kafka`, unless `jaas` is replaced."""
+
+    jaas = f'{DIGEST_MODULE} required user_kafka="{password("kafka")}";'
 
     def __init__(self, directory):
         self.dir, self.port, self.process = directory, free_port(), None
@@ -41,7 +43,7 @@ class ZooKeeper:
             "DigestAuthenticationProvider.superDigest":
                 "super:" + base64.b64encode(hashlib.sha1(SUPER_USER).digest()).decode(),
         }
-        (self.dir / "jaas.conf").write_text(f'Server {{ {DIGEST_MODULE} required user_kafka="{password("kafka")}"; }};')
+        (self.dir / "jaas.conf").write_text(f"Server {{ {self.jaas} }};")
         self.process = launch(self.dir, settings)
 
     def wait_ready(self):

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # zookeeper.sh DIR [NAME=VALUE…]: becomes a ZooKeeper server from Debian's package, for the Rust and the Python tests.
 # The settings go into zoo.cfg and override the defaults below; `myid=N` makes it server N of an ensemble. It keeps its
-# data in DIR/data/zookeeper, appends its output to DIR/zookeeper.out, and uses DIR/jaas.conf if there is one.
+# data in DIR/data/zookeeper, appends its output to DIR/zookeeper.out, and uses any jaas.conf and krb5.conf in DIR.
 set -euo pipefail
 missing() { echo "cannot start ZooKeeper: $1 is missing (hint: apt-get install $2, as tests/run does)" >&2; exit 1; }
 
@@ -28,4 +28,5 @@ done
 
 jvm=(-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
 [ ! -e jaas.conf ] || jvm+=(-Djava.security.auth.login.config=jaas.conf)
+[ ! -e krb5.conf ] || jvm+=(-Djava.security.krb5.conf=krb5.conf)
 exec java "${jvm[@]}" -cp "$class_path" org.apache.zookeeper.server.quorum.QuorumPeerMain "$PWD/zoo.cfg" >>zookeeper.out 2>&1

@@ -6,7 +6,7 @@ use crate::client::{
     BOOTSTRAP_DEFAULT, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, Settings, To, probe, profile,
 };
 use crate::failure::Failure;
-use crate::time::now_ms;
+use crate::time::{format_time, now_ms};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::config::excerpt;
@@ -14,6 +14,7 @@ use kq::config::security::{Credentials, Mechanism};
 use kq::error::ErrorCode;
 use kq::record::{BatchHeader, Builder, Codec};
 use kq::wire::Records;
+use rustls::pki_types::CertificateDer;
 use std::collections::BTreeSet;
 use std::net::ToSocketAddrs;
 use std::os::unix::fs::PermissionsExt;
@@ -45,6 +46,8 @@ impl Outcome {
     }
 }
 
+/// A certificate is due for renewal this many days before it expires.
+pub(crate) const RENEWAL_DAYS: u64 = 30;
 /// API keys required to produce and consume.
 const REQUIRED_APIS: &[i16] = &[0, 1, 2, 3, 18];
 /// Settings that hold a password or a private key.
@@ -53,6 +56,10 @@ const SECRET_SUFFIXES: [&str; 5] = [".password", ".secret", ".jaas.config", ".ke
 #[derive(Default)]
 struct Report {
     rows: Vec<Row>,
+    /// The certificates of the client's trust store.
+    trusted: Vec<CertificateDer<'static>>,
+    /// The subject and expiry of each certificate that has a warning.
+    expiring: BTreeSet<(String, i64)>,
 }
 
 impl Report {
@@ -82,6 +89,7 @@ pub fn diagnose(kafka: &mut Kafka, topic: Option<&str>) -> Vec<Row> {
     let (servers, from) = origin.unwrap_or_else(|| (BOOTSTRAP_DEFAULT.into(), "default".into()));
     report.pass("bootstrap servers", format!("{servers} ({from})"));
     secret_files(&mut report, kafka.settings());
+    stores(&mut report, kafka.settings());
     if seeds(&mut report, kafka) {
         cluster(&mut report, kafka, topic);
     }
@@ -102,6 +110,35 @@ fn secret_files(report: &mut Report, settings: &Settings) {
         if std::fs::metadata(&path).is_ok_and(|metadata| metadata.permissions().mode() & 0o044 != 0) {
             let value = format!("{} holds a secret, and other users can read it", path.display());
             report.warn("file permissions", value, "restrict it with chmod 600");
+        }
+    }
+}
+
+/// Reads the trust store, and checks the client's own certificate. An unusable store has already stopped the command.
+fn stores(report: &mut Report, settings: &Settings) {
+    let Some(tls) = &settings.security.config().tls else { return };
+    report.trusted = kqd::tls::load_trusted(tls.truststore.as_ref()).unwrap_or_default();
+    if let Some(Ok((chain, _))) = tls.keystore.as_ref().map(kqd::tls::load_identity) {
+        expiry(report, "this client", &chain);
+    }
+}
+
+fn broker_expiry(report: &mut Report, link: &Link) {
+    if let Some(chain) = link.tls().and_then(|session| session.peer_certificates()) {
+        expiry(report, link.address(), chain);
+    }
+}
+
+/// Warns once about each certificate that is due for renewal, among those of `chain` and their CAs.
+fn expiry(report: &mut Report, holder: &str, chain: &[CertificateDer<'_>]) {
+    let now = now_ms();
+    let due_before = now.saturating_add_unsigned(RENEWAL_DAYS * 86_400_000);
+    for (subject, expires_at) in kqd::tls::expiries(chain, &report.trusted) {
+        if expires_at < due_before && report.expiring.insert((subject.clone(), expires_at)) {
+            let verb = if expires_at < now { "expired" } else { "expires" };
+            let value =
+                format!("{}, in the chain of {holder}, {verb} at {}", excerpt(&subject), format_time(expires_at));
+            report.warn("certificate expiry", value, "renew the certificate; kqd reloads its stores without a restart");
         }
     }
 }
@@ -163,6 +200,7 @@ fn seeds(report: &mut Report, kafka: &Kafka) -> bool {
             Ok(link) => {
                 report.pass(check, format!("{:.1?}, Kafka protocol", began.elapsed()));
                 security(report, &link, settings);
+                broker_expiry(report, &link);
                 if let Some(failure) = probe::missing_sasl(&host, port, settings, deadline) {
                     report.failure("SASL login", &failure, "configure SASL");
                     continue;
@@ -209,7 +247,10 @@ fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
         let check = format!("broker {} advertises {}:{}", broker.id, broker.host, broker.port);
         let began = Instant::now();
         match kafka.open(broker.id) {
-            Ok(_) => report.pass(check, format!("reachable, {:.1?}", began.elapsed())),
+            Ok(link) => {
+                report.pass(check, format!("reachable, {:.1?}", began.elapsed()));
+                broker_expiry(report, &link);
+            }
             Err(failure) => {
                 report.failure(check, &failure, "set advertised.listeners to an address that clients can reach");
             }

@@ -26,6 +26,8 @@ const TOKEN_BYTES_MAX: usize = 128 << 10;
 /// Maximum number of remembered authenticators, in total and of one principal.
 const AUTHENTICATORS_MAX: usize = 1_000_000;
 const PRINCIPAL_AUTHENTICATORS_MAX: usize = 250_000;
+/// A principal with fewer is exempt from the total, so that a few busy ones cannot lock out the brokers.
+const PRINCIPAL_AUTHENTICATORS_RESERVED: usize = 1000;
 /// Expired authenticators that one login removes, so that the first one after a burst does not stall the event loop.
 const PURGED_AUTHENTICATORS_MAX: usize = 256;
 /// How often the keytabs are read. Tickets for a new key are refused until then.
@@ -193,7 +195,8 @@ impl ReplayCache {
         }
         let principal = fingerprint(client.to_string().as_bytes());
         let count = self.count_by_principal.get(&principal).copied().unwrap_or(0);
-        if count >= PRINCIPAL_AUTHENTICATORS_MAX || self.seen.len() >= AUTHENTICATORS_MAX {
+        let is_full = self.seen.len() >= AUTHENTICATORS_MAX;
+        if count >= if is_full { PRINCIPAL_AUTHENTICATORS_RESERVED } else { PRINCIPAL_AUTHENTICATORS_MAX } {
             return Err(format!("the replay cache is too full for a login of {client} (hint: reuse connections)"));
         }
         if !self.seen.insert((expires_at, fingerprint(ciphertext), principal)) {

@@ -6,7 +6,7 @@ use super::keytab::Keytab;
 use super::krb5_conf::Krb5Conf;
 use super::messages::{VERSION, decode, encode, flags, integer, millis, number, some, split_value, time};
 use super::principal::Principal;
-use super::{clock_skew, wall_clock};
+use super::{clock_skew, lock, wall_clock};
 use crate::runtime::clock::wall_us;
 use kq::config::excerpt;
 use picky_asn1::wrapper::{Asn1SequenceOf, OctetStringAsn1, Optional};
@@ -19,8 +19,10 @@ use picky_krb::data_types::{EtypeInfo2, PaData, PaEncTsEnc};
 use picky_krb::messages::{AsReq, EncKdcRepPart, KdcRep, KdcReq, KdcReqBody, KrbError, KrbErrorInner, TgsReq};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
+use std::sync::Mutex;
 use std::time::Duration;
 
 const PORT: u16 = 88;
@@ -49,6 +51,13 @@ const UNAVAILABLE: u32 = 29;
 const BAD_INTEGRITY: u32 = 31;
 const TICKET_EXPIRED: u32 = 32;
 const SKEW: u32 = 37;
+
+/// Maximum length of [`FAILED_KDCS`].
+const FAILED_KDCS_MAX: usize = 64;
+
+/// The KDCs that have failed, the latest failure last. They are asked after the others, so that one that does not
+/// respond costs a single timeout.
+static FAILED_KDCS: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
 
 /// A KDC's reply or refusal.
 type Response = Result<KdcRep, Box<KrbErrorInner>>;
@@ -207,11 +216,18 @@ fn explain(error: &KrbErrorInner, client: &Principal, service: &Principal) -> St
 fn exchange(conf: &Krb5Conf, realm: &str, request: &impl Serialize) -> Result<Response, String> {
     let request = encode(request);
     let mut why = "krb5.conf lists none, and kq does not look them up in DNS".to_owned();
-    for kdc in conf.kdcs(realm) {
+    let mut kdcs: Vec<&String> = conf.kdcs(realm).iter().collect();
+    kdcs.sort_by_cached_key(|kdc| lock(&FAILED_KDCS).iter().rposition(|failed| failed == *kdc));
+    for kdc in kdcs {
         match ask(kdc, &request) {
             Ok(response) => return Ok(response),
             Err(error) if error.kind() == ErrorKind::WouldBlock => why = format!("{} does not respond", excerpt(kdc)),
             Err(error) => why = format!("{}: {error}", excerpt(kdc)),
+        }
+        let mut failed = lock(&FAILED_KDCS);
+        failed.push_back(kdc.clone());
+        if failed.len() > FAILED_KDCS_MAX {
+            failed.pop_front();
         }
     }
     Err(format!(

@@ -1,8 +1,8 @@
-//! The names in X.509 certificates: the subject as Java prints it, alternative names and the common name.
+//! Fields of X.509 certificates: the subject as Java prints it, alternative names, the common name and the expiry.
 
 use super::der;
 use rustls::CertificateError;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::net::IpAddr;
@@ -34,6 +34,21 @@ pub(super) fn parse(certificate_der: &[u8]) -> Option<X509Certificate<'_>> {
 /// principals in this form. `None` if the bytes are not a certificate.
 pub fn subject(certificate_der: &[u8]) -> Option<String> {
     parse(certificate_der).map(|certificate| rfc2253(certificate.subject()))
+}
+
+/// The subject and expiry, in milliseconds since the Unix epoch, of the first certificate of `chain` and of the chain's
+/// issuers, which may be in `trusted`. A renewed CA may be listed beside its old certificate, so the later one counts.
+pub fn expiries(chain: &[CertificateDer<'_>], trusted: &[CertificateDer<'_>]) -> Vec<(String, i64)> {
+    let chain: Vec<_> = chain.iter().filter_map(|der| parse(der)).collect();
+    let trusted: Vec<_> = trusted.iter().filter_map(|der| parse(der)).collect();
+    let Some((leaf, intermediates)) = chain.split_first() else { return Vec::new() };
+    let issuer_names: BTreeSet<&[u8]> = chain.iter().map(|certificate| certificate.issuer().as_raw()).collect();
+    let mut found = vec![leaf];
+    for name in issuer_names {
+        let named = intermediates.iter().chain(&trusted).filter(|issuer| issuer.subject().as_raw() == name);
+        found.extend(named.max_by_key(|issuer| issuer.validity().not_after.timestamp()));
+    }
+    found.iter().map(|found| (rfc2253(found.subject()), found.validity().not_after.timestamp() * 1000)).collect()
 }
 
 /// The subject alternative names, each with its type.

@@ -19,7 +19,7 @@ pub(crate) mod tests;
 mod trust;
 mod verifier;
 
-pub use certificate::subject;
+pub use certificate::{expiries, subject};
 pub use config::client_config;
 pub use error::{TlsError, explain};
 pub use verifier::verify_server_certificate;

@@ -21,6 +21,8 @@ public final class RoundTrip {
         settings.load(System.in);
         String tokenUrl = settings.getProperty("sasl.oauthbearer.token.endpoint.url");
         if (tokenUrl != null) System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", tokenUrl);
+        String krb5 = settings.getProperty("java.security.krb5.conf");
+        if (krb5 != null) System.setProperty("java.security.krb5.conf", krb5);
         settings.put("max.block.ms", args[2]);
         long timeoutMs = Long.parseLong(args[2]);
         produce(settings, new ProducerRecord<>(args[0], 0, null, args[1]), timeoutMs, Long.parseLong(args[3]));

@@ -3,6 +3,7 @@
 use super::prepare::other_user;
 use super::state::kqd;
 use super::{Deployment, http};
+use crate::client::doctor::RENEWAL_DAYS;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE};
@@ -23,8 +24,6 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use tempfile::NamedTempFile;
 
-/// A certificate is due for renewal this many days before it expires.
-const RENEWAL_DAYS: u64 = 30;
 /// Interval between handshakes while kqd still serves the old certificate.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
