@@ -1,7 +1,7 @@
 //! Bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
 //! feature. Without it, [`Flaw::is_planted`] is a constant `false` and the code is compiled out.
 
-/// An injectable violation of a replication, storage, transaction or share group rule.
+/// An injectable violation of a replication, storage, transaction or group rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A restarted node keeps leading in a leader epoch in which its previous incarnation may have led. Disables both
@@ -39,6 +39,8 @@ pub enum Flaw {
     UnstoredOffsetsSkipped,
     /// A sync overtakes a write in flight, and the segment counts as clean although that write came too late for it.
     SyncOvertakesWrite,
+    /// A streams group gives an active task to its new owner before the previous one has revoked it.
+    TaskAssignedBeforeRelease,
 }
 
 /// An injectable violation of a mirroring rule.

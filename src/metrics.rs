@@ -74,6 +74,9 @@ metrics! {
     GROUP_LAG: Gauge "kqd_group_lag", "Records that a group has not committed, summed over a topic.";
     GROUP_REBALANCES: Counter "kqd_group_rebalances_total", "Rebalances of the groups coordinated here.";
 
+    STREAMS_GROUP_TASKS: Gauge "kqd_streams_group_tasks", "Tasks of a streams group coordinated here, by state.";
+    STREAMS_GROUPS_ENABLED: Gauge "kqd_streams_groups_enabled", "Whether the cluster has enabled streams groups.";
+
     SHARE_GROUP_LAG: Gauge "kqd_share_group_lag",
         "Records that a share group has not completed, summed over a topic's partitions led here.";
     SHARE_ACKNOWLEDGED: Counter "kqd_share_acknowledged_records_total", "Acknowledged share group records, by type.";

@@ -100,6 +100,9 @@ pub mod share_group_describe;
 pub mod share_group_heartbeat;
 mod share_groups;
 mod share_state;
+pub mod streams_group_describe;
+pub mod streams_group_heartbeat;
+pub mod streams_group_topology_description_update;
 pub mod sync_group;
 mod throttle;
 pub mod transfer_quorum_leader;
@@ -388,9 +391,12 @@ table! {
     write_share_group_state::WriteShareGroupState,
     delete_share_group_state::DeleteShareGroupState,
     read_share_group_state_summary::ReadShareGroupStateSummary,
+    streams_group_heartbeat::StreamsGroupHeartbeat,
+    streams_group_describe::StreamsGroupDescribe,
     describe_share_group_offsets::DescribeShareGroupOffsets,
     alter_share_group_offsets::AlterShareGroupOffsets,
     delete_share_group_offsets::DeleteShareGroupOffsets,
+    streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdate,
     unregister_controller::UnregisterController;
     own transfer_quorum_leader::TransferQuorumLeader,
     alter_mirror::AlterMirror,

@@ -9,6 +9,7 @@ use super::share::StateCall;
 use super::share::dead_letter::DeadLetters;
 use super::txn::{MarkerWrite, TxnResult};
 use crate::change_log::{Change, ChangeLog};
+use crate::config::streams::StreamsSettings;
 use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, PeerChannel, QueryResult, Read, StorageQuery};
@@ -98,6 +99,11 @@ impl NodeState {
     /// A share group's settings: its overrides over the broker's defaults.
     pub fn share_group_settings(&self, group: &str) -> ShareGroupSettings {
         ShareGroupSettings::in_force(&self.settings, self.image.overrides(ResourceType::Group, group))
+    }
+
+    /// A streams group's settings: its overrides over the broker's defaults.
+    pub(crate) fn streams_settings(&self, group: &str) -> StreamsSettings {
+        StreamsSettings::in_force(&self.settings, self.image.overrides(ResourceType::Group, group))
     }
 
     /// The time by the broker's clock and by the wall clock, earlier one first: they may be hours apart.

@@ -223,7 +223,7 @@ mod tests {
         let session = find(&all, "consumer.session.timeout.ms");
         assert_eq!((session.value.as_deref(), session.source), (Some("50000"), Source::StaticBroker));
         assert_eq!(chain(find(&all, "share.isolation.level")), "Default:share.isolation.level=read_uncommitted");
-        assert!(all.len() == 17 && all.iter().all(|config| !config.read_only && !config.doc.is_empty()));
+        assert!(all.len() == 21 && all.iter().all(|config| !config.read_only && !config.doc.is_empty()));
     }
 
     #[test]

@@ -1,16 +1,13 @@
 //! Per-group config overrides, bounded by the broker's settings (Kafka's `GroupConfig`).
-//!
-//! kq has no streams groups, but it validates, stores and describes their configs as Kafka does, so that scripts that
-//! set them keep working.
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
 use super::group::GroupSettings;
-use super::setting::Setting;
+use super::setting::{Setting, list};
 use super::share::DEAD_LETTER_TOPIC;
 use super::table::group::{BOUNDS, GROUP, synonym};
 use super::table::{self, row};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Looks up a group config's definition.
 pub fn find(name: &str) -> Option<&'static Setting> {
@@ -57,6 +54,10 @@ pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<
             return Err(ConfigError::new(format!("{session} must be greater than {heartbeat}")));
         }
     }
+    let (tags, mut seen) = ("streams.rack.aware.assignment.tags", BTreeSet::new());
+    if !list(own.get(tags).map_or("", String::as_str)).all(|tag| seen.insert(tag)) {
+        return Err(ConfigError::new(format!("{tags} must not contain duplicate tag keys.")));
+    }
     match own.get(DEAD_LETTER_TOPIC).map(|topic| topic.trim()) {
         None | Some("") => Ok(()),
         Some(topic) => broker.share.check_dead_letter_topic(topic),
@@ -102,6 +103,16 @@ pub(super) fn value(broker: &BrokerSettings, own: &BTreeMap<String, String>, nam
     text.unwrap_or_default().trim().to_owned()
 }
 
+/// The value of a numeric group config that has a broker default. An override is clamped as in [`effective`].
+pub(super) fn bounded(broker: &BrokerSettings, own: &BTreeMap<String, String>, name: &str) -> i64 {
+    let of_broker = |name: Option<&str>| number(broker.value(name?)?);
+    let Some(value) = own.get(name).and_then(|text| number(text)) else {
+        return of_broker(synonym(name).map(|row| row.name)).unwrap_or_default();
+    };
+    let Some((_, least, most)) = BOUNDS.iter().find(|(config, ..)| *config == name) else { return value };
+    value.max(of_broker(*least).unwrap_or(i64::MIN)).min(of_broker(*most).unwrap_or(i64::MAX))
+}
+
 fn number(text: &str) -> Option<i64> {
     text.trim().parse().ok()
 }
@@ -130,10 +141,7 @@ mod tests {
         let (session, beat) = ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms");
         assert_eq!(why(&[(session, "50000"), (beat, " 6000 "), ("consumer.assignment.interval.ms", "0")]), "");
         assert_eq!(why(&[("no.such", "1")]), "Unknown group config name: no.such");
-        assert_eq!(
-            why(&[("consumer.assignor.offload.enable", "true")]),
-            "Unknown group config name: consumer.assignor.offload.enable"
-        );
+        assert_eq!(why(&[("consumer.no.such.config", "true")]), "Unknown group config name: consumer.no.such.config");
         assert_eq!(
             why(&[(session, "x")]),
             format!("Invalid value x for configuration {session}: Not a number of type INT")
@@ -196,7 +204,7 @@ mod tests {
     #[test]
     fn linked_broker_settings_exist() {
         for row in all() {
-            if let Some(of_broker) = synonym(row.name) {
+            if let Some(of_broker) = synonym(row.name).filter(|_| row.default.is_some()) {
                 assert_eq!((of_broker.default, of_broker.kind), (row.default, row.kind), "{}", row.name);
             }
             assert_eq!(row.dynamic, Dynamic::ClusterWide);

@@ -32,6 +32,7 @@ pub mod sample;
 pub mod security;
 pub mod setting;
 pub(crate) mod share;
+pub(crate) mod streams;
 pub mod table;
 pub mod text;
 mod throttled;

@@ -2,24 +2,27 @@
 //! so these wrap them. `Base` stands for classic groups, consumer groups and committed offsets.
 
 use super::record::BadRecord;
-use super::{Command, GroupId, Outcome, Record, Reply, Token, share};
+use super::{Command, GroupId, Outcome, Record, Reply, Token, share, streams};
 
 #[derive(Debug)]
 pub enum AnyCommand {
     Base(Command),
     Share(share::Command),
+    Streams(streams::Command),
 }
 
 #[derive(Debug)]
 pub enum AnyReply {
     Base(Reply),
     Share(share::CommandResult),
+    Streams(streams::CommandResult),
 }
 
 #[derive(Debug)]
 pub enum AnyRecord<'a> {
     Base(Record<'a>),
     Share(GroupId, share::Record),
+    Streams(GroupId, streams::Record),
 }
 
 impl<'a> AnyRecord<'a> {
@@ -28,6 +31,7 @@ impl<'a> AnyRecord<'a> {
         match self {
             AnyRecord::Base(record) => record.encode(),
             AnyRecord::Share(group, record) => record.encode(group),
+            AnyRecord::Streams(group, record) => record.encode(group),
         }
     }
 
@@ -35,6 +39,9 @@ impl<'a> AnyRecord<'a> {
     pub fn decode(key: &'a [u8], value: Option<&'a [u8]>) -> Result<Option<Self>, BadRecord> {
         if let Some(record) = Record::decode(key, value)? {
             return Ok(Some(AnyRecord::Base(record)));
+        }
+        if let Some((group, record)) = streams::Record::decode(key, value)? {
+            return Ok(Some(AnyRecord::Streams(group.into(), record)));
         }
         Ok(share::Record::decode(key, value)?.map(|(group, record)| AnyRecord::Share(group.into(), record)))
     }

@@ -259,6 +259,6 @@ pub struct Listed {
     pub protocol_type: String,
     /// The state's name.
     pub state: &'static str,
-    /// `classic`, `consumer` or `share`.
+    /// `classic`, `consumer`, `share` or `streams`.
     pub kind: &'static str,
 }

@@ -69,6 +69,7 @@ pub fn replay_batches(shard: &mut Shard, content: &[u8]) -> Result<Loaded, Recor
                 }
                 Ok(Some(AnyRecord::Base(read))) => shard.load(&read, one.timestamp),
                 Ok(Some(AnyRecord::Share(group, read))) => shard.load_share_record(&group, read),
+                Ok(Some(AnyRecord::Streams(group, read))) => shard.load_streams_record(&group, read, one.timestamp),
                 Ok(None) => {}
                 Err(error) => loaded.skip(one.offset, error),
             }

@@ -25,6 +25,7 @@
 //! - [`classic`]: the classic protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup).
 //! - [`consumer`]: the KIP-848 protocol (ConsumerGroupHeartbeat), its assignors, and migration between protocols.
 //! - `share`: share groups (KIP-932).
+//! - `streams`: streams groups (KIP-1071).
 //! - `any`: the commands, replies and records of all group types, which the broker and the shard exchange.
 //! - [`Shard`]: all groups of one partition. Groups of all types have one namespace.
 //!
@@ -42,6 +43,7 @@ mod rebalance;
 pub mod record;
 mod shard;
 pub(crate) mod share;
+pub(crate) mod streams;
 
 pub use command::{Command, Reply, Token};
 #[allow(deprecated, reason = "the released paths")]

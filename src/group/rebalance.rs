@@ -20,7 +20,7 @@ impl Cause {
     }
 }
 
-/// A new generation of a classic group, or a new epoch of a consumer or share group.
+/// A new generation of a classic group, or a new epoch of a group of another type.
 #[derive(Debug)]
 pub(crate) struct Rebalance {
     pub group: GroupId,

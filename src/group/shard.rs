@@ -6,6 +6,7 @@ use super::consumer::{self, ConsumerGroup};
 use super::offsets::{Expiry, Offsets};
 use super::record::GroupMetadataKey;
 use super::share::ShareGroup;
+use super::streams::StreamsGroup;
 use super::{
     Alarm, AnyCommand, AnyOutcome, AnyReply, CoordinatorStats, Cx, GroupId, Outcome, Rebalance, Record, Refusal,
 };
@@ -20,6 +21,7 @@ mod mixed;
 mod monitoring;
 mod offsets_and_admin;
 mod share;
+mod streams;
 mod transactions;
 
 /// A group of any type.
@@ -28,6 +30,7 @@ enum Group {
     Classic(Box<ClassicGroup>),
     Consumer(Box<ConsumerGroup>),
     Share(Box<ShareGroup>),
+    Streams(Box<StreamsGroup>),
 }
 
 /// The groups of one partition, and their offsets.
@@ -101,7 +104,7 @@ impl Shard {
             match self.groups.get_mut(&id) {
                 Some(Group::Classic(group)) => classic(group, cx, &mut out),
                 Some(Group::Consumer(group)) => out.alarms = group.loaded(cx),
-                Some(Group::Share(_)) | None => {}
+                Some(Group::Share(_) | Group::Streams(_)) | None => {}
             }
             self.apply_outcome(&id, out, &mut all);
         }
@@ -130,6 +133,12 @@ impl Shard {
                 all.replies.push((token, AnyReply::Share(result)));
                 all
             }
+            AnyCommand::Streams(command) => {
+                let mut all = AnyOutcome::default();
+                let result = self.execute_streams(cx, &id, command, &mut all);
+                all.replies.push((token, AnyReply::Streams(result)));
+                all
+            }
         }
     }
 
@@ -141,6 +150,9 @@ impl Shard {
                 self.join_mixed(cx, &id, request, &mut all)
             }
             (Command::Join(_), Some(Group::Share(_))) => Joined::refused(ErrorCode::InconsistentGroupProtocol, ""),
+            (Command::Join(_), Some(Group::Streams(group))) if !group.is_empty() => {
+                Joined::refused(ErrorCode::InconsistentGroupProtocol, "")
+            }
             (Command::Join(request), _) => return self.join(cx, token, &id, request),
             (Command::Consume(request, version), _) => {
                 let reply = self.consumer_heartbeat(cx, &id, *request, version, &mut all);
@@ -158,8 +170,8 @@ impl Shard {
             (Command::Heartbeat(identity), Some(Group::Consumer(_))) => {
                 self.heartbeat_mixed(cx, &id, identity, &mut all)
             }
-            (Command::Sync(_) | Command::Heartbeat(_), Some(Group::Share(_)) | None)
-            | (Command::Leave(_), Some(Group::Share(_))) => refused(ErrorCode::UnknownMemberId),
+            (Command::Sync(_) | Command::Heartbeat(_), Some(Group::Share(_) | Group::Streams(_)) | None)
+            | (Command::Leave(_), Some(Group::Share(_) | Group::Streams(_))) => refused(ErrorCode::UnknownMemberId),
             (Command::Leave(leavers), Some(Group::Classic(group))) => Reply::Leave(group.leave(cx, &leavers, &mut out)),
             (Command::Leave(leavers), Some(Group::Consumer(_))) => self.leave_mixed(cx, &id, &leavers, &mut all),
             (Command::Leave(leavers), None) => Reply::Leave(vec![ErrorCode::UnknownMemberId; leavers.len()]),
@@ -179,6 +191,13 @@ impl Shard {
                 }
                 Err(refusal) => Reply::Refused(refusal),
             },
+            (Command::Delete, Some(Group::Streams(group))) if !group.is_empty() => refused(ErrorCode::NonEmptyGroup),
+            (Command::Delete, Some(Group::Streams(_))) => {
+                self.offsets.forget_group(&id, &mut out.records);
+                self.apply_outcome(&id, std::mem::take(&mut out), &mut all);
+                self.remove_streams_group(&id, &mut all);
+                Reply::Done
+            }
             (Command::Delete, _) => self.delete(&id, &mut out).err().map_or(Reply::Done, Reply::Refused),
         };
         out.replies.push((token, reply));
@@ -211,6 +230,10 @@ impl Shard {
                     let out = group.take_outcome();
                     self.apply_share_outcome(&id, out, &mut all);
                 }
+                Some(Group::Streams(group)) => {
+                    group.alarm(cx, &alarm);
+                    self.apply_streams_outcome(&id, &mut all);
+                }
                 None => {}
             }
         }
@@ -221,6 +244,7 @@ impl Shard {
     pub(crate) fn remove_expired(&mut self, cx: &Cx<'_>) -> AnyOutcome {
         let mut out = Outcome::default();
         let (now, retention_ms) = (cx.now, cx.settings.offsets_retention_ms);
+        let mut expired_streams = Vec::new();
         for (id, group) in &self.groups {
             let records = &mut out.records;
             match group {
@@ -244,12 +268,23 @@ impl Shard {
                         records.extend(group.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
                     }
                 }
+                Group::Streams(group) => {
+                    let subscribed = |topic: &str| group.is_subscribed_to(topic) || cx.topics.is_mirrored(topic);
+                    let expiry = match group.is_empty() {
+                        true => Expiry::SinceEmpty(group.epoch_written_at),
+                        false => Expiry::SinceCommit,
+                    };
+                    if self.offsets.expire(now, retention_ms, id, expiry, subscribed, records) && group.is_empty() {
+                        expired_streams.push(Arc::clone(id));
+                    }
+                }
                 // Share groups do not expire.
                 Group::Share(_) => {}
             }
         }
         let mut all = AnyOutcome::default();
         self.apply_outcome(&Arc::from(""), out, &mut all);
+        expired_streams.iter().for_each(|id| self.remove_streams_group(id, &mut all));
         all
     }
 
@@ -280,6 +315,7 @@ impl Shard {
                 Group::Classic(group) => (group.protocol_type().unwrap_or_default(), group.state().name(), "classic"),
                 Group::Consumer(group) => ("consumer", group.group_state().name(), "consumer"),
                 Group::Share(group) => ("share", group.state_name(), "share"),
+                Group::Streams(group) => ("streams", group.state_name(), "streams"),
             };
             Listed { id: id.to_string(), protocol_type: protocol_type.to_owned(), state, kind }
         })
@@ -291,6 +327,7 @@ impl Shard {
             Group::Classic(group) => group.size(),
             Group::Consumer(group) => group.size(),
             Group::Share(group) => group.size(),
+            Group::Streams(group) => group.size(),
         });
         CoordinatorStats {
             groups: self.groups.len(),
@@ -324,16 +361,16 @@ impl Shard {
         let id: GroupId = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let fresh = || Group::Classic(Box::new(ClassicGroup::new(Arc::clone(&id))));
         let slot = self.groups.entry(Arc::clone(&id)).or_insert_with(fresh);
-        if let Group::Consumer(_) | Group::Share(_) = slot {
+        if let Group::Consumer(_) | Group::Share(_) | Group::Streams(_) = slot {
             *slot = fresh();
         }
         match slot {
             Group::Classic(group) => group,
-            Group::Consumer(_) | Group::Share(_) => unreachable!("the group was replaced above"),
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => unreachable!("the group was replaced above"),
         }
     }
 
-    /// Handles JoinGroup for a classic group, creating it or converting an empty consumer group if needed.
+    /// Handles JoinGroup for a classic group, creating it or converting an empty consumer or streams group if needed.
     fn join(&mut self, cx: &Cx<'_>, token: Token, id: &GroupId, request: super::command::Join) -> AnyOutcome {
         let mut all = AnyOutcome::default();
         if !matches!(self.groups.get(id), Some(Group::Classic(_))) {
@@ -345,6 +382,9 @@ impl Shard {
             let mut out = Outcome::default();
             if let Some(Group::Consumer(empty)) = self.groups.get(id) {
                 out.records.extend(empty.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
+            }
+            if self.streams_group(id).is_some() {
+                self.remove_streams_group(id, &mut all);
             }
             // Persist the group immediately, even though its first member may never rejoin.
             out.records.push(ClassicGroup::new(Arc::clone(id)).with_state_timestamp(cx.written_at).record());

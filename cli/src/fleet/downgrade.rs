@@ -109,6 +109,9 @@ fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
             "enabled",
             "cannot read their records in __consumer_offsets and __share_group_state",
         ),
+        StoredFeature::StreamsGroups => {
+            ("STREAMS_GROUPS_ENABLED", "streams groups", "enabled", "cannot read their records in __consumer_offsets")
+        }
         StoredFeature::SecurityRecords => (
             "SECURITY_RECORDS_STORED",
             "ACLs, quotas and SCRAM users",

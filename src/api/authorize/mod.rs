@@ -10,6 +10,7 @@ mod denied;
 mod groups;
 mod records;
 mod share;
+mod streams;
 mod topics;
 mod transactions;
 

@@ -15,7 +15,7 @@ use crate::event::QueryResult;
 use crate::group::command::{Commit, CommitTopic, UnstablePartitions};
 use crate::group::{
     self, AnyCommand, AnyOutcome, AnyRecord, AnyReply, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Topics,
-    partition_of, share,
+    partition_of, share, streams,
 };
 use crate::meta::{Image, NewTopic, ResourceType};
 use crate::record::{Codec, Marker, RecordError};
@@ -291,6 +291,18 @@ impl GroupCoordinator {
         self.execute(cx, replicas, None, group, AnyCommand::Share(command), map(operation, share_result));
     }
 
+    /// As [`GroupCoordinator::submit`], for a streams group.
+    pub fn submit_streams(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        group: &str,
+        command: streams::Command,
+        operation: Callback<streams::CommandResult>,
+    ) {
+        self.execute(cx, replicas, None, group, AnyCommand::Streams(command), map(operation, streams_result));
+    }
+
     fn execute(
         &mut self,
         cx: &mut Cx<'_, '_>,
@@ -444,7 +456,7 @@ impl GroupCoordinator {
             return;
         }
         for partition in self.runtime.take_loaded() {
-            self.begin_share_sessions(cx, replicas, partition);
+            self.begin_sessions(cx, replicas, partition);
             self.write(cx, replicas, partition, |shard, group_cx| shard.activate(group_cx));
             self.write(cx, replicas, partition, |shard, group_cx| shard.remove_deleted_topics(group_cx));
         }
@@ -458,7 +470,7 @@ impl GroupCoordinator {
         if let Some((due, overdue_ms)) = self.runtime.take_due(now) {
             for partition in due {
                 if overdue_ms >= PAUSE_THRESHOLD_MS {
-                    self.begin_share_sessions(cx, replicas, partition);
+                    self.begin_sessions(cx, replicas, partition);
                 }
                 self.write(cx, replicas, partition, |shard, group_cx| {
                     let mut outcome = AnyOutcome::default();
@@ -494,10 +506,14 @@ impl GroupCoordinator {
         self.runtime.shards().find(|(other, _)| *other == partition).map(|(_, shard)| shard)
     }
 
-    fn begin_share_sessions(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, partition: Partition) {
+    /// Restarts the sessions in share groups and streams groups, whose settings are not part of [`group::Cx`].
+    fn begin_sessions(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, partition: Partition) {
         let state = cx.state;
         self.write(cx, replicas, partition, |shard, _| {
             shard.begin_share_sessions(state.now, &|group| state.share_group_settings(group).session_timeout_ms.into())
+        });
+        self.write(cx, replicas, partition, |shard, _| {
+            shard.begin_streams_sessions(state.now, &|group| state.streams_settings(group).session_timeout_ms)
         });
     }
 
@@ -548,6 +564,11 @@ fn base_result(result: Result<AnyReply, ErrorCode>) -> GroupResult {
 
 fn share_result(result: Result<AnyReply, ErrorCode>) -> share::CommandResult {
     let AnyReply::Share(result) = result? else { unreachable!("a reply has the type of its command") };
+    result
+}
+
+fn streams_result(result: Result<AnyReply, ErrorCode>) -> streams::CommandResult {
+    let AnyReply::Streams(result) = result? else { unreachable!("a reply has the type of its command") };
     result
 }
 

@@ -1,4 +1,4 @@
-//! The scan of the groups that this broker coordinates: their states, their sizes, and their lag by topic.
+//! The scan of the groups that this broker coordinates: their states, their sizes, their tasks, and their lag by topic.
 //!
 //! Lag is measured to the high watermark of a local in-sync replica. For other partitions the scan asks the leader for
 //! its log end offset, and adds that part of the lag once the responses have arrived.
@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 /// Groups with a longer id get no series of their own. An id may have 32,767 bytes.
 pub(super) const GROUP_ID_BYTES_MAX: usize = 255;
 /// The states that are reported even if no group is in them.
-const STATES: [&str; 6] = ["Empty", "Stable", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"];
+const STATES: [&str; 7] =
+    ["Empty", "NotReady", "Stable", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"];
 
 #[derive(Debug, Default)]
 pub(super) struct GroupScan {
@@ -76,7 +77,7 @@ impl GroupScan {
                     self.next = (partition, id.to_string());
                     return false;
                 }
-                if from.is_none() && !self.add_group(id, state, members, slice) {
+                if from.is_none() && !self.add_group(shard, id, state, members, slice) {
                     continue;
                 }
                 if !self.scan_offsets(sources, (shard, id), from.unwrap_or_default(), slice) {
@@ -93,7 +94,14 @@ impl GroupScan {
     }
 
     /// Returns whether the group gets series of its own.
-    fn add_group(&mut self, id: &str, state: &'static str, members: usize, slice: &mut Slice<'_>) -> bool {
+    fn add_group(
+        &mut self,
+        shard: &Shard,
+        id: &str,
+        state: &'static str,
+        members: usize,
+        slice: &mut Slice<'_>,
+    ) -> bool {
         // Determining a consumer group's state visits its members.
         slice.work += 1 + members / 8;
         *self.states.entry(state).or_default() += 1;
@@ -104,6 +112,10 @@ impl GroupScan {
         }
         self.groups_reported += 1;
         slice.labeled(&metrics::GROUP_MEMBERS, &[("group", id)], members as f64);
+        for (state, count) in shard.streams_group(id).into_iter().flat_map(|group| group.task_counts()) {
+            slice.work += count / 8;
+            slice.labeled(&metrics::STREAMS_GROUP_TASKS, &[("group", id), ("state", state)], count as f64);
+        }
         true
     }
 

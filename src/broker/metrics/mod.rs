@@ -18,6 +18,7 @@ use super::remote::RemoteLogManager;
 use super::share::SharePartitionManager;
 use super::share::dead_letter::DeadLetterWriter;
 use super::{GroupCoordinator, MetadataLog, ReplicaManager, TxnCoordinator};
+use crate::meta::feature;
 use crate::metrics::{self, Metric, Sink};
 use crate::types::{Millis, Partition};
 use groups::GroupScan;
@@ -134,6 +135,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
     let brokers = |fenced: bool| state.image.brokers().filter(|b| is_controller && b.fenced == fenced).count() as u64;
     let (bytes_in, bytes_out) = sources.replicas.replication_bytes();
     let (failed_logins, denials) = state.audit.borrow().failure_counts();
+    let has_streams = state.image.feature_level(feature::STREAMS.name).is_some_and(|level| level > 0);
     for (metric, value) in [
         (&metrics::ACTIVE_CONTROLLER, u64::from(is_controller)),
         (&metrics::ACTIVE_BROKERS, brokers(false)),
@@ -141,6 +143,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
         (&metrics::REPLICATION_BYTES_IN, bytes_in),
         (&metrics::REPLICATION_BYTES_OUT, bytes_out),
         (&metrics::GROUP_REBALANCES, sources.groups.rebalances()),
+        (&metrics::STREAMS_GROUPS_ENABLED, u64::from(has_streams)),
         (&metrics::FAILED_LOGINS, failed_logins),
         (&metrics::DENIALS, denials),
         (&metrics::TABLE_ROWS, state.image.tables().row_count() as u64),

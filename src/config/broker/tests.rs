@@ -305,6 +305,8 @@ fn every_effective_setting_has_an_effect() {
     // The tests of `config::remote` cover the settings of the remote store.
     let is_remote = |name: &str| ["remote.", "log.local.", ".tiered."].iter().any(|part| name.contains(part));
     effective.retain(|name| !is_effective_security(name) && !is_remote(name));
+    // The tests of `config::streams` cover these.
+    effective.retain(|name| !name.starts_with("group.streams."));
     effective.sort_unstable();
     assert_eq!(tested, effective);
     for (codec, level) in [("gzip", 3), ("lz4", 3), ("zstd", 4)] {

@@ -38,7 +38,9 @@ pub(super) const SHARE_ASSIGNOR: &str = "share groups always use the simple assi
 
 pub(super) const SHARE_PERSISTER: &str = "the state of share groups is always stored in __share_group_state";
 
-pub(super) const STREAMS: &str = "streams groups are not supported yet";
+pub(super) const STREAMS_ASSIGNOR: &str = "streams groups always use the sticky assignor, which has no warm-up tasks";
+
+pub(super) const STREAMS_PLUGIN: &str = "kq loads no plugin, and stores no topology descriptions";
 
 pub(super) const STORE_PLUGIN: &str = "kq has its own client for the remote store, and loads no plugin";
 pub(super) const MANIFESTS: &str = "the remote store itself records its segments";

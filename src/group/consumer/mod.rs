@@ -41,7 +41,7 @@ mod topics;
 mod update;
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 pub use self::regex::compile as compile_regex;
 pub use assign::{Assignor, Subscriber};

@@ -13,6 +13,7 @@ impl Shard {
         match self.groups.get(group) {
             Some(Group::Classic(group)) => !group.is_vacant() && group.is_subscribed(topic),
             Some(Group::Consumer(group)) => group.is_subscribed_to(topic),
+            Some(Group::Streams(group)) => group.is_subscribed_to(topic),
             Some(Group::Share(_)) => true,
             None => false,
         }

@@ -36,7 +36,7 @@ impl Shard {
                 let records = if is_empty { Vec::new() } else { consumer::upgrade(cx, id, old)? };
                 (records, vec![old])
             }
-            Some(Group::Share(_)) => return Err(not_a_consumer_group(id)),
+            Some(Group::Share(_) | Group::Streams(_)) => return Err(not_a_consumer_group(id)),
             Some(_) if request.member_epoch < consumer::JOIN_EPOCH => return Err(not_a_consumer_group(id)),
             // The member timed out, and its group has since been deleted or downgraded. Kafka returns
             // GROUP_ID_NOT_FOUND, which is fatal to clients. UNKNOWN_MEMBER_ID makes them rejoin.

@@ -24,6 +24,9 @@ impl Shard {
             Some(Group::Share(group)) => {
                 group.take_rebalance().map(|cause| ("share", group.epoch(), group.size(), cause))
             }
+            Some(Group::Streams(group)) => {
+                group.take_rebalance().map(|cause| ("streams", group.epoch(), group.size(), cause))
+            }
             None => None,
         };
         if let Some((protocol, generation, members, cause)) = completed
@@ -44,6 +47,7 @@ impl Shard {
             Group::Classic(group) => (id, group.state().name(), group.members().len()),
             Group::Consumer(group) => (id, group.group_state().name(), group.size()),
             Group::Share(group) => (id, group.state_name(), group.size()),
+            Group::Streams(group) => (id, group.state_name(), group.size()),
         })
     }
 

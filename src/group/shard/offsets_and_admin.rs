@@ -22,6 +22,7 @@ impl Shard {
         match self.groups.get_mut(id) {
             Some(Group::Classic(group)) => group.check_commit(cx, &request.who, out)?,
             Some(Group::Consumer(group)) => check_consumer_commit(group, &request, Some(request.version))?,
+            Some(Group::Streams(group)) => group.check_commit(&request, Some(request.version))?,
             Some(Group::Share(_)) => return Err(not_a_consumer_group(id)),
             // A commit without membership creates the group implicitly.
             None if request.who.generation < 0 => {}
@@ -33,8 +34,10 @@ impl Shard {
 
     /// OffsetFetch. An unknown group has no committed offsets.
     pub(super) fn fetch(&self, id: &GroupId, request: FetchOffsets) -> Result<Reply, Refusal> {
-        if let Some(Group::Consumer(group)) = self.groups.get(id) {
-            group.check_fetch(request.member_id.as_deref(), request.member_epoch)?;
+        match self.groups.get(id) {
+            Some(Group::Consumer(group)) => group.check_fetch(request.member_id.as_deref(), request.member_epoch)?,
+            Some(Group::Streams(group)) => group.check_fetch(request.member_id.as_deref(), request.member_epoch)?,
+            Some(Group::Classic(_) | Group::Share(_)) | None => {}
         }
         // Deduplicate partitions, so that repeating one cannot inflate the response.
         let mut named: BTreeMap<String, BTreeSet<Partition>> = BTreeMap::new();
@@ -67,7 +70,7 @@ impl Shard {
         let group = self.groups.get(id).ok_or_else(|| not_found(id))?;
         match group {
             Group::Classic(group) => group.check_delete_offsets()?,
-            Group::Consumer(_) => {}
+            Group::Consumer(_) | Group::Streams(_) => {}
             Group::Share(_) => return Err(not_a_consumer_group(id)),
         }
         let mut codes = Vec::new();
@@ -75,6 +78,7 @@ impl Shard {
             let subscribed = match group {
                 Group::Classic(group) => group.is_subscribed(topic),
                 Group::Consumer(group) => group.is_subscribed_to(topic),
+                Group::Streams(group) => group.is_subscribed_to(topic),
                 Group::Share(_) => false,
             };
             for partition in partitions {
@@ -96,7 +100,7 @@ impl Shard {
     pub(super) fn describe(&self, id: &GroupId) -> Result<Reply, Refusal> {
         match self.groups.get(id) {
             Some(Group::Classic(group)) => Ok(Reply::Described(Box::new(group.describe()))),
-            Some(Group::Consumer(_) | Group::Share(_)) => {
+            Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) => {
                 Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a classic group.")))
             }
             None => Err(not_found(id)),
@@ -107,7 +111,7 @@ impl Shard {
     pub(super) fn describe_consumer(&self, cx: &Cx<'_>, id: &GroupId) -> Result<Reply, Refusal> {
         match self.groups.get(id) {
             Some(Group::Consumer(group)) => Ok(Reply::Consumers(Box::new(group.describe(cx)))),
-            Some(Group::Classic(_) | Group::Share(_)) => Err(not_a_consumer_group(id)),
+            Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => Err(not_a_consumer_group(id)),
             None => Err(not_found(id)),
         }
     }
@@ -126,7 +130,7 @@ impl Shard {
                 self.offsets.forget_group(id, &mut out.records);
                 out.records.extend(group.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
             }
-            Group::Share(_) => unreachable!("the caller checked the group type"),
+            Group::Share(_) | Group::Streams(_) => unreachable!("the caller checked the group type"),
         }
         Ok(())
     }

@@ -80,6 +80,7 @@ impl Shard {
     /// Checks the member, if the request names one. Producers from before KIP-447 name none.
     fn check_transactional_commit(&self, group: &str, commit: &Commit) -> Result<(), Refusal> {
         match self.groups.get(group) {
+            Some(Group::Streams(group)) => group.check_commit(commit, None),
             Some(Group::Classic(group)) => group.check_transactional_commit(&commit.who).map_err(Refusal::from),
             Some(Group::Consumer(group)) => check_consumer_commit(group, commit, None),
             Some(Group::Share(_)) => Err(not_a_consumer_group(group)),

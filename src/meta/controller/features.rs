@@ -4,7 +4,9 @@ use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
 use crate::error::ErrorCode;
 use crate::meta::InitialFeatures;
-use crate::meta::feature::{Feature, SHARE, TRANSACTION, equals_highest_level, level_records, unsupported_reason};
+use crate::meta::feature::{
+    Feature, SHARE, STREAMS, TRANSACTION, equals_highest_level, level_records, unsupported_reason,
+};
 use crate::meta::first_use::NOT_A_DOWNGRADE;
 use crate::meta::record::Record;
 
@@ -43,10 +45,12 @@ impl Controller {
 
     /// Refuses a broker that predates transactions or share groups once they are in use. It would serve aborted records
     /// to `read_committed` consumers, take no markers, and leave its partitions of `__share_group_state` unserved.
+    /// Likewise, a broker without streams groups could become their coordinator.
     pub(super) fn check_feature_support(&self, registration: &Registration) -> Result<(), Refusal> {
         self.check_table_support(registration)?;
         self.check_recorded_level(TRANSACTION.name, registration)?;
-        self.check_recorded_level(SHARE.name, registration)
+        self.check_recorded_level(SHARE.name, registration)?;
+        self.check_recorded_level(STREAMS.name, registration)
     }
 
     fn check_recorded_level(&self, name: &str, registration: &Registration) -> Result<(), Refusal> {

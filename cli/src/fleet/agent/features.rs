@@ -4,7 +4,7 @@ use super::service::{Deployment, VerifyRelease, http};
 use super::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::fleet::release::{Home, StoredFeature, missing_features};
-use kq::meta::feature::{SHARE, TRANSACTION};
+use kq::meta::feature::{SHARE, STREAMS, TRANSACTION};
 use kq::share::SHARE_STATE_TOPIC;
 use kq::txn::STATE_TOPIC;
 use serde::{Deserialize, Serialize};
@@ -66,6 +66,7 @@ fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[PathBuf]) -> Opt
     let (reason, state_topic) = match feature {
         StoredFeature::Transactions => (format!("the feature {} is recorded", TRANSACTION.name), Some(STATE_TOPIC)),
         StoredFeature::ShareGroups => (format!("the feature {} is recorded", SHARE.name), Some(SHARE_STATE_TOPIC)),
+        StoredFeature::StreamsGroups => (format!("the feature {} is recorded", STREAMS.name), None),
         StoredFeature::SecurityRecords | StoredFeature::TableRecords => {
             ("the metadata contains such entries".to_owned(), None)
         }

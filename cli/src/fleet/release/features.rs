@@ -3,7 +3,7 @@
 
 use super::home::cannot;
 use crate::failure::Failure;
-use kq::meta::feature::{SHARE, TRANSACTION};
+use kq::meta::feature::{SHARE, STREAMS, TRANSACTION};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::BufRead;
@@ -18,14 +18,16 @@ pub enum StoredFeature {
     SecurityRecords,
     /// Metadata for which Kafka has no records, such as mirrors.
     TableRecords,
+    StreamsGroups,
 }
 
 impl StoredFeature {
-    const ALL: [StoredFeature; 4] = [
+    const ALL: [StoredFeature; 5] = [
         StoredFeature::Transactions,
         StoredFeature::ShareGroups,
         StoredFeature::SecurityRecords,
         StoredFeature::TableRecords,
+        StoredFeature::StreamsGroups,
     ];
 
     /// The gauge of kqd that is not 0 once the cluster uses the feature. ApiVersions lists features even before that.
@@ -33,6 +35,7 @@ impl StoredFeature {
         match self {
             StoredFeature::Transactions => "kqd_transactions_enabled",
             StoredFeature::ShareGroups => "kqd_share_groups_enabled",
+            StoredFeature::StreamsGroups => "kqd_streams_groups_enabled",
             StoredFeature::SecurityRecords => "kqd_security_entries",
             StoredFeature::TableRecords => "kqd_table_rows",
         }
@@ -43,6 +46,7 @@ impl StoredFeature {
         match self {
             StoredFeature::Transactions => contains(program, TRANSACTION.name),
             StoredFeature::ShareGroups => contains(program, SHARE.name),
+            StoredFeature::StreamsGroups => contains(program, STREAMS.name),
             // This name is not in a table, so the optimizer may split it into instruction operands.
             StoredFeature::SecurityRecords => {
                 contains(program, "kq.security.records") || contains(program, self.gauge())

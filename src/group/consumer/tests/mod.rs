@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// In-memory topic metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct TopicTable {
+pub(in crate::group) struct TopicTable {
     version: u64,
     by_name: BTreeMap<String, (TopicId, i32)>,
 }
