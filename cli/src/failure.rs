@@ -210,6 +210,13 @@ pub fn explain(code: ErrorCode) -> String {
         ErrorCode::ClusterAuthorizationFailed => "this user is not authorized for the cluster operation",
         ErrorCode::TransactionalIdAuthorizationFailed => "this user is not authorized for the transactional id",
         ErrorCode::SecurityDisabled => "the broker has no authorizer",
+        ErrorCode::DelegationTokenAuthDisabled => "delegation tokens are disabled",
+        ErrorCode::DelegationTokenNotFound => "no such token",
+        ErrorCode::DelegationTokenOwnerMismatch => "this user is neither the token's owner nor one of its renewers",
+        ErrorCode::DelegationTokenRequestNotAllowed => "this connection is anonymous, or has logged in with a token",
+        ErrorCode::DelegationTokenAuthorizationFailed => "this user is not authorized to create tokens for the owner",
+        ErrorCode::DelegationTokenExpired => "the token has expired",
+        ErrorCode::InvalidPrincipalType => "the principal's type is not User",
         other => return format!("the broker returned {other}"),
     };
     format!("{words} ({})", code.name())
@@ -224,6 +231,11 @@ fn security_hint(code: ErrorCode) -> Option<&'static str> {
             Some("an administrator can find the reason with `kq acl check`, and grant access with `kq acl`")
         }
         ErrorCode::SecurityDisabled => Some("set authorizer.class.name on the brokers and controllers"),
+        ErrorCode::DelegationTokenAuthDisabled => Some("set the same delegation.token.secret.key on all nodes"),
+        ErrorCode::DelegationTokenNotFound => Some("run `kq token list` to see the tokens of this user"),
+        ErrorCode::DelegationTokenRequestNotAllowed => Some("log in as a user, with SASL or a client certificate"),
+        ErrorCode::DelegationTokenAuthorizationFailed => Some("an administrator can allow CREATE_TOKENS on that user"),
+        ErrorCode::DelegationTokenExpired => Some("create a new one with `kq token create`"),
         _ => None,
     }
 }

@@ -13,8 +13,8 @@ use super::offset_commit::OffsetCommit;
 use super::quorum_message::{self, QuorumMessageRequest};
 use super::txn_offset_commit::TxnOffsetCommit;
 use super::{
-    Api, Row, ServedBy, Visitor, alter_partition, api_versions, authenticate, delete_topics, envelope, find, handle,
-    produce, throttle, visit,
+    Api, Row, ServedBy, Visitor, alter_partition, api_versions, authenticate, delegation_tokens, delete_topics,
+    envelope, find, handle, produce, throttle, visit,
 };
 use crate::broker::security::Quoted;
 use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo, cx};
@@ -138,7 +138,10 @@ fn try_dispatch<'a>(
         }
         authorize::identify_sender(broker, frame)?;
     }
-    if order(broker, &request, out).is_break() || route(broker, &request, out)?.is_break() {
+    if order(broker, &request, out).is_break()
+        || check_token_request(broker, &request, out)?.is_break()
+        || route(broker, &request, out)?.is_break()
+    {
         return Ok(());
     }
     run_handler(broker, now, &request, out)
@@ -281,6 +284,21 @@ pub(super) fn release_ordering(broker: &mut Broker, to: ReplyTo, out: &mut Vec<E
     let is_orphaned = broker.connections.is_orphaned(to.conn);
     broker.connections.release(to.conn, to.slot, out);
     !is_orphaned
+}
+
+/// Refuses a delegation token request that the connection's login does not allow. For a request in an Envelope, the
+/// client's broker has done so.
+fn check_token_request(
+    broker: &mut Broker,
+    request: &Request<'_>,
+    out: &mut Vec<Effect<'_>>,
+) -> Result<ControlFlow<()>, String> {
+    let Request { frame, row, to, body, .. } = *request;
+    if !delegation_tokens::is_token_api(row.key) || is_enveloped(broker, frame) {
+        return Ok(ControlFlow::Continue(()));
+    }
+    let cx = request.context(broker.state.now);
+    delegation_tokens::check_login(broker, &cx, row, body, out).map_err(|error| bad_body(row.name, to.version, error))
 }
 
 /// Forwards a controller request to the controller, or holds it until this node has confirmed that it is the controller.

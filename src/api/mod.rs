@@ -32,8 +32,10 @@ pub mod broker_registration;
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
 pub mod create_acls;
+pub mod create_delegation_token;
 pub mod create_partitions;
 pub mod create_topics;
+mod delegation_tokens;
 pub mod delete_acls;
 pub mod delete_groups;
 pub mod delete_records;
@@ -45,6 +47,7 @@ pub mod describe_acls;
 pub mod describe_client_quotas;
 pub mod describe_cluster;
 pub mod describe_configs;
+pub mod describe_delegation_token;
 pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_mirrors;
@@ -59,6 +62,7 @@ mod dispatch;
 pub mod elect_leaders;
 pub mod end_txn;
 pub mod envelope;
+pub mod expire_delegation_token;
 pub mod fetch;
 pub mod fetch_backup_offsets;
 pub mod find_coordinator;
@@ -89,6 +93,7 @@ pub mod quorum_message;
 pub mod read_share_group_state;
 pub mod read_share_group_state_summary;
 pub mod remove_raft_voter;
+pub mod renew_delegation_token;
 pub mod report_mirrors;
 pub mod restore_backup;
 pub mod sasl_authenticate;
@@ -185,6 +190,7 @@ const ON_ALL_LISTENERS: &[i16] = &[
     describe_acls::DescribeAcls::KEY,
     describe_configs::DescribeConfigs::KEY,
     sasl_authenticate::SaslAuthenticate::KEY,
+    describe_delegation_token::DescribeDelegationToken::KEY,
     describe_user_scram_credentials::DescribeUserScramCredentials::KEY,
     describe_cluster::DescribeCluster::KEY,
     unregister_controller::UnregisterController::KEY,
@@ -351,6 +357,10 @@ table! {
     describe_log_dirs::DescribeLogDirs,
     sasl_authenticate::SaslAuthenticate,
     create_partitions::CreatePartitions,
+    create_delegation_token::CreateDelegationToken,
+    renew_delegation_token::RenewDelegationToken,
+    expire_delegation_token::ExpireDelegationToken,
+    describe_delegation_token::DescribeDelegationToken,
     delete_groups::DeleteGroupsV3,
     elect_leaders::ElectLeaders,
     incremental_alter_configs::IncrementalAlterConfigs,

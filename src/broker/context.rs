@@ -106,9 +106,14 @@ impl NodeState {
         StreamsSettings::in_force(&self.settings, self.image.overrides(ResourceType::Group, group))
     }
 
+    /// The time by the wall clock, or by the broker's clock if that is unknown.
+    pub(crate) fn wall_time(&self) -> Millis {
+        if self.wall_clock > 0 { self.wall_clock } else { self.now }
+    }
+
     /// The time by the broker's clock and by the wall clock, earlier one first: they may be hours apart.
     pub fn clocks(&self) -> (Millis, Millis) {
-        let wall = if self.wall_clock > 0 { self.wall_clock } else { self.now };
+        let wall = self.wall_time();
         (self.now.min(wall), self.now.max(wall))
     }
 }

@@ -5,6 +5,7 @@ mod backend;
 pub(crate) mod backup;
 mod cluster_id;
 pub(crate) mod controller;
+pub(crate) mod delegation_token;
 mod deprecated;
 pub mod directory;
 pub mod feature;

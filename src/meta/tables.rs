@@ -28,16 +28,22 @@ pub(crate) enum Table {
     RemoteTopics = -40,
     /// Topics that are restored from the remote store, by topic id.
     RestoredTopics = -41,
+    /// Delegation tokens, by a hash of their HMAC.
+    DelegationTokens = -48,
+    /// The ids of each user's delegation tokens, by the user's name.
+    TokenOwners = -49,
 }
 
 impl Table {
-    const ALL: [Table; 6] = [
+    const ALL: [Table; 8] = [
         Table::Mirrors,
         Table::MirrorSources,
         Table::MirroredTopics,
         Table::MirroredAcls,
         Table::RemoteTopics,
         Table::RestoredTopics,
+        Table::DelegationTokens,
+        Table::TokenOwners,
     ];
 
     pub(super) fn from_code(code: i8) -> Option<Table> {
@@ -82,6 +88,11 @@ impl Tables {
 
     pub fn row_count(&self) -> usize {
         self.0.values().map(BTreeMap::len).sum()
+    }
+
+    /// The number of rows of one table.
+    pub fn count(&self, table: Table) -> usize {
+        self.0.get(&table).map_or(0, BTreeMap::len)
     }
 
     pub fn row(&self, table: Table, key: &str) -> Option<&Row> {

@@ -105,6 +105,11 @@ def rows(topic_id):
         ("DescribeLogDirs", None, {"Topics": None}, [31], CLOSED),
         ("SaslAuthenticate", None, {}, [34], [34]),
         ("CreatePartitions", None, {"Topics": [growth], **timeout}, [29], [29]),
+        ("CreateDelegationToken", None, {"OwnerPrincipalType": "User", "OwnerPrincipalName": "admin"}, [65], [65]),
+        ("CreateDelegationToken", None, {}, [61], [61]),
+        ("RenewDelegationToken", None, {}, [61], [61]),
+        ("ExpireDelegationToken", None, {}, [61], [61]),
+        ("DescribeDelegationToken", None, {"Owners": None}, [61], [-1]),
         ("DeleteGroups", None, {"GroupsNames": [GROUP]}, [30], CLOSED),
         ("ElectLeaders", None, {"TopicPartitions": topics("Topic")}, [31, 31], [31, 31]),
         ("IncrementalAlterConfigs", None, configs(TOPIC_RESOURCE, TOPIC), [29], [29]),
@@ -169,7 +174,8 @@ def rows(topic_id):
 KQD_ANSWERS = {
     # Kafka's quorum replicates with Fetch, and kq's with QuorumMessage.
     ("Fetch", True): CLOSED,
-    # Kafka's controller advertises this API and has no handler for it.
+    # Kafka's controller advertises these APIs and has no handler for them.
+    ("DescribeDelegationToken", True): [61],
     ("DescribeUserScramCredentials", True): [31, 31],
     # Kafka does not have these APIs.
     ("TransferQuorumLeader", False): [31],

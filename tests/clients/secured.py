@@ -62,6 +62,8 @@ class Login:
     certificate: str | None = None
     # A password or token to use instead of the user's.
     override: str | None = None
+    # `user` is the id of a delegation token.
+    is_token: bool = False
 
     @property
     def protocol(self):
@@ -133,6 +135,7 @@ class Connection(raw.Conn):
 
     def scram(self, login):
         digest, first = _scram_hash(login.mechanism), f"n={login.user},r={os.urandom(12).hex()}"
+        first += ",tokenauth=true" if login.is_token else ""
         challenge = self.exchange(f"n,,{first}")
         fields = dict(field.split("=", 1) for field in challenge.split(","))
         salted = _salted_password(login.mechanism, login.secret, base64.b64decode(fields["s"]), int(fields["i"]))

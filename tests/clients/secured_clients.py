@@ -45,7 +45,8 @@ def client_properties(login):
         }
     elif login.mechanism:
         module = PLAIN_MODULE if login.mechanism == "PLAIN" else SCRAM_MODULE
-        settings["sasl.jaas.config"] = f'{module} required username="{login.user}" password="{login.secret}";'
+        token = " tokenauth=true" if login.is_token else ""
+        settings["sasl.jaas.config"] = f'{module} required username="{login.user}" password="{login.secret}"{token};'
     if login.mechanism:
         settings["sasl.mechanism"] = login.mechanism
     return "".join(f"{name}={value}\n" for name, value in properties(settings).items())

@@ -163,6 +163,7 @@ fn security(report: &mut Report, link: &Link, settings: &Settings) {
     let mechanism = credentials.mechanism();
     let value = match credentials {
         Credentials::Password { username, .. } => format!("{} as {}", mechanism.name(), excerpt(username)),
+        Credentials::DelegationToken { id, .. } => format!("{} as token {}", mechanism.name(), excerpt(id)),
         Credentials::OAuth(_) => mechanism.name().to_owned(),
         Credentials::Kerberos(login) => {
             format!("{} as {}", mechanism.name(), kqd::kerberos::client_principal(login).unwrap_or_default())

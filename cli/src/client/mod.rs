@@ -40,6 +40,7 @@ pub mod share;
 mod stream;
 pub mod throttle;
 pub mod throughput;
+pub mod tokens;
 pub mod topic_admin;
 pub mod transactions;
 pub mod users;

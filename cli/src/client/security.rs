@@ -8,6 +8,7 @@ use kq::config::excerpt;
 use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
 use kq::config::text::suspicious_value;
 use kq::error::ErrorCode;
+use kq::security::sasl::scram::token_extensions;
 use kq::types::Millis;
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
@@ -118,6 +119,9 @@ impl SaslSession {
             Credentials::Password { username, password, .. } => {
                 Login::new(mechanism, username, password.expose(), &[], nonce, client_id)
             }
+            Credentials::DelegationToken { id, hmac, .. } => {
+                Login::new(mechanism, id, hmac.expose(), &token_extensions(), nonce, client_id)
+            }
             Credentials::OAuth(client) => {
                 Login::new(mechanism, "", self.token(client)?.expose(), &client.extensions, nonce, client_id)
             }
@@ -149,6 +153,10 @@ impl SaslSession {
                     .unwrap_or_else(|| {
                         format!("check the user name and password, and that the user has a {mechanism} credential")
                     }),
+            ),
+            Credentials::DelegationToken { id, .. } => (
+                format!(" as token {}", excerpt(id)),
+                "the token's owner can check its id, HMAC and expiry with `kq token list --show-hmac`".to_owned(),
             ),
             Credentials::OAuth(_) => (String::new(), "check the token's issuer, audience and expiry".to_owned()),
             Credentials::Kerberos(login) => (

@@ -33,6 +33,7 @@ mod restore;
 mod resume;
 mod schema;
 mod shorthand;
+mod token;
 mod top;
 mod topic;
 mod txn;
@@ -83,6 +84,7 @@ Cluster
 
 Security
   user              list, create, passwd, delete: users that log in with SCRAM
+  token             list, create, renew, expire: delegation tokens for jobs
   acl               list, add, remove, check: `kq acl add alice --producer -t orders`
   quota             list, set, delete: rate limits of users, client ids and IP addresses
 
@@ -200,6 +202,12 @@ enum Command {
         #[command(subcommand)]
         verb: user::Verb,
     },
+    /// List, create, renew and expire delegation tokens
+    #[command(alias = "tokens", subcommand_required = true, arg_required_else_help = true)]
+    Token {
+        #[command(subcommand)]
+        verb: token::Verb,
+    },
     /// List, add and remove ACLs, and explain access decisions
     #[command(alias = "acls", subcommand_required = true, arg_required_else_help = true)]
     Acl {
@@ -293,6 +301,7 @@ impl Cli {
             Command::Feature { verb } => verb.run(ctx),
             Command::Config { verb } => verb.run(ctx),
             Command::User { verb } => verb.run(ctx),
+            Command::Token { verb } => verb.run(ctx),
             Command::Acl { verb } => verb.run(ctx),
             Command::Quota { verb } => verb.run(ctx),
             Command::Playground(args) => args.run(),

@@ -120,7 +120,7 @@ fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
         ),
         StoredFeature::TableRecords => (
             "TABLE_RECORDS_STORED",
-            "mirrors",
+            "mirrors, backups and delegation tokens",
             "stored",
             "cannot read the metadata log, which keeps their records even after they are deleted",
         ),

@@ -11,6 +11,7 @@ mod console_producer;
 mod console_shared;
 mod consumer_groups;
 mod consumer_perf_test;
+mod delegation_tokens;
 mod delete_records;
 mod dump_log;
 mod get_offsets;
@@ -37,7 +38,7 @@ use std::process::ExitCode;
 /// Runs a script and returns its exit code. The first word is the path that the script was started under.
 type Main = fn(&[OsString]) -> u8;
 
-const SCRIPTS: [(&str, Main); 20] = [
+const SCRIPTS: [(&str, Main); 21] = [
     ("kafka-acls.sh", acls::main),
     ("kafka-broker-api-versions.sh", broker_api_versions::main),
     ("kafka-configs.sh", configs::main),
@@ -45,6 +46,7 @@ const SCRIPTS: [(&str, Main); 20] = [
     ("kafka-console-producer.sh", console_producer::main),
     ("kafka-consumer-groups.sh", consumer_groups::main),
     ("kafka-consumer-perf-test.sh", consumer_perf_test::main),
+    ("kafka-delegation-tokens.sh", delegation_tokens::main),
     ("kafka-delete-records.sh", delete_records::main),
     ("kafka-dump-log.sh", dump_log::main),
     ("kafka-get-offsets.sh", get_offsets::main),

@@ -26,6 +26,7 @@ use crate::api::delete_acls::{DeleteAcls, DeleteAclsFilterResult, DeleteAclsResp
 use crate::api::describe_acls::{DescribeAcls, DescribeAclsResponse};
 use crate::api::describe_client_quotas::{DescribeClientQuotas, DescribeClientQuotasResponse};
 use crate::api::describe_cluster::{DescribeCluster, DescribeClusterResponse};
+use crate::api::describe_delegation_token::DescribeDelegationToken;
 use crate::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsResponse};
 use crate::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsResponse};
 use crate::api::describe_quorum::{DescribeQuorum, DescribeQuorumResponse};
@@ -34,6 +35,7 @@ use crate::api::describe_user_scram_credentials::{
 };
 use crate::api::elect_leaders::{ElectLeaders, ElectLeadersResponse, PartitionResult, ReplicaElectionResult};
 use crate::api::envelope::{Envelope, EnvelopeResponse};
+use crate::api::expire_delegation_token::ExpireDelegationToken;
 use crate::api::fetch_backup_offsets::{FetchBackupOffsets, FetchBackupOffsetsResponse};
 use crate::api::get_telemetry_subscriptions::GetTelemetrySubscriptions;
 use crate::api::list_backups::{ListBackups, ListBackupsResponse};
@@ -41,6 +43,7 @@ use crate::api::list_config_resources::{ListConfigResources, ListConfigResources
 use crate::api::list_partition_reassignments::{ListPartitionReassignments, ListPartitionReassignmentsResponse};
 use crate::api::push_telemetry::PushTelemetry;
 use crate::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterResponse};
+use crate::api::renew_delegation_token::RenewDelegationToken;
 use crate::api::report_mirrors::{ReportMirrors, ReportMirrorsResponse};
 use crate::api::restore_backup::{RestoreBackup, RestoreBackupResponse};
 use crate::api::sasl_authenticate::SaslAuthenticate;
@@ -77,6 +80,8 @@ macro_rules! open_to_all {
 }
 
 open_to_all!(SaslHandshake, ApiVersionsV5, SaslAuthenticate, GetTelemetrySubscriptions, PushTelemetry);
+// Their handlers decide for each token.
+open_to_all!(RenewDelegationToken, ExpireDelegationToken, DescribeDelegationToken);
 
 /// Each row names an API, the operation that it needs on the cluster, and the response to a request without it.
 macro_rules! requires {

@@ -6,6 +6,7 @@
 mod changes;
 mod cluster;
 mod configs;
+mod delegation_tokens;
 mod denied;
 mod groups;
 mod records;

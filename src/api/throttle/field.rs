@@ -1,6 +1,7 @@
 //! Finds `throttle_time_ms` in an encoded response, so that handlers need not set it and clients need not decode it.
 
 use crate::api::api_versions::{ApiVersion, ApiVersions};
+use crate::api::delegation_tokens::is_token_api;
 use crate::api::offset_delete::OffsetDelete;
 use crate::api::produce::{Produce, TopicProduceResponse};
 use crate::api::{Api, Visitor, find, visit};
@@ -38,7 +39,7 @@ fn locate(frame: &[u8], key: i16, version: i16) -> Option<usize> {
     position(frame, key, cx).ok()
 }
 
-/// The field comes first in all responses but three.
+/// The field comes first in most responses.
 fn position(frame: &[u8], key: i16, cx: Cx) -> Result<usize, WireError> {
     let mut reader = Reader::new(frame);
     decode_response(&mut reader, key, cx.flexible)?;
@@ -53,6 +54,11 @@ fn position(frame: &[u8], key: i16, cx: Cx) -> Result<usize, WireError> {
         OffsetDelete::KEY => {
             reader.i16()?;
         }
+        // Only the count of tagged fields follows, and these responses define none.
+        _ if is_token_api(key) => {
+            let trailer_bytes = size_of::<i32>() + usize::from(cx.flexible);
+            return Ok(frame.len().saturating_sub(trailer_bytes).max(reader.position()));
+        }
         _ => {}
     }
     Ok(reader.position())
@@ -63,6 +69,7 @@ mod tests {
     use super::*;
     use crate::api::TABLE;
     use crate::api::api_versions::ApiVersionsResponse;
+    use crate::api::describe_delegation_token::DescribeDelegationTokenResponse;
     use crate::api::offset_delete::OffsetDeleteResponse;
     use crate::api::produce::ProduceResponse;
     use crate::wire::header::encode_response;
@@ -76,13 +83,15 @@ mod tests {
                 assert_eq!(throttle_time_ms(&mut [0; 64], row.key, row.served.1), None, "{}", row.name);
                 continue;
             };
+            let names: Vec<&str> = fields.iter().map(|field| field.name).collect();
             let expected: &[&str] = match row.key {
                 Produce::KEY => &["responses"],
                 ApiVersions::KEY => &["error_code", "api_keys"],
                 OffsetDelete::KEY => &["error_code"],
+                key if is_token_api(key) => &names[..names.len() - 1],
                 _ => &[],
             };
-            assert_eq!(fields[..at].iter().map(|field| field.name).collect::<Vec<_>>(), expected, "{}", row.name);
+            assert_eq!(&names[..at], expected, "{}", row.name);
             assert_eq!((fields[at].ty, fields[at].tag), ("i32", None), "{}", row.name);
         }
     }
@@ -108,6 +117,8 @@ mod tests {
         check(&ProduceResponse { responses, throttle_time_ms: 77, ..Default::default() }, 1);
         let api_keys = vec![ApiVersion::default(); 3];
         check(&ApiVersionsResponse { api_keys, throttle_time_ms: 77, ..Default::default() }, 1);
+        let tokens = vec![Default::default(); 2];
+        check(&DescribeDelegationTokenResponse { tokens, throttle_time_ms: 77, ..Default::default() }, 0);
         check(&OffsetDeleteResponse { throttle_time_ms: 77, ..Default::default() }, 0);
         check(&crate::api::heartbeat::HeartbeatResponse { throttle_time_ms: 77, ..Default::default() }, 1);
     }

@@ -163,7 +163,8 @@ impl MetadataLog {
 
     pub fn deadline(&self) -> Option<Millis> {
         let log = self.log.as_ref().and_then(MetaLog::deadline);
-        [log, self.controller.deadline(), self.voter_changes.deadline()].into_iter().flatten().min()
+        let tokens = self.controller.token_deadline();
+        [log, tokens, self.controller.deadline(), self.voter_changes.deadline()].into_iter().flatten().min()
     }
 
     /// Starts a leadership check. Returns false if the log is not open.
@@ -256,6 +257,11 @@ impl MetadataLog {
     pub fn tick_quorum(&mut self, cx: &mut Cx<'_, '_>) {
         if self.controller.deadline().is_some_and(|at| at <= cx.now) {
             self.controller.tick(cx.now);
+            cx.emit(Event::DriveQuorum);
+        }
+        if self.controller.token_deadline().is_some_and(|at| at <= cx.now) {
+            // By the earlier clock, so that a jump of the wall clock deletes no valid token.
+            self.controller.remove_expired_tokens(cx.now, cx.state.clocks().0);
             cx.emit(Event::DriveQuorum);
         }
         let notes = self.controller.take_notes();

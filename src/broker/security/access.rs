@@ -35,6 +35,10 @@ impl<'a> Access<'a> {
         Access { request: Some((api, listener)), ..self }
     }
 
+    pub fn principal(&self) -> &'a Principal {
+        &self.caller.principal
+    }
+
     pub fn image(&self) -> &'a Image {
         &self.state.image
     }

@@ -6,6 +6,7 @@ mod amendments;
 mod audit;
 pub(crate) mod quotas;
 pub(crate) mod sessions;
+mod token_credentials;
 
 pub(crate) use access::{Access, Caller};
 pub(crate) use allowed::AllowedCache;

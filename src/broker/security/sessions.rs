@@ -1,5 +1,6 @@
 //! The principal of each connection, and the progress of its SASL login or re-authentication (KIP-368).
 
+use super::token_credentials::{TokenCredentials, valid_token};
 use crate::broker::NodeState;
 use crate::config::security::{Mechanism, SaslSettings};
 use crate::event::{CloseKind, Effect, Peer};
@@ -54,13 +55,14 @@ impl Attempt<'_> {
     }
 
     fn wall_clock(&self) -> Millis {
-        if self.state.wall_clock > 0 { self.state.wall_clock } else { self.state.now }
+        self.state.wall_time()
     }
 }
 
 struct ListenerUsers<'a> {
     attempt: Attempt<'a>,
     validator: Option<&'a Arc<dyn TokenValidator>>,
+    tokens: &'a TokenCredentials,
     acceptor: Option<&'a Arc<dyn GssAcceptor>>,
 }
 
@@ -71,6 +73,10 @@ impl Users for ListenerUsers<'_> {
 
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
         self.attempt.state.image.scram_credential(user, mechanism)
+    }
+
+    fn delegation_token_credential(&self, id: &str, mechanism: Mechanism, salt: &[u8]) -> Option<ScramCredential> {
+        self.tokens.get(self.attempt.state, id, mechanism, salt)
     }
 
     fn accept_ticket(&self, token: &[u8]) -> Result<AcceptedTicket, String> {
@@ -109,6 +115,7 @@ struct Session {
     phase: Phase,
     /// Set once a SASL login has succeeded.
     mechanism: Option<Mechanism>,
+    uses_delegation_token: bool,
     expires_at: Option<Millis>,
     reauthenticated_at: Option<Millis>,
 }
@@ -123,6 +130,7 @@ pub(crate) struct Sessions {
     validator: Option<Arc<dyn TokenValidator>>,
     acceptor: Option<Arc<dyn GssAcceptor>>,
     anonymous: Principal,
+    tokens: TokenCredentials,
 }
 
 impl Sessions {
@@ -135,6 +143,7 @@ impl Sessions {
             validator: None,
             acceptor: None,
             anonymous: Principal::anonymous(),
+            tokens: TokenCredentials::default(),
         }
     }
 
@@ -178,6 +187,16 @@ impl Sessions {
     /// The mechanism with which a SASL login has succeeded on the connection.
     pub fn login_mechanism(&self, conn: ConnId) -> Option<Mechanism> {
         self.by_conn.get(&conn)?.mechanism
+    }
+
+    /// Whether the connection's last login was with a delegation token.
+    pub fn uses_delegation_token(&self, conn: ConnId) -> bool {
+        self.by_conn.get(&conn).is_some_and(|session| session.uses_delegation_token)
+    }
+
+    /// A random id for a delegation token.
+    pub fn new_token_id(&mut self) -> String {
+        self.entropy.token_id()
     }
 
     pub fn remove(&mut self, conn: ConnId) {
@@ -253,7 +272,13 @@ impl Sessions {
             return Err("Authentication failed: no SASL exchange is in progress".to_owned());
         };
         let (mechanism, is_recorded) = (server.mechanism(), server.pending_failure().is_some());
-        let users = ListenerUsers { attempt, validator: self.validator.as_ref(), acceptor: self.acceptor.as_ref() };
+        let uses_delegation_token = server.uses_delegation_token();
+        let users = ListenerUsers {
+            attempt,
+            validator: self.validator.as_ref(),
+            acceptor: self.acceptor.as_ref(),
+            tokens: &self.tokens,
+        };
         let failure = match server.step(token, &users, &self.entropy) {
             Ok(Step::Challenge(server, token)) => {
                 // Recorded now, because the client need not respond to the challenge.
@@ -264,12 +289,18 @@ impl Sessions {
                 return Ok((token, 0));
             }
             Ok(Step::Done { user, expires_at, token }) => {
-                let principal = Principal::user(&user);
+                let (principal, expires_at) = if uses_delegation_token {
+                    let valid = valid_token(attempt.state, &user).expect("this step has found the token's credential");
+                    (valid.owner, Some(valid.expires_at))
+                } else {
+                    (Principal::user(&user), expires_at)
+                };
                 if session.mechanism.is_none() || session.principal.as_ref() == Some(&principal) {
                     let lifetime_ms = lifetime_ms(attempt, mechanism, expires_at);
                     session.expires_at = lifetime_ms.map(|lifetime_ms| attempt.state.now.saturating_add(lifetime_ms));
                     session.principal = Some(principal);
                     session.mechanism = Some(mechanism);
+                    session.uses_delegation_token = uses_delegation_token;
                     session.phase = Phase::Active;
                     return Ok((token, lifetime_ms.unwrap_or(0)));
                 }

@@ -264,6 +264,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "compression.gzip.level",
     "compression.lz4.level",
     "compression.zstd.level",
+    "delegation.token.master.key",
     "config.providers",
     "controller.listener.names",
     "controller.quorum.auto.join.enable",

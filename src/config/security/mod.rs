@@ -4,6 +4,7 @@
 
 mod classes;
 mod client;
+mod delegation_token;
 mod endpoint;
 mod initial_users;
 mod kerberos;
@@ -17,6 +18,7 @@ mod tests;
 mod tls;
 mod zookeeper;
 
+pub(crate) use delegation_token::TokenSettings;
 pub use endpoint::EndpointOptions;
 pub use initial_users::{ScramEntry, ScramEntryError};
 pub use kerberos::{KerberosFile, KerberosListener, KerberosLogin};
@@ -208,6 +210,15 @@ pub enum Credentials {
         /// The password.
         password: Secret,
     },
+    /// A delegation token (KIP-48).
+    DelegationToken {
+        /// One of the SCRAM mechanisms.
+        mechanism: Mechanism,
+        /// The token id.
+        id: String,
+        /// The token's HMAC in base64.
+        hmac: Secret,
+    },
     /// An OAuth client, for OAUTHBEARER.
     OAuth(OAuthClient),
     /// A keytab or a ticket cache, for GSSAPI.
@@ -218,7 +229,7 @@ impl Credentials {
     /// The mechanism of the login.
     pub fn mechanism(&self) -> Mechanism {
         match self {
-            Credentials::Password { mechanism, .. } => *mechanism,
+            Credentials::Password { mechanism, .. } | Credentials::DelegationToken { mechanism, .. } => *mechanism,
             Credentials::OAuth(_) => Mechanism::OAuthBearer,
             Credentials::Kerberos(_) => Mechanism::Gssapi,
         }

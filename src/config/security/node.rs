@@ -235,6 +235,8 @@ impl BrokerSettings {
         if read_node(&source.lookup(), &self.listeners, &self.cluster).is_err() {
             return Vec::new();
         }
+        // Reading the settings marks them as used.
+        super::TokenSettings::read(&source.lookup());
         let read_by_other_modules = ["security.inter.broker.protocol", jaas::FILE, jaas::SECTIONS, jaas::KRB5_CONF];
         let unused = self.static_values.iter().filter(|&(key, value)| {
             let plain = || table::security_setting(key).filter(|setting| setting.default != Some(value));

@@ -37,7 +37,7 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &str) -> Result<SaslSettings
         inline_module(&lookup)?;
         match mechanism {
             Mechanism::Plain => settings.plain_users = plain_users(&lookup, listener)?,
-            Mechanism::ScramSha256 | Mechanism::ScramSha512 => refuse_delegation_tokens(&lookup)?,
+            Mechanism::ScramSha256 | Mechanism::ScramSha512 => {}
             Mechanism::OAuthBearer => settings.oauth = Some(oauth_server(&lookup, listener)?),
             Mechanism::Gssapi => drop(kerberos::listener(&lookup, listener)?),
         }
@@ -76,15 +76,21 @@ pub(super) fn credentials(lookup: &Lookup<'_>, mechanism: Mechanism) -> Result<C
     let own = if mechanism.is_scram() { SCRAM_MODULE } else { PLAIN_MODULE };
     modules.retain(|module| module.class.ends_with(PLAIN_MODULE) || module.class.ends_with(SCRAM_MODULE));
     modules.sort_by_key(|module| !module.class.ends_with(own));
-    if modules.iter().filter_map(|module| option(module, "tokenauth")).any(|on| on.eq_ignore_ascii_case("true")) {
-        let message = "kq does not support delegation tokens (tokenauth=true in the JAAS configuration)";
-        return Err(lookup.missing(message.to_owned()).hint("log in as a SCRAM user"));
+    let chosen = modules.iter().find(|module| login(module).is_some());
+    let is_token =
+        chosen.and_then(|module| option(module, "tokenauth")).is_some_and(|on| on.eq_ignore_ascii_case("true"));
+    if is_token && !mechanism.is_scram() {
+        let message = "Only SCRAM can carry delegation tokens (tokenauth=true in the JAAS configuration)";
+        return Err(lookup.missing(message.to_owned()).hint("use the mechanism SCRAM-SHA-256 or SCRAM-SHA-512"));
     }
-    let (username, password) = modules.iter().find_map(login).ok_or_else(|| {
+    let (username, password) = chosen.and_then(login).ok_or_else(|| {
         let (key, name) = (lookup.specific_key(JAAS_CONFIG), mechanism.name());
         let error = lookup.missing(format!("No user name and password are configured for logging in with {name}"));
         error.hint(format!("set {key}={own} required username=\"...\" password=\"...\";"))
     })?;
+    if is_token {
+        return Ok(Credentials::DelegationToken { mechanism, id: username, hmac: password });
+    }
     Ok(Credentials::Password { mechanism, username, password })
 }
 
@@ -163,15 +169,6 @@ fn plain_users(lookup: &Lookup<'_>, listener: &str) -> Result<BTreeMap<String, S
     // The first module that has a user decides, so it is inserted last.
     let options = modules.into_iter().rev().flat_map(|module| module.options);
     Ok(options.filter_map(|(name, password)| Some((name.strip_prefix("user_")?.to_owned(), password))).collect())
-}
-
-/// Delegation tokens log in by SCRAM, so their key matters only on a listener that enables it.
-fn refuse_delegation_tokens(lookup: &Lookup<'_>) -> Result<(), ConfigError> {
-    let names = ["delegation.token.secret.key", "delegation.token.master.key"];
-    match names.into_iter().find(|name| lookup.optional(name).is_some()) {
-        Some(name) => Err(lookup.invalid(name, "kq does not support delegation tokens").hint("remove the line")),
-        None => Ok(()),
-    }
 }
 
 /// Unlike Kafka's default handler, kq never accepts unsigned tokens, and checks issuer and audience by default.

@@ -183,7 +183,6 @@ fn a_broken_setting_stops_the_start() {
         (format!("{SASL}sasl.enabled.mechanisms="), "needs a mechanism"),
         (format!("{SASL}sasl.enabled.mechanisms=PLAIN\nsasl.jaas.config={PLAIN} {LOGIN};"), "no PlainLoginModule"),
         (format!("{SASL}sasl.enabled.mechanisms=PLAIN\njava.security.auth.login.config=/j"), "is not read here"),
-        (format!("{SASL}sasl.enabled.mechanisms=SCRAM-SHA-256\ndelegation.token.secret.key=hunter2"), "delegation"),
         ("sasl.scram.initial.users=SCRAM-SHA-256=[name=a,password=“hunter2”]".to_owned(), "typographic quotes"),
         ("sasl.scram.initial.users=SCRAM-SHA-256=[name=a,password=hunter2\u{a0}]".to_owned(), "a no-break space"),
         (OAUTH.to_owned(), "unsigned tokens"),
@@ -269,7 +268,7 @@ fn clients_take_the_names_of_java_and_librdkafka() {
         (format!("{sasl}=GSSAPI\nsasl.username=a"), "No Krb5LoginModule"),
         (format!("{sasl}=PLAIN"), "No user name and password"),
         (format!("{sasl}=OAUTHBEARER"), "unsigned tokens"),
-        (format!("{sasl}=SCRAM-SHA-256\nsasl.jaas.config={SCRAM} {LOGIN} tokenauth=true;"), "delegation tokens"),
+        (format!("{sasl}=PLAIN\nsasl.jaas.config={SCRAM} {LOGIN} tokenauth=true;"), "delegation tokens"),
         ("security.protocol=SSL\nssl.key.location=/k".to_owned(), "must be set together"),
     ] {
         let error = client(&text).unwrap_err();

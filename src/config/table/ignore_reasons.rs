@@ -6,8 +6,6 @@ pub(super) const BUFFER: &str = "kq does not keep a coordinator buffer between w
 
 pub(super) const CONNECT: &str = "connection attempts time out after two seconds and are retried";
 
-pub(super) const DELEGATION_TOKENS: &str = "delegation tokens are not supported";
-
 pub(super) const JAVA_TLS: &str = "it configures Java's TLS implementation, which kq does not use";
 
 pub(super) const KERBEROS: &str = "kq gets Kerberos tickets itself, when a login needs them";

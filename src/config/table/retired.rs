@@ -14,7 +14,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("control.plane.listener.name", Kind::String, None, Rule::Any, "Listener dedicated to requests from the controller.").unlisted().ignored(RETIRED),
     Setting::new("controlled.shutdown.max.retries", Kind::Int, Some("3"), Rule::Any, "Maximum number of retries for a controlled shutdown.").unlisted().ignored(RETIRED),
     Setting::new("controlled.shutdown.retry.backoff.ms", Kind::Long, Some("5000"), Rule::Any, "Backoff before retrying a controlled shutdown.").unlisted().ignored(RETIRED),
-    Setting::new("delegation.token.master.key", Kind::Password, None, Rule::Any, "Older name of delegation.token.secret.key.").unlisted().ignored(RETIRED),
+    Setting::new("delegation.token.master.key", Kind::Password, None, Rule::Any, "Older name of delegation.token.secret.key.").unlisted(),
     Setting::new("eligible.leader.replicas.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether eligible leader replicas are tracked.").unlisted().ignored(RETIRED),
     Setting::new("follower.replication.throttled.rate", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "Rate limit, in bytes per second, at which this broker fetches throttled replicas as a follower.").unlisted().cluster_wide(),
     Setting::new("group.coordinator.new.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether the new group coordinator is used.").unlisted().ignored(RETIRED),

@@ -1,6 +1,6 @@
 //! Broker settings for TLS and authorization.
 
-use super::ignore_reasons::{DELEGATION_TOKENS, JAVA_TLS};
+use super::ignore_reasons::JAVA_TLS;
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
@@ -11,10 +11,10 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("connection.authentication.timeout.ms", Kind::Int, Some("10000"), Rule::AtLeast(1), "Time that a new connection has for its TLS handshake and SASL login (kq only)."),
     Setting::new("connection.failed.authentication.delay.ms", Kind::Int, Some("100"), Rule::AtLeast(0), "Delay before responding to a failed authentication."),
     Setting::new("connections.max.reauth.ms", Kind::Long, Some("0"), Rule::Any, "Time after which a SASL client must authenticate again; 0 means never."),
-    Setting::new("delegation.token.expiry.check.interval.ms", Kind::Long, Some("3600000"), Rule::AtLeast(1), "How often expired delegation tokens are removed.").ignored(DELEGATION_TOKENS),
-    Setting::new("delegation.token.expiry.time.ms", Kind::Long, Some("86400000"), Rule::AtLeast(1), "Time within which a delegation token must be renewed.").ignored(DELEGATION_TOKENS),
-    Setting::new("delegation.token.max.lifetime.ms", Kind::Long, Some("604800000"), Rule::AtLeast(1), "Maximum lifetime of a delegation token, including renewals.").ignored(DELEGATION_TOKENS),
-    Setting::new("delegation.token.secret.key", Kind::Password, None, Rule::Any, "Secret key for signing delegation tokens.").ignored(DELEGATION_TOKENS),
+    Setting::new("delegation.token.expiry.check.interval.ms", Kind::Long, Some("3600000"), Rule::AtLeast(1), "How often expired delegation tokens are removed."),
+    Setting::new("delegation.token.expiry.time.ms", Kind::Long, Some("86400000"), Rule::AtLeast(1), "Time within which a delegation token must be renewed."),
+    Setting::new("delegation.token.max.lifetime.ms", Kind::Long, Some("604800000"), Rule::AtLeast(1), "Maximum lifetime of a delegation token, including renewals."),
+    Setting::new("delegation.token.secret.key", Kind::Password, None, Rule::Any, "Secret key that enables delegation tokens. It must be the same on all nodes."),
     Setting::new("principal.builder.class", Kind::Class, Some("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"), Rule::Any, "Class that derives a principal from an authenticated connection. Only Kafka's own classes are accepted."),
     Setting::new("security.inter.broker.protocol", Kind::String, Some("PLAINTEXT"), Rule::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), "Selects the listener for connections between brokers by its protocol, if inter.broker.listener.name is not set."),
     Setting::new("security.providers", Kind::String, None, Rule::Any, "Additional Java security providers.").ignored(JAVA_TLS),

@@ -23,6 +23,7 @@ mod replication_policy;
 pub(crate) mod restore;
 pub(crate) mod security;
 mod tables;
+mod token_expiry;
 mod topics;
 mod unclean;
 
@@ -40,7 +41,9 @@ pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 use super::image::{BrokerImage, Image, ResourceType, TopicImage};
 use super::record::Record;
 use super::security::InitialCredential;
+use super::tables::Table;
 use super::{InitialFeatures, NO_LEADER};
+use crate::config::security::TokenSettings;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -91,6 +94,8 @@ pub struct Controller {
     balance_at: Option<Millis>,
     /// Time of the next unclean election attempt for leaderless partitions that allow it.
     unclean_at: Option<Millis>,
+    /// Time of the next check for expired delegation tokens.
+    token_check_at: Option<Millis>,
     log_messages: Vec<(Level, String)>,
 }
 
@@ -124,6 +129,7 @@ impl Controller {
             unclean_elections: 0,
             balance_at: None,
             unclean_at: None,
+            token_check_at: None,
             log_messages: Vec::new(),
         }
     }
@@ -151,6 +157,8 @@ impl Controller {
         let balance = cluster.auto_leader_rebalance_enable;
         self.balance_at = balance.then(|| now.saturating_add(cluster.leader_imbalance_check_interval_ms.max(1)));
         self.unclean_at = Some(now);
+        let has_tokens = self.state.tables().count(Table::DelegationTokens) > 0;
+        self.token_check_at = (has_tokens || TokenSettings::of(&self.settings).is_some()).then_some(now);
         self.apply_initial_features();
         self.initial_users_due =
             !self.settings.security.initial_users.is_empty() || !self.initial_credentials.is_empty();

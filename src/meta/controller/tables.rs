@@ -41,7 +41,8 @@ impl Controller {
         let outdated = self.state.brokers().find(|broker| broker.id != self.node && !reads_tables(&broker.features));
         let Some(broker) = outdated.filter(|_| self.state.tables().is_empty()) else { return Ok(()) };
         let message = format!(
-            "Broker {} runs a release without mirrors and tiered storage. Upgrade or unregister it first.",
+            "Broker {} runs a release without mirrors, tiered storage and delegation tokens. Upgrade or unregister it \
+             first.",
             broker.id
         );
         Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
@@ -53,7 +54,8 @@ impl Controller {
             return Ok(());
         }
         let message = format!(
-            "The cluster uses mirrors or tiered storage, which broker {} does not support. Upgrade the broker.",
+            "The cluster uses mirrors, tiered storage or delegation tokens, which broker {} does not support. Upgrade \
+             the broker.",
             registration.id
         );
         Err(Refusal::new(ErrorCode::UnsupportedVersion, message))

@@ -21,8 +21,8 @@ enum State {
 }
 
 impl Client {
-    /// Returns the client and its first token. `secret` is the password, or the token for OAUTHBEARER. Only
-    /// OAUTHBEARER uses `extensions`, and only SCRAM uses `nonce`, which must be random.
+    /// Returns the client and its first token. `secret` is the password, or the token for OAUTHBEARER. Of the
+    /// `extensions`, SCRAM sends only [`scram::token_extensions`]. Only SCRAM uses `nonce`, which must be random.
     ///
     /// # Errors
     /// The reason why the mechanism cannot carry these credentials.
@@ -37,7 +37,7 @@ impl Client {
             Mechanism::Plain => (Client(State::Plain), plain::message(username, secret)?),
             Mechanism::ScramSha256 | Mechanism::ScramSha512 => {
                 let (exchange, token) =
-                    ClientExchange::start(mechanism, username, secret, &URL_SAFE_NO_PAD.encode(nonce));
+                    ClientExchange::start(mechanism, username, secret, extensions, &URL_SAFE_NO_PAD.encode(nonce));
                 (Client(State::ScramFirst(exchange)), token)
             }
             Mechanism::OAuthBearer => (Client(State::OAuth), oauthbearer::message(secret, extensions)?),

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 const NONCE_BYTES: usize = 24;
+const TOKEN_ID_BYTES: usize = 16;
 
 /// A secret key and a counter. `Debug` does not show the key.
 #[derive(Debug)]
@@ -25,6 +26,24 @@ impl Entropy {
         self.counter += 1;
         let tag = hmac::sign(&self.key, format!("nonce {}", self.counter).as_bytes());
         URL_SAFE_NO_PAD.encode(&tag.as_ref()[..NONCE_BYTES])
+    }
+
+    /// The next id of a delegation token: 128 bits in the form of Kafka's ids, which never look like an option.
+    pub(crate) fn token_id(&mut self) -> String {
+        loop {
+            self.counter += 1;
+            let tag = hmac::sign(&self.key, format!("id {}", self.counter).as_bytes());
+            let id = URL_SAFE_NO_PAD.encode(&tag.as_ref()[..TOKEN_ID_BYTES]);
+            if !id.starts_with('-') {
+                return id;
+            }
+        }
+    }
+
+    /// As [`Entropy::for_user`], for a delegation token. The bytes differ from those of a user with that name, or else
+    /// comparing the two salts would show whether the user exists.
+    pub(super) fn for_token(&self, id: &str, mechanism: Mechanism) -> hmac::Tag {
+        hmac::sign(&self.key, format!("token {} {id}", mechanism.name()).as_bytes())
     }
 
     /// Bytes that are the same at every call for one user and mechanism, as a stored salt is.

@@ -22,6 +22,8 @@ const CLIENT_ITERATIONS_MAX: i32 = 100_000;
 const FIRST_MESSAGE_BYTES_MAX: usize = 16 * 1024;
 /// The GS2 header `n,,` in base64.
 const DEFAULT_BINDING: &str = "biws";
+/// The extension, and JAAS option, whose value `true` makes the user name a delegation token's id (KIP-48).
+const TOKEN_EXTENSION: &str = "tokenauth";
 
 /// The stored form of a password. `Debug` shows only the iteration count.
 #[derive(Clone, PartialEq, Eq)]
@@ -81,10 +83,17 @@ pub fn salt(random: &[u8]) -> Vec<u8> {
     digits
 }
 
+/// The extensions with which a client logs in with a delegation token.
+pub fn token_extensions() -> Vec<(String, String)> {
+    vec![(TOKEN_EXTENSION.to_owned(), "true".to_owned())]
+}
+
 /// A server that has sent its first message.
 #[derive(Debug)]
 pub(super) struct ServerExchange {
     user: String,
+    /// `user` is the id of a delegation token.
+    pub(super) is_token: bool,
     /// The client's GS2 header in base64.
     binding: String,
     client_nonce_bytes: usize,
@@ -112,18 +121,18 @@ impl ServerExchange {
         let mut attributes = bare.split(',');
         let user = attribute(&mut attributes, "n=").and_then(gs2::decode_name).ok_or_else(malformed)?;
         let client_nonce = attribute(&mut attributes, "r=").filter(|nonce| is_nonce(nonce)).ok_or_else(malformed)?;
+        let mut is_token = false;
         for extension in attributes {
             let (key, value) = extension.split_once('=').ok_or_else(malformed)?;
-            if key == "tokenauth" && value.eq_ignore_ascii_case("true") {
-                return Err(Failure::disclosed(None, "delegation tokens are not supported; log in as a SCRAM user"));
-            }
+            is_token |= is_token_extension(key, value);
         }
         Failure::check_authorization_id(&authorization_id, &user)?;
-        let (credential, _) = credential_or_decoy(mechanism, &user, users, entropy);
+        let (credential, _) = credential_or_decoy(mechanism, &user, is_token, users, entropy);
         let nonce = format!("{client_nonce}{server_nonce}");
         let challenge = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
         let exchange = ServerExchange {
             user,
+            is_token,
             binding: STANDARD.encode(&message[..message.len() - bare.len()]),
             client_nonce_bytes: client_nonce.len(),
             nonce,
@@ -157,7 +166,7 @@ impl ServerExchange {
             return Err(refuse("the SCRAM nonce does not match the server's"));
         }
         // A second lookup makes a password change or a deletion apply to exchanges that have already begun.
-        let (credential, is_known) = credential_or_decoy(mechanism, &self.user, users, entropy);
+        let (credential, is_known) = credential_or_decoy(mechanism, &self.user, self.is_token, users, entropy);
         let transcript = format!("{},{without_proof}", self.transcript);
         let signature = sign(mechanism, &credential.stored_key, &transcript);
         let stored_key = hash(mechanism, &xor(&proof, &signature));
@@ -167,7 +176,11 @@ impl ServerExchange {
                 "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
                 mechanism.name()
             );
-            return Err(Failure::bad_credentials(&self.user, is_known, message));
+            let mut failure = Failure::bad_credentials(&self.user, is_known, message);
+            if self.is_token && !is_known {
+                failure.reason = "unknown or expired delegation token".to_owned();
+            }
+            return Err(failure);
         }
         let verifier = STANDARD.encode(sign(mechanism, &credential.server_key, &transcript));
         Ok((self.user, format!("v={verifier}").into_bytes()))
@@ -179,13 +192,18 @@ impl ServerExchange {
 fn credential_or_decoy(
     mechanism: Mechanism,
     user: &str,
+    is_token: bool,
     users: &dyn Users,
     entropy: &Entropy,
 ) -> (ScramCredential, bool) {
-    let random = entropy.for_user(user, mechanism);
+    let random = if is_token { entropy.for_token(user, mechanism) } else { entropy.for_user(user, mechanism) };
     let decoy =
         ScramCredential::from_salted_password(mechanism, salt(random.as_ref()), ITERATIONS_MIN, random.as_ref());
-    match users.scram_credential(user, mechanism) {
+    let stored = match is_token {
+        true => users.delegation_token_credential(user, mechanism, &decoy.salt),
+        false => users.scram_credential(user, mechanism),
+    };
+    match stored {
         Some(credential) => (credential, true),
         None => (decoy, false),
     }
@@ -202,8 +220,16 @@ pub(super) struct ClientExchange {
 
 impl ClientExchange {
     /// Returns the exchange and the client's first message.
-    pub(super) fn start(mechanism: Mechanism, user: &str, password: &str, nonce: &str) -> (ClientExchange, Vec<u8>) {
-        let bare = format!("n={},r={nonce}", gs2::encode_name(user));
+    pub(super) fn start(
+        mechanism: Mechanism,
+        user: &str,
+        password: &str,
+        extensions: &[(String, String)],
+        nonce: &str,
+    ) -> (ClientExchange, Vec<u8>) {
+        let is_token = extensions.iter().any(|(key, value)| is_token_extension(key, value));
+        let extension = if is_token { format!(",{TOKEN_EXTENSION}=true") } else { String::new() };
+        let bare = format!("n={},r={nonce}{extension}", gs2::encode_name(user));
         let message = format!("n,,{bare}").into_bytes();
         (ClientExchange { mechanism, password: Secret::new(password), nonce: nonce.to_owned(), bare }, message)
     }
@@ -249,6 +275,10 @@ pub(super) fn has_signature(message: &[u8], signature: &[u8]) -> bool {
 /// The value of the next attribute, if that has the given prefix and is not empty.
 fn attribute<'a>(attributes: &mut std::str::Split<'a, char>, prefix: &str) -> Option<&'a str> {
     attributes.next()?.strip_prefix(prefix).filter(|value| !value.is_empty())
+}
+
+fn is_token_extension(key: &str, value: &str) -> bool {
+    key == TOKEN_EXTENSION && value.eq_ignore_ascii_case("true")
 }
 
 fn is_nonce(nonce: &str) -> bool {

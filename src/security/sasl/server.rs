@@ -13,6 +13,11 @@ pub trait Users {
     /// The stored credential of a SCRAM user.
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential>;
 
+    /// The credential of a valid delegation token. Tokens have no stored salt, so `salt` offers one.
+    fn delegation_token_credential(&self, _id: &str, _mechanism: Mechanism, _salt: &[u8]) -> Option<ScramCredential> {
+        None
+    }
+
     /// Checks an OAUTHBEARER token.
     ///
     /// # Errors
@@ -111,6 +116,11 @@ impl Server {
 
     pub fn mechanism(&self) -> Mechanism {
         self.mechanism
+    }
+
+    /// Whether the client has named a delegation token, whose id the next step returns in place of a user name.
+    pub fn uses_delegation_token(&self) -> bool {
+        matches!(&self.state, State::ScramFinal(exchange) if exchange.is_token)
     }
 
     /// The failure that the next step will return whatever the client sends, if the client has been sent an error.

@@ -108,7 +108,7 @@ fn scram_matches_rfc_7677_on_both_sides() {
         "v=ZQnYEgWQMFmmsM8aQMF0nDDCy/AgCzkwk8CmMZYcMg0vSVlKDanekLtifDSeVGT4+5ZxXnJq199RVG2rR7N7Zw==",
     );
     for (mechanism, proof, server_final) in [(ScramSha256, PROOF, SERVER_FINAL), sha512] {
-        let (client, first) = ClientExchange::start(mechanism, "user", "pencil", CLIENT_NONCE);
+        let (client, first) = ClientExchange::start(mechanism, "user", "pencil", &[], CLIENT_NONCE);
         let (signature, last) = client.prove(SERVER_FIRST.as_bytes()).unwrap();
         assert_eq!((text(first), text(last)), (CLIENT_FIRST.to_owned(), client_final("", proof)));
         assert!(scram::has_signature(server_final.as_bytes(), &signature));
@@ -145,6 +145,15 @@ fn scram_checks_every_part_of_the_final_message() {
 }
 
 #[test]
+fn the_salt_of_a_token_does_not_show_whether_a_user_of_that_name_exists() {
+    let users = OneUser::new(ScramSha256, "user", "pencil");
+    let challenge = |message: String| first_step(ScramSha256, &users, message.as_bytes()).unwrap();
+    for name in ["user", "unknown"] {
+        assert_ne!(challenge(format!("n,,n={name},r=abc")), challenge(format!("n,,n={name},r=abc,tokenauth=TRUE")));
+    }
+}
+
+#[test]
 fn scram_checks_the_first_message() {
     let users = OneUser::new(ScramSha256, "user", "pencil");
     let check = |message: &str| first_step(ScramSha256, &users, message.as_bytes());
@@ -154,7 +163,6 @@ fn scram_checks_the_first_message() {
     let long = format!("n,,n=user,r={}", "a".repeat(20_000));
     for (message, reason) in [
         ("n,a=admin,n=user,r=abc", "authorization id"),
-        ("n,,n=user,r=abc,tokenauth=TRUE", "delegation tokens are not supported"),
         ("p=tls-unique,,n=user,r=abc", "invalid"),
         ("n,,m=required,n=user,r=abc", "invalid"),
         ("n,,n=,r=abc", "invalid"),
@@ -178,7 +186,7 @@ fn a_scram_client_refuses_a_weak_or_foreign_challenge() {
         ("r=abcd,s=!,i=4096", "invalid"),
         ("", "invalid"),
     ] {
-        let (client, _) = ClientExchange::start(ScramSha256, "user", "pencil", "abc");
+        let (client, _) = ClientExchange::start(ScramSha256, "user", "pencil", &[], "abc");
         assert!(client.prove(challenge.as_bytes()).unwrap_err().contains(reason), "{challenge}");
     }
 }

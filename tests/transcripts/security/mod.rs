@@ -6,6 +6,7 @@ mod quotas;
 mod rules;
 mod sasl;
 mod share;
+mod tokens;
 mod wiring;
 
 use crate::trio::world::{World, call};

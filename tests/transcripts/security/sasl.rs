@@ -19,7 +19,7 @@ use kq::wire::{Chunk, Message};
 use std::sync::Arc;
 
 /// Makes the client listener SASL_PLAINTEXT. Every password ends in `-secret`.
-const SASL: &str = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+pub(super) const SASL: &str = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
     inter.broker.listener.name=PLAINTEXT\n\
     sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER\n\
     sasl.mechanism.inter.broker.protocol=PLAIN\n\
@@ -32,7 +32,7 @@ const SASL: &str = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONT
     sasl.oauthbearer.jwks.endpoint.url=file:/jwks.json\n\
     sasl.oauthbearer.expected.issuer=issuer\n\
     sasl.oauthbearer.expected.audience=kq\n";
-const SCRAM_USER: &str = "sasl.scram.initial.users=SCRAM-SHA-256=[name=bob,password=bob-secret]\n";
+pub(super) const SCRAM_USER: &str = "sasl.scram.initial.users=SCRAM-SHA-256=[name=bob,password=bob-secret]\n";
 const REAUTHENTICATION: &str = "connections.max.reauth.ms=5000\n";
 
 /// Accepts tokens of the form `<user>.<remaining milliseconds>`. The daemon's validator is outside this crate.
@@ -54,14 +54,17 @@ fn start_sasl(properties: &str) -> World {
 }
 
 /// Logs in, and returns the session's lifetime.
-fn login(
+pub(super) fn login(
     world: &mut World,
     conn: ConnId,
     mechanism: Mechanism,
     user: &str,
     secret: &str,
 ) -> Result<Option<Millis>, LoginError> {
-    let mut login = Login::new(mechanism, user, secret, &[], [7; 24], "c");
+    run_login(world, conn, Login::new(mechanism, user, secret, &[], [7; 24], "c"))
+}
+
+pub(super) fn run_login(world: &mut World, conn: ConnId, mut login: Login) -> Result<Option<Millis>, LoginError> {
     let mut frame = login.first_frame();
     loop {
         world.send_frame(conn, frame[4..].to_vec());
@@ -79,7 +82,7 @@ fn connect_as_alice(world: &mut World) -> ConnId {
 }
 
 /// Whether a Metadata request is answered. If not, the node has closed the connection.
-fn is_served(world: &mut World, conn: ConnId) -> bool {
+pub(super) fn is_served(world: &mut World, conn: ConnId) -> bool {
     world.send(conn, 1, &MetadataRequest::default());
     world.next_frame(conn).is_some()
 }

@@ -99,6 +99,10 @@ pub fn inline_security(settings: &Settings) -> Result<BTreeMap<String, Secret>, 
                     if *mechanism == Mechanism::Plain { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
                 all.push(jaas_config(module, &[pair("username", username), pair("password", password.expose())]));
             }
+            Credentials::DelegationToken { id, hmac, .. } => {
+                let options = [pair("username", id), pair("password", hmac.expose()), pair("tokenauth", "true")];
+                all.push(jaas_config("scram.ScramLoginModule", &options));
+            }
             Credentials::OAuth(client) => all.extend(inline_oauth(settings, client)?),
             Credentials::Kerberos(login) => {
                 let options = kqd::kerberos::inline_options(login).map_err(|why| {

@@ -155,7 +155,7 @@ impl Registry {
             }
             (Login::Bearer(token), _) => request.bearer_auth(token.expose()),
             (_, Some(Credentials::OAuth(client))) => request.bearer_auth(security.token(client)?.expose()),
-            (_, Some(Credentials::Kerberos(_)) | None) => request,
+            (_, Some(Credentials::Kerberos(_) | Credentials::DelegationToken { .. }) | None) => request,
         };
         Ok(match body {
             Some(body) => request.header(CONTENT_TYPE, MEDIA_TYPE).body(body.to_string()),

@@ -26,6 +26,7 @@ pub const SCRIPT_NAMES: &[&str] = &[
     "kafka-console-producer.sh",
     "kafka-consumer-groups.sh",
     "kafka-consumer-perf-test.sh",
+    "kafka-delegation-tokens.sh",
     "kafka-delete-records.sh",
     "kafka-dump-log.sh",
     "kafka-get-offsets.sh",

@@ -5,6 +5,7 @@ use crate::oauth::Tokens;
 use crate::random::Random;
 use kq::client::{Connection, Login, LoginError, LoginStep};
 use kq::config::security::{ClientSecurity, Credentials, Secret};
+use kq::security::sasl::scram::token_extensions;
 use kq::types::Millis;
 
 /// The client id of a node's login requests.
@@ -210,12 +211,13 @@ impl Authenticator {
 /// Fails if no random nonce is available.
 pub fn new_login(credentials: &Credentials, secret: &Secret) -> Result<Login, String> {
     let (username, extensions) = match credentials {
-        Credentials::Password { username, .. } => (username.as_str(), &[][..]),
-        Credentials::OAuth(client) => ("", client.extensions.as_slice()),
+        Credentials::Password { username, .. } => (username.as_str(), Vec::new()),
+        Credentials::DelegationToken { id, .. } => (id.as_str(), token_extensions()),
+        Credentials::OAuth(client) => ("", client.extensions.clone()),
         Credentials::Kerberos(_) => unreachable!("a Kerberos login has no secret"),
     };
     let nonce = Random::open()?.bytes::<24>()?;
-    Ok(Login::new(credentials.mechanism(), username, secret.expose(), extensions, nonce, CLIENT_ID))
+    Ok(Login::new(credentials.mechanism(), username, secret.expose(), &extensions, nonce, CLIENT_ID))
 }
 
 fn start(
@@ -230,7 +232,9 @@ fn start(
         return Ok(Phase::AwaitingApiVersions);
     };
     let login = match credentials {
-        Credentials::Password { password, .. } => Some(new_login(credentials, password)?),
+        Credentials::Password { password, .. } | Credentials::DelegationToken { hmac: password, .. } => {
+            Some(new_login(credentials, password)?)
+        }
         Credentials::OAuth(client) => {
             tokens.current(client)?.map(|token| new_login(credentials, &token)).transpose()?
         }

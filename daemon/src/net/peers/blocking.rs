@@ -45,7 +45,9 @@ impl Connector {
     pub(crate) fn with_options(security: &ClientSecurity, options: &EndpointOptions) -> Result<Connector, String> {
         let tls = security.tls.as_ref().map(tls::client_config).transpose().map_err(|error| error.to_string())?;
         let secret = match &security.sasl {
-            Some(Credentials::Password { password, .. }) => Some(password.clone()),
+            Some(Credentials::Password { password, .. } | Credentials::DelegationToken { hmac: password, .. }) => {
+                Some(password.clone())
+            }
             Some(Credentials::OAuth(client)) => Some(oauth::fetch_token_with(client, options)?),
             Some(Credentials::Kerberos(_)) | None => None,
         };

@@ -1,0 +1,38 @@
+//! `kq token list`.
+
+use super::{COLUMNS, COLUMNS_WITH_HMAC};
+use crate::args::CommonArgs;
+use crate::client::To;
+use crate::client::acls::grant::parse_principal;
+use crate::cmd::Ctx;
+use crate::failure::Failure;
+use crate::output::Ui;
+
+/// List the delegation tokens that you may see
+#[derive(clap::Args, Debug)]
+#[command(after_help = "An expired token is listed until the controller deletes it.\n\nExamples:\n  \
+         kq token list\n  kq token list alice --show-hmac -o json")]
+pub struct Args {
+    /// Only tokens that have one of these users as owner, requester or renewer
+    #[arg(value_name = "USER", value_parser = parse_principal)]
+    users: Vec<String>,
+    /// Also print each token's HMAC, which is its password
+    #[arg(long)]
+    show_hmac: bool,
+    #[command(flatten)]
+    pub common: CommonArgs,
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    let columns = if args.show_hmac { COLUMNS_WITH_HMAC } else { COLUMNS };
+    if ui.wants_schema() {
+        return ui.rows(columns, &[]);
+    }
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    let tokens = kafka.list_tokens(To::Any, &args.users)?;
+    ui.rows(columns, &tokens)?;
+    if tokens.is_empty() && ui.is_for_people() {
+        ui.note("no tokens found");
+    }
+    Ok(())
+}

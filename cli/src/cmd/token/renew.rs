@@ -1,0 +1,35 @@
+//! `kq token renew`.
+
+use super::{COLUMNS, parse_period};
+use crate::args::CommonArgs;
+use crate::cmd::Ctx;
+use crate::failure::Failure;
+use crate::output::Ui;
+use kq::types::Millis;
+
+/// Renew a delegation token before it expires
+#[derive(clap::Args, Debug)]
+#[command(after_help = "Only the token's owner and its renewers may do this.\n\nExamples:\n  \
+         kq token renew 4bQm0xJ1TQe7Zs2kVn9cLw\n  kq token renew 4bQm0xJ1TQe7Zs2kVn9cLw --for 2h")]
+pub struct Args {
+    /// Token id
+    id: String,
+    /// The time from now until it expires [default and maximum: delegation.token.expiry.time.ms]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_period)]
+    period: Option<Millis>,
+    #[command(flatten)]
+    pub common: CommonArgs,
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(COLUMNS, &[]);
+    }
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    let mut token = kafka.find_token(&args.id)?;
+    token.expires_at = kafka.renew_token(&token.hmac, args.period.unwrap_or(-1))?;
+    if token.expires_at == token.renewable_until {
+        ui.warn("the token cannot be renewed beyond this expiry; create a new one before then");
+    }
+    ui.rows(COLUMNS, &[token])
+}

@@ -1,0 +1,58 @@
+//! RenewDelegationToken (39), v1–v2. Moves a token's expiry, within its maximum lifetime (KIP-48).
+
+use super::delegation_tokens::{self, Outcome, expiry_fields};
+use super::{Api, Context, ServedBy};
+use crate::broker::Broker;
+use crate::event::Effect;
+use crate::message;
+use crate::wire::Bytes;
+
+pub enum RenewDelegationToken {}
+
+impl Api for RenewDelegationToken {
+    const KEY: i16 = 39;
+    const NAME: &'static str = "RenewDelegationToken";
+    const SERVED: (i16, i16) = (1, 2);
+    const AT: ServedBy = ServedBy::Controller;
+    type Request<'a> = RenewDelegationTokenRequest<'a>;
+    type Response<'a> = RenewDelegationTokenResponse;
+}
+
+message! {
+    RenewDelegationTokenRequest<'a>: key 39, versions 1..=2, flexible 2;
+    struct RenewDelegationTokenRequest<'a> {
+        hmac: Bytes<'a> [0..],
+        renew_period_ms: i64 [0..],
+    }
+}
+
+message! {
+    RenewDelegationTokenResponse: key 39, versions 1..=2, flexible 2;
+    struct RenewDelegationTokenResponse {
+        error_code: i16 [0..],
+        expiry_timestamp_ms: i64 [0..],
+        throttle_time_ms: i32 [0..],
+    }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: RenewDelegationTokenRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    delegation_tokens::submit(
+        broker,
+        &cx,
+        RenewDelegationToken::NAME,
+        |tokens, caller| tokens.renew(caller, &request.hmac, request.renew_period_ms),
+        move |outcome, out| to.send(&response(outcome), out),
+        out,
+    );
+}
+
+pub(super) fn response(outcome: Outcome) -> RenewDelegationTokenResponse {
+    let (error_code, expiry_timestamp_ms) = expiry_fields(outcome);
+    RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
+}
