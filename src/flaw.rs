@@ -1,7 +1,7 @@
 //! Bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
 //! feature. Without it, [`Flaw::is_planted`] is a constant `false` and the code is compiled out.
 
-/// An injectable violation of a replication, storage, transaction or group rule.
+/// An injectable violation of a replication, storage, transaction or share group rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A restarted node keeps leading in a leader epoch in which its previous incarnation may have led. Disables both
@@ -39,8 +39,6 @@ pub enum Flaw {
     UnstoredOffsetsSkipped,
     /// A sync overtakes a write in flight, and the segment counts as clean although that write came too late for it.
     SyncOvertakesWrite,
-    /// A streams group gives an active task to its new owner before the previous one has revoked it.
-    TaskAssignedBeforeRelease,
 }
 
 /// An injectable violation of a mirroring rule.
@@ -55,15 +53,6 @@ pub enum MirrorFlaw {
     CopyNotVerified,
 }
 
-impl MirrorFlaw {
-    /// Whether this bug is injected.
-    #[cfg(not(feature = "flaws"))]
-    #[inline(always)]
-    pub(crate) const fn is_planted(self) -> bool {
-        false
-    }
-}
-
 /// An injectable violation of a rule of tiered storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -76,89 +65,56 @@ pub enum RemoteFlaw {
     BucketIgnoredByUncleanLeader,
 }
 
-impl RemoteFlaw {
-    /// Whether this bug is injected.
-    #[cfg(not(feature = "flaws"))]
-    #[inline(always)]
-    pub(crate) const fn is_planted(self) -> bool {
-        false
-    }
+/// An injectable violation of a rule of streams groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StreamsFlaw {
+    /// A streams group gives an active task to its new owner before the previous one has revoked it.
+    TaskAssignedBeforeRelease,
 }
 
-impl Flaw {
-    /// Whether this bug is injected.
-    #[cfg(not(feature = "flaws"))]
-    #[inline(always)]
-    pub(crate) const fn is_planted(self) -> bool {
-        false
-    }
-}
-
+/// While this guard lives, every node and job that runs on this thread has the bug.
 #[cfg(feature = "flaws")]
-pub use planted::Planted;
+#[derive(Debug)]
+pub struct Planted(());
 
-#[cfg(feature = "flaws")]
-mod planted {
-    use super::{Flaw, MirrorFlaw, RemoteFlaw};
-    use std::cell::Cell;
-
-    thread_local! {
-        static PLANTED: Cell<Option<Flaw>> = const { Cell::new(None) };
-        static PLANTED_IN_MIRROR: Cell<Option<MirrorFlaw>> = const { Cell::new(None) };
-        static PLANTED_REMOTE: Cell<Option<RemoteFlaw>> = const { Cell::new(None) };
-    }
-
-    /// While this guard lives, every node stepped on this thread has the bug.
-    #[derive(Debug)]
-    pub struct Planted(());
-
-    impl Flaw {
-        /// Injects this bug, replacing any other.
-        #[must_use]
-        pub fn plant(self) -> Planted {
-            PLANTED.set(Some(self));
-            Planted(())
+/// Gives each kind of flaw a thread-local slot, and the methods that use it.
+macro_rules! plantable {
+    ($($kind:ident in $slot:ident),*) => {
+        #[cfg(feature = "flaws")]
+        thread_local! {
+            $(static $slot: std::cell::Cell<Option<$kind>> = const { std::cell::Cell::new(None) };)*
         }
 
-        /// Whether this bug is injected.
-        pub(crate) fn is_planted(self) -> bool {
-            PLANTED.get() == Some(self)
-        }
-    }
+        $(impl $kind {
+            /// Injects this bug, replacing any other of its kind.
+            #[cfg(feature = "flaws")]
+            #[must_use]
+            pub fn plant(self) -> Planted {
+                $slot.set(Some(self));
+                Planted(())
+            }
 
-    impl MirrorFlaw {
-        /// Injects this bug, replacing any other of its kind.
-        #[must_use]
-        pub fn plant(self) -> Planted {
-            PLANTED_IN_MIRROR.set(Some(self));
-            Planted(())
-        }
+            /// Whether this bug is injected.
+            #[cfg(feature = "flaws")]
+            pub(crate) fn is_planted(self) -> bool {
+                $slot.get() == Some(self)
+            }
 
-        /// Whether this bug is injected.
-        pub(crate) fn is_planted(self) -> bool {
-            PLANTED_IN_MIRROR.get() == Some(self)
-        }
-    }
+            #[cfg(not(feature = "flaws"))]
+            #[inline(always)]
+            pub(crate) const fn is_planted(self) -> bool {
+                false
+            }
+        })*
 
-    impl RemoteFlaw {
-        /// Injects this bug into the nodes and the jobs that run on this thread.
-        #[must_use]
-        pub fn plant(self) -> Planted {
-            PLANTED_REMOTE.set(Some(self));
-            Planted(())
+        #[cfg(feature = "flaws")]
+        impl Drop for Planted {
+            fn drop(&mut self) {
+                $($slot.set(None);)*
+            }
         }
-
-        /// Whether this bug is injected.
-        pub(crate) fn is_planted(self) -> bool {
-            PLANTED_REMOTE.get() == Some(self)
-        }
-    }
-
-    impl Drop for Planted {
-        fn drop(&mut self) {
-            PLANTED_IN_MIRROR.set(None);
-            PLANTED.set(None);
-            PLANTED_REMOTE.set(None);
-        }
-    }
+    };
 }
+
+plantable!(Flaw in CORE, MirrorFlaw in MIRROR, RemoteFlaw in REMOTE, StreamsFlaw in STREAMS);

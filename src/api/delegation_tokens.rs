@@ -10,6 +10,7 @@ use crate::broker::{Access, Broker, cx, respond};
 use crate::config::security::TokenSettings;
 use crate::error::ErrorCode;
 use crate::event::Effect;
+use crate::meta::controller::broker_without_tables;
 use crate::meta::delegation_token::{DelegationToken, TokenDecision, Tokens, hmac_of};
 use crate::meta::{Controller, Refusal, Reply};
 use crate::security::principal::Principal;
@@ -38,11 +39,15 @@ pub(super) fn check_login(
 ) -> Result<ControlFlow<()>, WireError> {
     let to = cx.to;
     let caller = broker.security.caller(to.conn, to.slot, cx.peer).principal;
-    if !caller.is_anonymous() && !broker.security.sessions.uses_delegation_token(to.conn) {
+    let code = if caller.is_anonymous() || broker.security.sessions.uses_delegation_token(to.conn) {
+        ErrorCode::DelegationTokenRequestNotAllowed
+    } else if broker_without_tables(&broker.state.image, broker.state.node).is_some() {
+        // A controller of that release would close the connection that all forwarded requests share.
+        ErrorCode::UnsupportedVersion
+    } else {
         return Ok(ControlFlow::Continue(()));
-    }
+    };
     throttle::before_handler(broker, cx, row, body);
-    let code = ErrorCode::DelegationTokenRequestNotAllowed;
     match row.key {
         CreateDelegationToken::KEY => {
             let request = CreateDelegationTokenRequest::read_prefix(body, to.version)?;

@@ -15,8 +15,8 @@ WORDS = ["kafka", "streams", "counts", "words", "again", "and"]
 
 
 @contextlib.contextmanager
-def application(directory, name, main, *args):
-    """Apache's application as a process, ended by SIGTERM; a function that waits until something holds while it runs."""
+def application(directory, name, main, *args, kill=False):
+    """Runs a Java application, and ends it with SIGTERM, or SIGKILL if `kill`. Yields a function that waits for a condition."""
     log = directory / f"{name}.log"
     with open(log, "ab") as out:
         process = subprocess.Popen(java("512m", main, *args), stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=directory)
@@ -30,6 +30,8 @@ def application(directory, name, main, *args):
             time.sleep(0.1)
     try:
         yield until
+        if kill:
+            return
         process.terminate()
         # Connect has been seen to hang in its own shutdown, with Apache Kafka: what it did until then is what counts.
         with contextlib.suppress(subprocess.TimeoutExpired):

@@ -34,6 +34,7 @@ PAGES = {
     "groups": "Empty",
     "group": "Lag history",
     "group-members": "The group has no members",
+    "group-tasks": "The group has no tasks",
     "group-reset": "skips",
     "group-dead-letters": "has no dead-letter topic",
     "transactions": "Ongoing",

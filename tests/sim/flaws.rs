@@ -4,10 +4,10 @@
 
 use crate::world::Verbosity;
 use crate::{
-    CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, MIRRORS, SHARES, TIERED, TIERED_SCENARIOS, TRANSACTIONS, attempt,
-    number,
+    CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, MIRRORS, SHARES, STREAMS, TIERED, TIERED_SCENARIOS, TRANSACTIONS,
+    attempt, number,
 };
-use kq::flaw::{Flaw, MirrorFlaw, RemoteFlaw};
+use kq::flaw::{Flaw, MirrorFlaw, RemoteFlaw, StreamsFlaw};
 use std::any::Any;
 use std::fmt::Debug;
 use std::io::{self, Write};
@@ -43,23 +43,17 @@ trait AnyFlaw: Debug {
     fn enable(&self) -> Box<dyn Any>;
 }
 
-impl AnyFlaw for Flaw {
-    fn enable(&self) -> Box<dyn Any> {
-        Box::new(self.plant())
-    }
+macro_rules! any_flaw {
+    ($($kind:ty),*) => {
+        $(impl AnyFlaw for $kind {
+            fn enable(&self) -> Box<dyn Any> {
+                Box::new(self.plant())
+            }
+        })*
+    };
 }
 
-impl AnyFlaw for RemoteFlaw {
-    fn enable(&self) -> Box<dyn Any> {
-        Box::new(self.plant())
-    }
-}
-
-impl AnyFlaw for MirrorFlaw {
-    fn enable(&self) -> Box<dyn Any> {
-        Box::new(self.plant())
-    }
-}
+any_flaw!(Flaw, MirrorFlaw, RemoteFlaw, StreamsFlaw);
 
 /// Enables the flaw named by `KQ_FLAW`, for tracing one seed.
 pub fn from_env() -> Option<Box<dyn Any>> {
@@ -67,6 +61,7 @@ pub fn from_env() -> Option<Box<dyn Any>> {
     let mut all: Vec<&dyn AnyFlaw> = FLAWS.iter().map(|flaw| flaw as &dyn AnyFlaw).collect();
     all.extend(MIRROR_FLAWS.iter().map(|flaw| flaw as &dyn AnyFlaw));
     all.extend(REMOTE_FLAWS.iter().map(|flaw| flaw as &dyn AnyFlaw));
+    all.push(&StreamsFlaw::TaskAssignedBeforeRelease);
     let flaw = all.iter().find(|flaw| format!("{flaw:?}") == name);
     Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {all:?}")).enable())
 }
@@ -177,6 +172,11 @@ fn flaw_accept_answered_before_write() {
 #[test]
 fn flaw_unstored_offsets_skipped() {
     assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 9);
+}
+
+#[test]
+fn flaw_task_assigned_before_release() {
+    assert_detected(StreamsFlaw::TaskAssignedBeforeRelease, STREAMS, 0);
 }
 
 #[test]

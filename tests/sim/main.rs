@@ -1,15 +1,15 @@
 //! Deterministic simulator: runs the production core with a virtual clock, disks that lose unsynced writes, and clients
 //! that check every response.
 //!
-//! There are seven simulations: producers and consumers, groups, the metadata quorum alone, multi-node clusters,
-//! transactions and share groups on such clusters, and a mirror between two of them. A third of the clusters use
-//! ZooKeeper. A seed reproduces a failure:
+//! There are eight simulations: producers and consumers, groups, the metadata quorum alone, multi-node clusters,
+//! transactions, share groups and streams groups on such clusters, and a mirror between two of them. A third of the
+//! clusters use ZooKeeper. A seed reproduces a failure:
 //! `KQ_SEED=17 cargo test --profile ci --test sim`, or `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`,
-//! `KQ_TXN_SEED=17`, `KQ_SHARE_SEED=17`, `KQ_MIRROR_SEED=17`, `KQ_TIERED_SEED=17`.
+//! `KQ_TXN_SEED=17`, `KQ_SHARE_SEED=17`, `KQ_STREAMS_SEED=17`, `KQ_MIRROR_SEED=17`, `KQ_TIERED_SEED=17`.
 //!
 //! `KQ_SIM_SEEDS` sets the number of seeds, `KQ_CLUSTER_SEEDS` overrides it for clusters, and `KQ_FIRST_SEED` sets the
-//! first seed. Share groups run half as many, lost quorums a fifth, and mirrors a 25th. `KQ_SIM_GO_ON` reports all
-//! failing seeds instead of stopping at the first.
+//! first seed. Share groups run half as many, streams groups and lost quorums a fifth, and mirrors a 25th.
+//! `KQ_SIM_GO_ON` reports all failing seeds instead of stopping at the first.
 
 #![allow(clippy::disallowed_methods, reason = "environment variables select the seeds")]
 
@@ -51,7 +51,7 @@ fn seeds((name, _): Kind) -> u64 {
     match name {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
         "KQ_SHARE_SEED" => all / 2,
-        "KQ_LOST_QUORUM_SEED" | "KQ_TIERED_SEED" => all / 5,
+        "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" => all / 5,
         "KQ_MIRROR_SEED" => (all / 25).max(4),
         "KQ_RECREATED_TOPIC_SEED" | "KQ_TIERED_SCENARIO_SEED" => all / 10,
         _ => all,
@@ -73,6 +73,8 @@ const CLUSTER: Kind = ("KQ_CLUSTER_SEED", cluster::run);
 const TRANSACTIONS: Kind = ("KQ_TXN_SEED", cluster::transactions::run);
 /// Share consumers on a cluster.
 const SHARES: Kind = ("KQ_SHARE_SEED", cluster::shares::run);
+/// Members of a streams group on a cluster.
+const STREAMS: Kind = ("KQ_STREAMS_SEED", cluster::streams::run);
 /// A mirror between two clusters, and its promotion or failover.
 const MIRRORS: Kind = ("KQ_MIRROR_SEED", cluster::mirror::run);
 /// Scripted scenarios that random runs hit too rarely.
@@ -86,13 +88,14 @@ const LOST_QUORUM: Kind = ("KQ_LOST_QUORUM_SEED", cluster::lost_quorum::run);
 const TIERED: Kind = ("KQ_TIERED_SEED", cluster::tiering::run);
 /// Unclean elections, outages of the store, and restores.
 const TIERED_SCENARIOS: Kind = ("KQ_TIERED_SCENARIO_SEED", cluster::tiering::scenarios::run);
-const KINDS: [Kind; 14] = [
+const KINDS: [Kind; 15] = [
     DATA,
     GROUPS,
     QUORUM,
     CLUSTER,
     TRANSACTIONS,
     SHARES,
+    STREAMS,
     MIRRORS,
     EARLIER_FETCH,
     LATE_ANSWER,
@@ -313,6 +316,15 @@ fn shares_third_quarter() {
 #[test]
 fn shares_last_quarter() {
     share_quarter(3);
+}
+
+#[test]
+fn streams_groups() {
+    for first in 0..4 {
+        let Some(all) = quarter(STREAMS, first) else { return };
+        println!("{} crashes, {} assignments", all.crashes, all.assignments);
+        assert!(all.crashes > 0 && all.assignments > 0, "the simulation made no progress");
+    }
 }
 
 #[test]

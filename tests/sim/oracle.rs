@@ -3,6 +3,7 @@
 pub mod groups;
 pub mod offsets;
 pub mod shares;
+pub mod streams;
 pub mod transactions;
 
 use kq::types::{Offset, TopicId};
@@ -85,6 +86,7 @@ pub struct Oracle {
     pub commits: u64,
     pub transactions: transactions::Transactions,
     pub shares: shares::Shares,
+    pub streams: streams::Streams,
 }
 
 impl Oracle {

@@ -42,8 +42,6 @@ pub(super) const STREAMS_PLUGIN: &str = "kq loads no plugin, and stores no topol
 
 pub(super) const STORE_PLUGIN: &str = "kq has its own client for the remote store, and loads no plugin";
 pub(super) const MANIFESTS: &str = "the remote store itself records its segments";
-pub(super) const COPY_LAG: &str =
-    "a segment is uploaded as soon as it is closed, because the remote copy is also the backup";
 pub(super) const REMOTE_TASKS: &str = "one task per partition uploads and expires its remote segments";
 pub(super) const REMOTE_QUOTAS: &str = "remote quotas delay the next transfer, and keep no samples";
 

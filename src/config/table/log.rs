@@ -1,6 +1,6 @@
 //! Broker settings for log storage. Most are the default of a topic config.
 
-use super::ignore_reasons::{COPY_LAG, RECORD_SIZE};
+use super::ignore_reasons::RECORD_SIZE;
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
@@ -27,8 +27,8 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("log.message.timestamp.before.max.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "How far a record's timestamp may be behind the broker's clock before the record is rejected.").cluster_wide().topic("message.timestamp.before.max.ms"),
     Setting::new("log.message.timestamp.type", Kind::String, Some("CreateTime"), Rule::OneOf(&["CreateTime", "LogAppendTime"]), "Source of record timestamps: the producer (CreateTime) or the broker's clock at append (LogAppendTime).").cluster_wide().topic("message.timestamp.type"),
     Setting::new("log.preallocate", Kind::Boolean, Some("false"), Rule::Any, "Whether a new segment file is created at its full size.").cluster_wide().topic("preallocate"),
-    Setting::new("log.remote.copy.lag.bytes", Kind::Long, Some("-1"), Rule::AtLeast(-1), "Amount of newer data after which a segment is uploaded.").cluster_wide().topic("remote.copy.lag.bytes").ignored(COPY_LAG),
-    Setting::new("log.remote.copy.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(-1), "Age at which a segment is uploaded.").cluster_wide().topic("remote.copy.lag.ms").ignored(COPY_LAG),
+    Setting::new("log.remote.copy.lag.bytes", Kind::Long, Some("-1"), Rule::AtLeast(-1), "A closed segment of a tiered topic is uploaded once this much follows it, or after log.remote.copy.lag.ms; -1 uses the local retention.").cluster_wide().topic("remote.copy.lag.bytes"),
+    Setting::new("log.remote.copy.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(-1), "Age at which a closed segment of a tiered topic is uploaded; -1 uses the local retention.").cluster_wide().topic("remote.copy.lag.ms"),
     Setting::new("log.segment.bytes", Kind::Int, Some("1073741824"), Rule::AtLeast(1048576), "Size at which the active segment is rolled.").cluster_wide().topic("segment.bytes"),
     Setting::new("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "Delay before the files of a deleted segment are removed from disk.").cluster_wide().topic("file.delete.delay.ms"),
     Setting::new("max.decompressed.message.bytes", Kind::Int, Some("2147483639"), Rule::Between(1, 2_147_483_639), "Maximum size of a record after decompression.").cluster_wide().topic("max.decompressed.message.bytes").ignored(RECORD_SIZE),

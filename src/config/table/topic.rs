@@ -1,6 +1,6 @@
 //! Topic configs, and the broker settings that provide their defaults.
 
-use super::ignore_reasons::{COPY_LAG, RECORD_SIZE};
+use super::ignore_reasons::RECORD_SIZE;
 use crate::config::setting::{Kind, Rule, Setting};
 
 const MINUTE_MS: i64 = 60_000;
@@ -36,8 +36,8 @@ pub const TOPIC: &[Setting] = &[
     Setting::new("min.insync.replicas", Kind::Int, Some("1"), Rule::AtLeast(1), "Minimum number of in-sync replicas required to accept and acknowledge a write with acks=all.").cluster_wide(),
     Setting::new("preallocate", Kind::Boolean, Some("false"), Rule::Any, "Whether a new segment file is created at its full size.").cluster_wide(),
     Setting::new("remote.backup.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether the remote store, if there is one, gets a copy of all records within remote.log.backup.max.age.ms.").cluster_wide().unlisted(),
-    Setting::new("remote.copy.lag.bytes", Kind::Long, Some("-1"), Rule::AtLeast(-1), "A closed segment of a tiered topic is uploaded once this much follows it, or after remote.copy.lag.ms; -1 uses the local retention.").cluster_wide().unlisted(),
-    Setting::new("remote.copy.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(-1), "Age at which a closed segment of a tiered topic is uploaded; -1 uses the local retention.").cluster_wide().unlisted(),
+    Setting::new("remote.copy.lag.bytes", Kind::Long, Some("-1"), Rule::AtLeast(-1), "A closed segment of a tiered topic is uploaded once this much follows it, or after remote.copy.lag.ms; -1 uses the local retention.").cluster_wide(),
+    Setting::new("remote.copy.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(-1), "Age at which a closed segment of a tiered topic is uploaded; -1 uses the local retention.").cluster_wide(),
     Setting::new("remote.log.copy.disable", Kind::Boolean, Some("false"), Rule::Any, "Whether copying new segments to remote storage is suspended.").cluster_wide(),
     Setting::new("remote.log.delete.on.disable", Kind::Boolean, Some("false"), Rule::Any, "Whether remote data is deleted when tiered storage is disabled for the topic.").cluster_wide(),
     Setting::new("remote.storage.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether the topic uses tiered storage.").cluster_wide(),

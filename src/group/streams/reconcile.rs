@@ -6,7 +6,7 @@
 use super::record::{Current, MemberState, Record, TaskEpochs};
 use super::task::{ROLES, Role, TaskId, Tasks};
 use super::{MemberId, StreamsGroup};
-use crate::flaw::Flaw;
+use crate::flaw::StreamsFlaw;
 use std::sync::Arc;
 
 impl StreamsGroup {
@@ -23,11 +23,15 @@ impl StreamsGroup {
 
     fn next_assignment(&self, id: &MemberId, owned: Option<&Tasks>) -> Option<Current> {
         let current = &self.members[id].current;
-        let may_own = |tasks: &TaskEpochs| tasks.keys().any(|task| owned.is_none_or(|owned| owned.contains(task)));
+        // A member that has not applied a change of role yet reports the task in its previous role.
+        let may_own = |revoking: &TaskEpochs, kept: &TaskEpochs| {
+            let mut keys = revoking.keys().flat_map(|(_, task)| ROLES.map(|role| (role, task.clone())));
+            keys.any(|key| !kept.contains_key(&key) && owned.is_none_or(|owned| owned.contains(&key)))
+        };
         // The member's epoch if it has more tasks to revoke.
         let epoch = match current.state {
             MemberState::Stable if current.epoch == self.assignment_epoch => return None,
-            MemberState::UnrevokedTasks if may_own(&current.revoking) => return None,
+            MemberState::UnrevokedTasks if may_own(&current.revoking, &current.assigned) => return None,
             MemberState::UnrevokedTasks => current.epoch.saturating_add(1),
             MemberState::Stable | MemberState::UnreleasedTasks => current.epoch,
         };
@@ -40,7 +44,7 @@ impl StreamsGroup {
         let added = target.iter().filter(|key| !current.assigned.contains_key(*key)).cloned();
         let (released, unreleased): (Tasks, Tasks) = added.partition(|(role, task)| self.is_released(id, *role, task));
 
-        if may_own(&revoking) {
+        if may_own(&revoking, &assigned) {
             let demoted = released.into_iter().filter(|(_, task)| revoking.contains_key(&(Role::Active, task.clone())));
             assigned.extend(demoted.map(|key| (key, 0)));
             return Some(Current { epoch, previous_epoch, state: MemberState::UnrevokedTasks, assigned, revoking });
@@ -59,7 +63,7 @@ impl StreamsGroup {
     /// Whether a member may start a task: it must be active only once in the group, and open only once in a process.
     fn is_released(&self, id: &MemberId, role: Role, task: &TaskId) -> bool {
         let process = &self.members[id].metadata.process_id;
-        let is_exclusive = role == Role::Active && !Flaw::TaskAssignedBeforeRelease.is_planted();
+        let is_exclusive = role == Role::Active && !StreamsFlaw::TaskAssignedBeforeRelease.is_planted();
         let mut others = self.holders.get(task).into_iter().flatten().filter(|holder| *holder != id);
         !others.any(|holder| {
             let holder = &self.members[holder];

@@ -36,6 +36,7 @@ pub use command::{
     PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
 };
 pub use replication_policy::static_config_features;
+pub(crate) use tables::broker_without_tables;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
 use super::image::{BrokerImage, Image, ResourceType, TopicImage};

@@ -3,15 +3,23 @@
 use super::Controller;
 use super::command::{Refusal, Registration, Reply};
 use crate::error::ErrorCode;
+use crate::meta::Image;
 use crate::meta::record::Record;
 use crate::meta::tables::Table;
-use crate::types::Millis;
+use crate::types::{Millis, NodeId};
 
 /// The feature with which a broker registers that it can read table records.
 pub(super) const TABLES_FEATURE: &str = "kq.table.records";
 
 fn reads_tables(features: &[(String, i16, i16)]) -> bool {
     features.iter().any(|(name, ..)| name == TABLES_FEATURE)
+}
+
+/// A registered broker of an older release, as long as the cluster has no table records.
+pub(crate) fn broker_without_tables(image: &Image, own_id: NodeId) -> Option<NodeId> {
+    // This node's registration may be from before its upgrade.
+    let outdated = image.brokers().find(|broker| broker.id != own_id && !reads_tables(&broker.features));
+    outdated.filter(|_| image.tables().is_empty()).map(|broker| broker.id)
 }
 
 impl Controller {
@@ -37,13 +45,10 @@ impl Controller {
 
     /// Refuses the first table record while a broker of an older release is registered.
     pub(super) fn check_brokers_read_tables(&self) -> Result<(), Refusal> {
-        // This node's registration may be from before its upgrade.
-        let outdated = self.state.brokers().find(|broker| broker.id != self.node && !reads_tables(&broker.features));
-        let Some(broker) = outdated.filter(|_| self.state.tables().is_empty()) else { return Ok(()) };
+        let Some(id) = broker_without_tables(&self.state, self.node) else { return Ok(()) };
         let message = format!(
-            "Broker {} runs a release without mirrors, tiered storage and delegation tokens. Upgrade or unregister it \
-             first.",
-            broker.id
+            "Broker {id} runs a release without mirrors, tiered storage and delegation tokens. Upgrade or unregister it \
+             first."
         );
         Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
     }

@@ -10,6 +10,7 @@ use super::observer::Observer;
 use super::quorum_admin::QuorumAdmin;
 use super::reassigner::Reassigner;
 use super::shares::{self, ShareAdmin, ShareConsumer, ShareMember};
+use super::streams::{self, StreamsMember};
 use super::tiering::Restorer;
 use super::transactions::{OffsetReader, TxnReader, TxnWriter};
 use super::{Cluster, Event};
@@ -61,6 +62,8 @@ pub enum AnyClient {
     ShareMember(ShareMember),
     /// Acquires and acknowledges the records of one partition.
     ShareConsumer(ShareConsumer),
+    /// Runs the tasks of a streams group.
+    StreamsMember(StreamsMember),
     /// Restores topics from a backup.
     Restorer(Restorer),
 }
@@ -82,6 +85,7 @@ impl AnyClient {
             AnyClient::ShareAdmin(client) => client,
             AnyClient::ShareMember(client) => client,
             AnyClient::ShareConsumer(client) => client,
+            AnyClient::StreamsMember(client) => client,
             AnyClient::Restorer(client) => client,
         }
     }
@@ -147,6 +151,7 @@ impl ClientConn {
             AnyClient::OffsetReader(reader) => Target::CoordinatorOf(reader.group.clone()),
             AnyClient::ShareAdmin(_) | AnyClient::ShareMember(_) => Target::CoordinatorOf(shares::GROUP.to_owned()),
             AnyClient::ShareConsumer(consumer) => Target::LeaderOf(shares::QUEUE, consumer.partition),
+            AnyClient::StreamsMember(_) => Target::CoordinatorOf(streams::GROUP.to_owned()),
             AnyClient::Admin(_)
             | AnyClient::QuorumAdmin(_)
             | AnyClient::Reassigner(_)
@@ -204,8 +209,8 @@ impl Cluster {
         let Some(conn) = self.clients[client_index].conn.take() else { return };
         self.clients[client_index].client.client().disconnected();
         match self.clients[client_index].client {
-            // Commits have no sequence numbers, so the broker cannot detect a delayed one.
-            AnyClient::Committer(_) => self.hang_up_at_once(conn),
+            // Commits and heartbeats have no sequence numbers, so the broker cannot detect a delayed one.
+            AnyClient::Committer(_) | AnyClient::StreamsMember(_) => self.hang_up_at_once(conn),
             _ => self.hang_up(conn),
         }
     }

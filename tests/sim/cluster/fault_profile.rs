@@ -59,8 +59,8 @@ impl FaultProfile {
         }
     }
 
-    /// Returns the profile for a seed of the transaction or share group simulation. Its runs are short, so faults are
-    /// short and frequent. Every acknowledged write has two durable copies.
+    /// Returns the profile for a seed of the transaction, share or streams simulation. Its runs are short, so faults
+    /// are short and frequent. Every acknowledged write has two durable copies.
     pub fn of_transactions(seed: u64) -> FaultProfile {
         let profile = FaultProfile::of(seed);
         FaultProfile {

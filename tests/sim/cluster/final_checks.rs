@@ -46,6 +46,7 @@ impl Cluster {
         self.drain_share_group();
         self.await_convergence();
         self.invariants.converged();
+        self.await_stable_streams_group();
         self.await_uploads();
         self.read_everything();
         self.check_retention();
@@ -83,7 +84,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until every acks=all producer, committer and transactional writer gets a new acknowledgement.
+    /// Waits until every acks=all producer, committer, transactional writer and streams member is acknowledged again.
     fn recover(&mut self) {
         let started_at = self.now;
         let before: Vec<Option<u64>> = self.clients.iter().map(|conn| acked(&conn.client)).collect();
@@ -241,6 +242,7 @@ fn acked(client: &AnyClient) -> Option<u64> {
         AnyClient::Producer(producer) => producer.wants_all().then_some(producer.acked),
         AnyClient::Committer(committer) => Some(committer.acked),
         AnyClient::TxnWriter(writer) => Some(writer.commits),
+        AnyClient::StreamsMember(member) => Some(member.accepted),
         _ => None,
     }
 }

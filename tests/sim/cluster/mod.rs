@@ -19,6 +19,7 @@ mod quorum_admin;
 mod reassigner;
 pub mod scenarios;
 pub mod shares;
+pub mod streams;
 pub mod tiering;
 pub mod transactions;
 
@@ -35,6 +36,7 @@ use committer::Committer;
 use ensemble::SimZooKeeper;
 use fault_profile::FaultProfile;
 use faults::{Cut, NodeFault};
+use final_checks::SETTLE_MS_MAX;
 use host::{Host, Role};
 use invariants::InvariantChecker;
 use kq::event::{Input, ZkEvent, ZkRequest};
@@ -59,6 +61,8 @@ const ENSEMBLE_ONE_IN: u64 = 3;
 const DEDICATED_CONTROLLERS_ONE_IN: i64 = 3;
 const CONTROLLERS: usize = 3;
 
+/// Minimum duration of fault injection in a short run. The maximum is three times this. It sets the cost of a seed.
+const SHORT_FAULTS_MS: Millis = 300;
 /// Start time of a run, large enough that no skewed clock is negative.
 const START_MS: Millis = 1_000_000_000;
 
@@ -317,6 +321,21 @@ impl Cluster {
         let first = self.now + self.rng.below(300);
         self.at(first, Event::InjectFault);
         let until = first + 200 + self.rng.below(1500);
+        self.advance(until);
+    }
+
+    /// Like [`Cluster::run_with_faults`], but shorter. In most runs, faults begin once `is_working` holds.
+    fn run_with_short_faults(&mut self, is_working: impl Fn(&mut Cluster) -> bool) {
+        let critical_fault_one_in = 10 + self.rng.below(40);
+        self.begin();
+        // In the other runs, faults hit the first use of a group type, which creates its topics.
+        if !self.rng.one_in(6) {
+            self.advance_until(SETTLE_MS_MAX, is_working);
+        }
+        self.critical_fault_one_in = critical_fault_one_in;
+        let first_fault_at = self.now + self.rng.below(150);
+        self.at(first_fault_at, Event::InjectFault);
+        let until = first_fault_at + SHORT_FAULTS_MS + self.rng.below(2 * SHORT_FAULTS_MS);
         self.advance(until);
     }
 

@@ -1,6 +1,7 @@
 //! Describes the members and assignments of groups, and reads those of classic and consumer-protocol (KIP-848) groups.
 
 use super::share::describe_share_groups;
+use super::streams::{Topology, describe_streams_groups};
 use super::{GroupError, GroupResults, Kafka, OffsetKind};
 use crate::client::To;
 use crate::failure::Failure;
@@ -27,7 +28,7 @@ pub(super) const SHARE: &str = "Share";
 pub struct GroupDescription {
     /// The group id.
     pub group: String,
-    /// `Classic`, `Consumer` or `Share`.
+    /// `Classic`, `Consumer`, `Share` or `Streams`.
     pub kind: &'static str,
     /// `consumer`, `connect`; empty for groups that only commit offsets.
     pub protocol_type: String,
@@ -41,6 +42,8 @@ pub struct GroupDescription {
     pub assignment_epoch: Option<i32>,
     pub coordinator: NodeId,
     pub members: Vec<Member>,
+    /// Present in every streams group, and in no other.
+    pub topology: Option<Topology>,
 }
 
 impl GroupDescription {
@@ -89,7 +92,7 @@ impl Member {
 }
 
 impl Kafka {
-    /// Describes classic, consumer and share groups. Errors are returned per group.
+    /// Describes groups of any type. Errors are returned per group.
     ///
     /// # Errors
     /// If a coordinator is unreachable.
@@ -98,9 +101,11 @@ impl Kafka {
         groups: &[String],
     ) -> Result<BTreeMap<String, Result<GroupDescription, Failure>>, Failure> {
         let mut results = self.describe_groups(groups)?;
-        let not_found = results.iter().filter(|(_, result)| result.as_ref().is_err_and(is_not_found));
-        let rest: Vec<String> = not_found.map(|(group, _)| group.clone()).collect();
-        results.extend(self.call_coordinators(&rest, describe_share_groups)?);
+        for describe in [describe_share_groups, describe_streams_groups] {
+            let not_found = results.iter().filter(|(_, result)| result.as_ref().is_err_and(is_not_found));
+            let rest: Vec<String> = not_found.map(|(group, _)| group.clone()).collect();
+            results.extend(self.call_coordinators(&rest, describe)?);
+        }
         Ok(results)
     }
 
@@ -115,7 +120,7 @@ impl Kafka {
         }
     }
 
-    /// Describes classic and consumer groups. Errors are returned per group, and a share group is not found.
+    /// Describes classic and consumer groups. Errors are returned per group, and other types are not found.
     ///
     /// # Errors
     /// If a coordinator is unreachable.
@@ -168,6 +173,7 @@ fn describe_consumer_groups(
             assignment_epoch: Some(group.assignment_epoch),
             coordinator: id,
             members: sorted_by_id(group.members.iter().map(consumer_member)),
+            topology: None,
         }),
         code => Err(GroupError { code, message: group.error_message.as_ref().map(|words| words.to_string()) }),
     };
@@ -219,6 +225,7 @@ fn describe_classic_groups(
             assignment_epoch: None,
             coordinator: id,
             members: sorted_by_id(group.members.iter().map(|member| classic_member(member, &group.protocol_type))),
+            topology: None,
         }),
         code => Err(GroupError { code, message: group.error_message.as_ref().map(|words| words.to_string()) }),
     };

@@ -14,6 +14,7 @@ pub mod reset_plan;
 pub mod reset_target;
 pub mod select;
 mod share;
+pub mod streams;
 
 pub use describe::{GroupDescription, Member};
 pub use offsets::{Committed, OffsetKind, Offsets, commit_topics};
@@ -68,6 +69,18 @@ impl GroupError {
     fn is_retriable(&self) -> bool {
         self.code == ErrorCode::NotCoordinator || verdict(self.code) == Verdict::Again
     }
+}
+
+fn check(code: i16, message: Option<&str>) -> Result<(), GroupError> {
+    match ErrorCode::from_code(code) {
+        ErrorCode::None => Ok(()),
+        code => Err(GroupError { code, message: message.map(str::to_string) }),
+    }
+}
+
+/// The results for a group type that the coordinator does not serve.
+fn none_found<T>(groups: &[String]) -> GroupResults<T> {
+    groups.iter().map(|group| (group.clone(), Err(ErrorCode::GroupIdNotFound.into()))).collect()
 }
 
 /// Brokers report the group type in lower case, but Kafka's tools capitalize it.

@@ -108,6 +108,9 @@ fn add_other_partitions(kafka: &Kafka, group: &mut GroupOffsets) {
     for (topic, index) in group.partitions.iter().filter_map(|line| line.partition.as_ref()) {
         listed.entry(topic.as_str()).or_default().insert(*index);
     }
+    for topic in group.described.topology.iter().flat_map(|topology| &topology.input_topics) {
+        listed.entry(topic.as_str()).or_default();
+    }
     let mut others = Vec::new();
     for (topic, indexes) in listed {
         let partitions = kafka.cluster.topics.get(topic).into_iter().flat_map(|known| &known.partitions);
@@ -225,7 +228,7 @@ fn lines(
     partitions.into_iter().map(line).chain(idle).collect()
 }
 
-/// Returns the named groups or, if none are named, all classic, consumer and share groups.
+/// Returns the named groups or, if none are named, all groups.
 ///
 /// # Errors
 /// If a broker is unreachable.
@@ -233,10 +236,7 @@ pub fn named_or_all(kafka: &mut Kafka, named: &[String]) -> Result<Vec<String>, 
     if !named.is_empty() {
         return Ok(named.to_vec());
     }
-    let listed = kafka.list_groups(&[], &[])?;
-    // Streams groups are described by another API.
-    let ours = listed.into_iter().filter(|group| group.kind != "Streams");
-    Ok(ours.map(|group| group.group).collect())
+    Ok(kafka.list_groups(&[], &[])?.into_iter().map(|group| group.group).collect())
 }
 
 #[cfg(test)]
@@ -270,6 +270,7 @@ mod tests {
             assignment_epoch: None,
             coordinator: 1,
             members: vec![member("m1", &[("a", &[0, 1])]), member("m2", &[])],
+            topology: None,
         };
         let topic_partition = |topic: &str, partition| (topic.to_string(), partition);
         let offsets = Offsets::from([

@@ -1,7 +1,9 @@
 //! Describes share groups (KIP-932), and fetches, sets and deletes their start offsets.
 
 use super::describe::{SHARE, sorted, sorted_by_id};
-use super::{Committed, GroupDescription, GroupError, GroupResults, Kafka, Member, Offsets, explain};
+use super::{
+    Committed, GroupDescription, GroupError, GroupResults, Kafka, Member, Offsets, check, explain, none_found,
+};
 use crate::client::To;
 use crate::client::offsets::TopicPartition;
 use crate::failure::Failure;
@@ -128,11 +130,8 @@ pub(super) fn describe_share_groups(
     id: NodeId,
     groups: &[String],
 ) -> Result<GroupResults<GroupDescription>, Failure> {
-    let not_found = || -> GroupResults<GroupDescription> {
-        groups.iter().map(|group| (group.clone(), Err(ErrorCode::GroupIdNotFound.into()))).collect()
-    };
     if kafka.link(To::Broker(id))?.connection().version_of::<ShareGroupDescribe>().is_err() {
-        return Ok(not_found());
+        return Ok(none_found(groups));
     }
     let request = ShareGroupDescribeRequest {
         group_ids: groups.iter().map(|group| group.as_str().into()).collect(),
@@ -141,7 +140,7 @@ pub(super) fn describe_share_groups(
     let answer = kafka.call::<ShareGroupDescribe>(To::Broker(id), &request)?;
     let response = answer.read()?;
     if response.groups.iter().any(|group| group.error_code == ErrorCode::UnsupportedVersion.code()) {
-        return Ok(not_found());
+        return Ok(none_found(groups));
     }
     Ok(response.groups.iter().map(|group| (group.group_id.to_string(), read_group(group, id))).collect())
 }
@@ -158,6 +157,7 @@ fn read_group(group: &DescribedGroup<'_>, coordinator: NodeId) -> Result<GroupDe
         assignment_epoch: Some(group.assignment_epoch),
         coordinator,
         members: sorted_by_id(group.members.iter().map(read_member)),
+        topology: None,
     })
 }
 
@@ -198,11 +198,4 @@ fn read_offsets(group: &DescribeShareGroupOffsetsResponseGroup<'_>) -> Result<Sh
         }
     }
     Ok(offsets)
-}
-
-fn check(code: i16, message: Option<&str>) -> Result<(), GroupError> {
-    match ErrorCode::from_code(code) {
-        ErrorCode::None => Ok(()),
-        code => Err(GroupError { code, message: message.map(str::to_string) }),
-    }
 }

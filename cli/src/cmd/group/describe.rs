@@ -2,19 +2,20 @@
 
 use crate::args::CommonArgs;
 use crate::client::groups::lag::uncommitted_notice;
-use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
+use crate::client::groups::positions::{PartitionLag, fetch_group_offsets, named_or_all};
+use crate::client::groups::streams::{TaskRow, missing_topics_notice, task_rows};
 use crate::client::groups::{GroupDescription, Member};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Section, Ui, section};
 use serde_json::json;
 
-/// Show the offsets, lag, members or state of groups
+/// Show the offsets, lag, members, tasks or state of groups
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Shows offsets unless --members or --state is given. -o wide adds more details from the \
-         coordinator. For a share group, CURRENT-OFFSET is the start offset, and only --members shows the \
+#[command(after_help = "Shows offsets unless --members, --tasks or --state is given. -o wide adds more details from \
+         the coordinator. For a share group, CURRENT-OFFSET is the start offset, and only --members shows the \
          assignment.\n\nExamples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
-         kq group describe --only-lag\n  kq group describe --state")]
+         kq group describe --only-lag\n  kq group describe --state\n  kq group describe word-count --tasks")]
 pub struct Args {
     /// Group ids [default: all groups]
     #[arg(value_name = "GROUP")]
@@ -28,11 +29,14 @@ pub struct Args {
     /// Show one row per member
     #[arg(long)]
     members: bool,
+    /// Show the tasks of streams groups, with their members and lag
+    #[arg(long)]
+    tasks: bool,
     /// Show the state of each group
     #[arg(long)]
     state: bool,
     /// Show only partitions with lag
-    #[arg(long, conflicts_with_all = ["members", "state"])]
+    #[arg(long, conflicts_with_all = ["members", "tasks", "state"])]
     only_lag: bool,
     #[command(flatten)]
     pub common: CommonArgs,
@@ -88,10 +92,30 @@ const MEMBERS: &[Column<InGroup>] = &[
     Column::wide("subscribed", "array: subscribed topics, or the subscription regex", |(_, m)| json!(m.subscribed)),
 ];
 
+const TASKS: &[Column<TaskRow>] = &[
+    Column::new("group", "string: group id", |t| json!(t.group)),
+    Column::new("task", "string: subtopology and partition, such as 0_1", |t| json!(t.task)),
+    Column::new("role", "string: active, standby, warmup, or unassigned if no member runs the task", |t| {
+        json!(t.role.name())
+    }),
+    Column::new("lag", "integer or null: input records left to read; null for a standby or warm-up task", |t| {
+        json!(t.lag)
+    }),
+    Column::new("host", "string or null: host of the member", |t| json!(t.owner.as_ref().map(|o| &o.host))),
+    Column::new("client_id", "string or null: client.id of the member", |t| {
+        json!(t.owner.as_ref().map(|o| &o.client_id))
+    }),
+    Column::wide("consumer_id", "string or null: member id", |t| json!(t.owner.as_ref().map(|o| &o.member_id))),
+    Column::wide("process_id", "string or null: id of the application instance", |t| {
+        json!(t.owner.as_ref().map(|o| &o.process_id))
+    }),
+    Column::wide("topics", "array: source and repartition topics that the task reads", |t| json!(t.topics)),
+];
+
 const STATE: &[Column<GroupDescription>] = &[
     Column::new("group", "string: group id", |g| json!(g.group)),
     Column::new("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
-    Column::new("type", "string: Classic, Consumer or Share", |g| json!(g.kind)),
+    Column::new("type", "string: Classic, Consumer, Share or Streams", |g| json!(g.kind)),
     Column::new("assignment_strategy", "string: the assignor in use", |g| json!(g.assignor)),
     Column::new("state", "string: Stable, Empty, …", |g| json!(g.state)),
     Column::new("members", "integer: number of members", |g| json!(g.members.len())),
@@ -100,9 +124,9 @@ const STATE: &[Column<GroupDescription>] = &[
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let offsets = args.offsets || args.only_lag || !(args.members || args.state);
+    let offsets = args.offsets || args.only_lag || !(args.members || args.tasks || args.state);
     if ui.wants_schema() {
-        return show(ui, args, offsets, &[], &[]);
+        return show(ui, args, offsets, &[], &[], &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let named: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
@@ -110,12 +134,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut failures = Vec::new();
     let mut described: Vec<GroupDescription> = Vec::new();
     let mut lines: Vec<PartitionLag> = Vec::new();
-    if offsets {
-        for GroupOffsets { described: group, partitions: more } in
-            fetch_group_offsets(&mut kafka, &groups, &mut failures)?
-        {
-            described.push(group);
-            lines.extend(more.into_iter().filter(|line| !args.only_lag || line.lag().is_some_and(|lag| lag > 0)));
+    let mut tasks: Vec<TaskRow> = Vec::new();
+    if offsets || args.tasks {
+        for group in fetch_group_offsets(&mut kafka, &groups, &mut failures)? {
+            tasks.extend(task_rows(&group));
+            described.push(group.described);
+            let partitions = group.partitions.into_iter();
+            lines.extend(partitions.filter(|line| !args.only_lag || line.lag().is_some_and(|lag| lag > 0)));
         }
     } else {
         for (_, found) in kafka.describe_any_groups(&groups)? {
@@ -129,12 +154,18 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         for group in described.iter().filter(|group| group.members.is_empty()) {
             ui.note(format!("group {} has no active members", group.group));
         }
+        for notice in described.iter().filter_map(missing_topics_notice) {
+            ui.note(notice);
+        }
+        if args.tasks && !described.is_empty() && described.iter().all(|group| group.topology.is_none()) {
+            ui.note("only streams groups have tasks; an application needs group.protocol=streams");
+        }
         if let Some(notice) = uncommitted_notice(lines.iter()) {
             ui.note(notice);
         }
     }
     if !described.is_empty() || named.is_empty() || !ui.is_for_people() {
-        show(ui, args, offsets, &described, &lines)?;
+        show(ui, args, offsets, &described, &lines, &tasks)?;
     }
     Failure::of_many(failures, groups.len())
 }
@@ -145,15 +176,17 @@ fn show(
     offsets: bool,
     described: &[GroupDescription],
     lines: &[PartitionLag],
+    tasks: &[TaskRow],
 ) -> Result<(), Failure> {
     let members: Vec<InGroup> = described
         .iter()
         .flat_map(|group| group.members.iter().map(|member| (group.group.clone(), member.clone())))
         .collect();
-    match (offsets, args.members, args.state) {
-        (true, false, false) => ui.rows(OFFSETS, lines),
-        (false, true, false) => ui.rows(MEMBERS, &members),
-        (false, false, true) => ui.rows(STATE, described),
+    match (offsets, args.members, args.state, args.tasks) {
+        (true, false, false, false) => ui.rows(OFFSETS, lines),
+        (false, true, false, false) => ui.rows(MEMBERS, &members),
+        (false, false, true, false) => ui.rows(STATE, described),
+        (false, false, false, true) => ui.rows(TASKS, tasks),
         _ => {
             let mut sections: Vec<Section> = Vec::new();
             if args.state {
@@ -161,6 +194,9 @@ fn show(
             }
             if args.members {
                 sections.push(section("members", MEMBERS, &members));
+            }
+            if args.tasks {
+                sections.push(section("tasks", TASKS, tasks));
             }
             if offsets {
                 sections.push(section("offsets", OFFSETS, lines));

@@ -19,7 +19,7 @@ const KINDS: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];
     after_help = "Examples:\n  kq group list\n  kq group list --state stable,empty\n  kq group list --type classic -o tsv | cut -f1"
 )]
 pub struct Args {
-    /// Only groups in these states: stable, empty, dead, preparing-rebalance, completing-rebalance, assigning, reconciling
+    /// Only groups in these states: stable, empty, dead, preparing-rebalance, completing-rebalance, assigning, reconciling, not-ready
     #[arg(long, value_name = "STATE", value_delimiter = ',')]
     state: Vec<String>,
     /// Only groups of these types: classic, consumer, share, streams

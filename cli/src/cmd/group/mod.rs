@@ -1,4 +1,4 @@
-//! `kq group`: consumer groups, share groups and their offsets.
+//! `kq group`: consumer, share and streams groups, and their offsets.
 
 mod copy;
 mod delete;

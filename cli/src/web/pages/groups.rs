@@ -1,9 +1,10 @@
-//! The list of groups, and a group's lag and members.
+//! The list of groups, and a group's lag, members and tasks.
 
 use super::{DETAILS_TIMEOUT, SORTING_TIMEOUT, matches_search};
 use crate::client::Kafka;
 use crate::client::groups::lag::{sum, uncommitted_notice};
-use crate::client::groups::positions::{PartitionLag, fetch_group_offsets, offsets_of};
+use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
+use crate::client::groups::streams::{missing_topics_notice, task_rows};
 use crate::client::groups::{GroupDescription, GroupListing, Member, explain};
 use crate::failure::Failure;
 use crate::web::lag_history::total_lag;
@@ -35,13 +36,18 @@ pub fn heading(group: &GroupDescription) -> Value {
         members => group.members.len(),
         is_inactive => group.is_inactive(),
         is_share => group.is_share(),
+        is_streams => group.topology.is_some(),
+        notice => missing_topics_notice(group),
         offsets => group.offset_kind().plural(),
     }
 }
 
-/// Whether the group's offsets can be shown. Streams groups are described by another API.
-fn has_offsets(group: &GroupListing) -> bool {
-    group.kind != "Streams"
+fn fetch_offsets(kafka: &mut Kafka, name: &str) -> Result<GroupOffsets, Failure> {
+    let described = describe(kafka, name)?;
+    let mut failures = Vec::new();
+    let offsets = offsets_of(kafka, vec![described], &mut failures)?.remove(0);
+    Failure::of_many(failures, 1)?;
+    Ok(offsets)
 }
 
 /// The members, partitions and lag of some groups. A lookup that fails leaves its groups out.
@@ -53,7 +59,7 @@ struct Details {
 
 impl Details {
     fn fetch(kafka: &mut Kafka, groups: &[GroupListing], timeout: Duration) -> Details {
-        let names: Vec<String> = groups.iter().filter(|group| has_offsets(group)).map(|g| g.group.clone()).collect();
+        let names: Vec<String> = groups.iter().map(|group| group.group.clone()).collect();
         let (mut groups, mut failures) = (BTreeMap::new(), Vec::new());
         let fetched = kafka.with_timeout(timeout, |kafka| fetch_group_offsets(kafka, &names, &mut failures));
         match fetched {
@@ -74,7 +80,6 @@ impl Details {
             name => group.group,
             state => group.state,
             kind => group.kind,
-            has_page => has_offsets(group),
             members => found.map(|found| found.0),
             partitions => found.map(|found| found.1),
             lag => found.and_then(|found| found.2),
@@ -100,10 +105,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 
 pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
-    let described = describe(kafka, name)?;
-    let mut failures = Vec::new();
-    let offsets = offsets_of(kafka, vec![described], &mut failures)?.remove(0);
-    Failure::of_many(failures, 1)?;
+    let offsets = fetch_offsets(kafka, name)?;
     let (summary, lag) = (sum(&offsets), total_lag(kafka, &offsets));
     if let Some(lag) = lag {
         request.lag_history.record(name, lag);
@@ -158,6 +160,25 @@ fn member_row(member: &Member) -> Value {
         unlisted => member.partitions() - listed,
         assigned,
     }
+}
+
+pub fn tasks(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+    let offsets = fetch_offsets(kafka, request.require("name")?)?;
+    let tasks: Vec<_> = task_rows(&offsets).into_iter().enumerate().collect();
+    let lag_max = tasks.iter().filter_map(|(_, row)| row.lag).max();
+    let (rows, pager) = table(request, tasks, |(position, row)| {
+        context! {
+            position,
+            task => row.task,
+            role => row.role.name(),
+            topics => row.topics,
+            lag => row.lag,
+            client_id => row.owner.as_ref().map(|owner| &owner.client_id),
+            process_id => row.owner.as_ref().map(|owner| &owner.process_id),
+            host => row.owner.as_ref().map(|owner| owner.host.trim_start_matches('/')),
+        }
+    })?;
+    Ok(Reply::page("group_tasks.html", context! { rows, pager, lag_max, group => heading(&offsets.described) }))
 }
 
 pub fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {

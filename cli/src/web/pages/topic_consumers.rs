@@ -32,7 +32,6 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             name => group.described.group,
             state => group.described.state,
             kind => group.described.kind,
-            has_page => true,
             members => group.described.members.len(),
             partitions => group.partitions.len(),
             lag => total_lag(kafka, group),

@@ -12,12 +12,11 @@ pub use member::ShareMember;
 use super::client_conn::AnyClient;
 use super::ensemble::SimZooKeeper;
 use super::fault_profile::FaultProfile;
-use super::final_checks::SETTLE_MS_MAX;
 use super::host::Role;
 use super::invariants::from;
 use super::observer::Observer;
 use super::reassigner::Reassigner;
-use super::{Cluster, ENSEMBLE_ONE_IN, Event, run_scenario, topic};
+use super::{Cluster, ENSEMBLE_ONE_IN, run_scenario, topic};
 use crate::admin::Admin;
 use crate::client::Topic;
 use crate::oracle::Cleanup;
@@ -36,8 +35,6 @@ pub const GROUP: &str = "workers";
 pub const QUEUE: usize = 0;
 /// Index of the dead-letter topic, if there is one.
 const DEAD_LETTERS: usize = 1;
-/// Minimum duration of fault injection, in milliseconds. The maximum is three times this. It sets the cost of a seed.
-const FAULTS_MS: Millis = 300;
 /// Time limit for the lag to reach 0 after the producers have stopped, in milliseconds.
 const DRAIN_MS_MAX: Millis = 20_000;
 
@@ -50,17 +47,7 @@ pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
 }
 
 pub(super) fn run_with_faults(cluster: &mut Cluster) {
-    let critical_fault_one_in = 10 + cluster.rng.below(40);
-    cluster.begin();
-    // In the other runs, faults hit the first use of share groups, which creates the state topic.
-    if !cluster.rng.one_in(6) {
-        cluster.advance_until(SETTLE_MS_MAX, |cluster| cluster.oracle.reads > 0);
-    }
-    cluster.critical_fault_one_in = critical_fault_one_in;
-    let first_fault_at = cluster.now + cluster.rng.below(150);
-    cluster.at(first_fault_at, Event::InjectFault);
-    let until = first_fault_at + FAULTS_MS + cluster.rng.below(2 * FAULTS_MS);
-    cluster.advance(until);
+    cluster.run_with_short_faults(|cluster| cluster.oracle.reads > 0);
     for connection in &mut cluster.clients {
         if let AnyClient::ShareConsumer(consumer) = &mut connection.client {
             consumer.only_accepts = true;
