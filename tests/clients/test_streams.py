@@ -17,6 +17,7 @@ from clients import kq
 from cluster import Cluster
 from conftest import KIND
 from console import MARKUP, Page, Playground, fetch
+from scripts import kafka_tool
 from secured import Login, SecuredBroker, plain_jaas
 from test_apps import Reader, application, lines_of, produce
 from test_exactly_once import EXACTLY_ONCE, INPUT, OUTPUT, WORD_COUNT, WordCount
@@ -235,6 +236,20 @@ def test_a_failed_creation_is_reported_in_the_status(server, topic):
         server.eventually("the status has the reason",
                           lambda: re.search("(?i)Creation failed.*replication factor", member.status(MISSING_INTERNAL_TOPICS)))
         assert not member.assignment["ActiveTasks"]
+
+
+def test_kafka_decodes_the_stored_records(server, topic):
+    with stable_group(server, topic, topic):
+        files = ",".join(map(str, server.data.glob("__consumer_offsets-*/*.log")))
+        dump = kafka_tool("dump-log", "--offsets-decoder", "--files", files).stdout
+    records = [map(json.loads, pair) for pair in re.findall(r"key: (\{.*\}) payload: (\{.*\})", dump)]
+    stored = {int(key["type"]): value["data"] for key, value in records
+              if (key["data"].get("groupId"), key["data"].get("memberId", "first")) == (topic, "first")}
+    assert stored[17]["epoch"] == stored[20]["assignmentEpoch"] == stored[22]["memberEpoch"]
+    assert (stored[19]["processId"], stored[19]["rebalanceTimeoutMs"]) == ("process-first", 600_000)
+    assert stored[21]["standbyTasks"] == stored[22]["standbyTasks"] != []
+    assert [ids["partitions"] for ids in stored[21]["activeTasks"]] == [ids["partitions"] for ids in stored[22]["activeTasks"]]
+    assert stored[23]["subtopologies"][1]["stateChangelogTopics"][0]["name"] == f"{topic}-changelog"
 
 
 def test_kq_group(server, topic):

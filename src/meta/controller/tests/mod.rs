@@ -1,6 +1,7 @@
 //! Scripted controller tests, grouped by the replication rules that they cover.
 
 mod dirs;
+mod features;
 mod lifecycle;
 mod limits;
 mod proposals;

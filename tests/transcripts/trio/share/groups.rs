@@ -56,12 +56,12 @@ fn list_groups(world: &mut World, node: NodeId) -> Vec<String> {
 }
 
 #[test]
-fn level_1_is_published_and_version_0_is_not_served() {
+fn level_2_is_published_and_version_0_is_not_served() {
     let (mut world, group) = one_node("");
     let request = ApiVersionsRequest { client_software_name: "test".into(), client_software_version: "1".into() };
     let features = call_at::<ApiVersions>(&mut world, 1, 4, &request).finalized_features;
     let level = features.iter().find(|feature| feature.name == "share.version").map(|found| found.max_version_level);
-    assert_eq!(level, Some(1));
+    assert_eq!(level, Some(2));
     let mut consumer = Consumer::new(&mut world, group, 1, "one");
     let mut frame = world.frame(1, &consumer.request(1, &[]));
     frame[2..4].copy_from_slice(&0i16.to_be_bytes());
