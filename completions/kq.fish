@@ -41,6 +41,7 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "quorum" -d 'Show the metadata
 complete -c kq -n "__fish_kq_needs_command" -f -a "feature" -d 'Show and change cluster-wide feature levels'
 complete -c kq -n "__fish_kq_needs_command" -f -a "config" -d 'Get, set, unset and compare settings'
 complete -c kq -n "__fish_kq_needs_command" -f -a "user" -d 'List, create and delete SCRAM users, and change their passwords'
+complete -c kq -n "__fish_kq_needs_command" -f -a "token" -d 'List, create, renew and expire delegation tokens'
 complete -c kq -n "__fish_kq_needs_command" -f -a "acl" -d 'List, add and remove ACLs, and explain access decisions'
 complete -c kq -n "__fish_kq_needs_command" -f -a "quota" -d 'List, set and delete client quotas'
 complete -c kq -n "__fish_kq_needs_command" -f -a "playground" -d 'Start local test brokers with a schema registry on 127.0.0.1; Ctrl-C stops them'
@@ -589,14 +590,14 @@ complete -c kq -n "__fish_kq_using_subcommand dump-log" -s q -l quiet -d 'Print 
 complete -c kq -n "__fish_kq_using_subcommand dump-log" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "list" -d 'List groups'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "describe" -d 'Show the offsets, lag, members or state of groups'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "describe" -d 'Show the offsets, lag, members, tasks or state of groups'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "lag" -d 'Show the lag of groups; exit with 10 if it exceeds --max-lag'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "seek" -d 'Reset a group\'s offsets. Shows the changes; -y applies them'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "delete" -d 'Delete groups and their offsets'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "delete-offsets" -d 'Delete a group\'s offsets for some topics or partitions'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "copy" -d 'Copy offsets from one group to another'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "redrive" -d 'Send a share group\'s dead letters back to their topic'
-complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -l state -d 'Only groups in these states: stable, empty, dead, preparing-rebalance, completing-rebalance, assigning, reconciling' -r
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -l state -d 'Only groups in these states: stable, empty, dead, preparing-rebalance, completing-rebalance, assigning, reconciling, not-ready' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -l type -d 'Only groups of these types: classic, consumer, share, streams' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from list" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -632,6 +633,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l offsets -d 'Show the committed offset, log end offset, lag and consumer of each partition'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l members -d 'Show one row per member'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l tasks -d 'Show the tasks of streams groups, with their members and lag'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l state -d 'Show the state of each group'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l only-lag -d 'Show only partitions with lag'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -2076,6 +2078,87 @@ complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_f
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from delete" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand token; and not __fish_seen_subcommand_from list create renew expire" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand token; and not __fish_seen_subcommand_from list create renew expire" -f -a "list" -d 'List the delegation tokens that you may see'
+complete -c kq -n "__fish_kq_using_subcommand token; and not __fish_seen_subcommand_from list create renew expire" -f -a "create" -d 'Create a delegation token, and print it with its HMAC'
+complete -c kq -n "__fish_kq_using_subcommand token; and not __fish_seen_subcommand_from list create renew expire" -f -a "renew" -d 'Renew a delegation token before it expires'
+complete -c kq -n "__fish_kq_using_subcommand token; and not __fish_seen_subcommand_from list create renew expire" -f -a "expire" -d 'Delete a delegation token, or set when it expires'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -l show-hmac -d 'Also print each token\'s HMAC, which is its password'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -l owner -d 'The user that the token logs in as. Needs CREATE_TOKENS on that user [default: yourself]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -l renewer -d 'Another user who may see, renew and expire the token. Repeatable' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -l max-lifetime -d 'The lifetime including all renewals [default and maximum: delegation.token.max.lifetime.ms]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -l for -d 'The time from now until it expires [default and maximum: delegation.token.expiry.time.ms]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from renew" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -l in -d 'Let it expire after this time instead of deleting it' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand token; and __fish_seen_subcommand_from expire" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand acl; and not __fish_seen_subcommand_from list add remove check" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand acl; and not __fish_seen_subcommand_from list add remove check" -f -a "list" -d 'List ACLs'
 complete -c kq -n "__fish_kq_using_subcommand acl; and not __fish_seen_subcommand_from list add remove check" -f -a "add" -d 'Allow or deny operations on resources'

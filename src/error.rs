@@ -170,9 +170,6 @@ codes! {
     ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED", true;
 }
 
-/// An error of Kafka 4.4. A new variant of [`ErrorCode`] would break programs that match it exhaustively.
-pub(crate) const CONTROLLER_ID_NOT_REGISTERED: i16 = 136;
-
 impl ErrorCode {
     /// The wire value.
     pub fn code(self) -> i16 {

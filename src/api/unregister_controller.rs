@@ -1,11 +1,11 @@
 //! UnregisterController (94), v0. Removes the registration of a controller that has left the quorum.
 //!
 //! kq's controllers are known only as voters, so RemoveRaftVoter leaves no registration behind. The request changes
-//! nothing, and any node answers it.
+//! nothing, and any node answers it. It must succeed for an unknown ID, because Kafka's tool sends it after that removal.
 
 use super::{Api, Context};
 use crate::broker::Broker;
-use crate::error::{CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
+use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
 use crate::wire::Str;
@@ -43,16 +43,8 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let id = request.controller_id;
-    let is_voter = broker.metadata.controllers(&broker.state.settings).into_iter().any(|(voter, _)| voter == id);
-    let (error_code, message) = if broker.status().controller == Some(id) {
-        (ErrorCode::InvalidRequest.code(), format!("Controller {id} cannot be unregistered while it is active."))
-    } else if is_voter {
-        let message = format!("Controller {id} is a voter. Remove it from the quorum, which also unregisters it.");
-        (ErrorCode::InvalidRequest.code(), message)
-    } else {
-        let message = format!("Controller {id} is not registered. Removing a voter also unregisters it.");
-        (CONTROLLER_ID_NOT_REGISTERED, message)
-    };
-    let error_message = Some(message.into());
+    let is_active = broker.status().controller == Some(id);
+    let error_message = is_active.then(|| format!("Controller {id} cannot be unregistered while it is active.").into());
+    let error_code = if is_active { ErrorCode::InvalidRequest } else { ErrorCode::None }.code();
     cx.to.send(&UnregisterControllerResponse { error_code, error_message, ..Default::default() }, out);
 }

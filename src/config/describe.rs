@@ -206,7 +206,7 @@ mod tests {
         assert_eq!(chain(find(&all, "flush.messages")), "Default:log.flush.interval.messages=1");
         assert_eq!(find(&all, "flush.ms").value.as_deref(), Some("9223372036854775807"));
         assert!(all.iter().all(|config| config.name != "internal.segment.bytes"));
-        assert_eq!(all.len(), 33);
+        assert_eq!(all.len(), 37);
     }
 
     #[test]

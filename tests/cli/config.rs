@@ -22,8 +22,10 @@ fn features_of_the_cluster() {
             FEATURE                           LEVEL  MIN  MAX
             eligible.leader.replicas.version  1      1    1
             group.version                     1      0    1
-            metadata.version                  30     30   30
-            share.version                     1      0    1
+            kraft.version                     1      1    1
+            metadata.version                  33     7    33
+            share.version                     2      0    2
+            streams.version                   1      0    1
             transaction.version               2      0    2
             exit 0
             $ kq feature downgrade group.version=0 --dry-run
@@ -41,8 +43,10 @@ fn features_of_the_cluster() {
             $ kq feature list -o tsv
             eligible.leader.replicas.version	1	1	1
             group.version	0	0	1
-            metadata.version	30	30	30
-            share.version	1	0	1
+            kraft.version	1	1	1
+            metadata.version	33	7	33
+            share.version	2	0	2
+            streams.version	1	0	1
             transaction.version	2	0	2
             exit 0
             $ kq feature upgrade
@@ -171,7 +175,7 @@ fn brokers_and_their_directories() {
         let value: serde_json::Value = serde_json::from_str(&run("broker describe 1 -o json")).unwrap();
         let dir = value["data"]["logdirs"][0]["log_dir"].as_str().unwrap_or_default();
         assert!(dir.starts_with(&broker.data), "{dir}");
-        assert!(run("broker api-versions -o tsv").contains("18\tApiVersions\t0\t4\t4\n"));
+        assert!(run("broker api-versions -o tsv").contains("18\tApiVersions\t0\t5\t5\n"));
         run("topic delete carried -y");
     }
     check(

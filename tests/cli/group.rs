@@ -1,7 +1,7 @@
 //! `kq group`: offset administration, and console consumers that share a group.
 
 use crate::broker::{Broker, brokers};
-use crate::transcript::{check, kq, scratch};
+use crate::transcript::{check, check_kqd, kq, scratch};
 use expect_test::expect;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};
@@ -312,14 +312,28 @@ fn invalid_group_arguments_are_usage_errors() {
 }
 
 #[test]
+fn a_setting_out_of_bounds_names_the_brokers_setting() {
+    check_kqd(
+        "config set group bounded-group consumer.session.timeout.ms=44999
+         config set group bounded-group consumer.heartbeat.interval.ms=15001",
+        expect![[r#"
+            $ kq config set group bounded-group consumer.session.timeout.ms=44999
+            ! error: group bounded-group: consumer.session.timeout.ms must be greater than or equal to group.consumer.min.session.timeout.ms
+            exit 1
+            $ kq config set group bounded-group consumer.heartbeat.interval.ms=15001
+            ! error: group bounded-group: consumer.heartbeat.interval.ms must be less than or equal to group.consumer.max.heartbeat.interval.ms
+            exit 1
+        "#]],
+    );
+}
+
+#[test]
 fn settings_of_a_group() {
     check(
         "config set --entity group tuned-group consumer.session.timeout.ms=50000 consumer.heartbeat.interval.ms=6000
          config get group tuned-group
          config set group tuned-group no.such.setting=1
          config set group tuned-group consumer.session.timeout.ms=soon
-         config set group tuned-group consumer.session.timeout.ms=44999
-         config set group tuned-group consumer.heartbeat.interval.ms=15001
          config set group tuned-group share.auto.offset.reset=never
          config set group tuned-group share.delivery.count.limit=1
          config set group tuned-group consumer.session.timeout.ms=55000 --dry-run -o tsv
@@ -336,19 +350,13 @@ fn settings_of_a_group() {
             NAME                            VALUE  SOURCE
             consumer.heartbeat.interval.ms  6000   DYNAMIC_GROUP_CONFIG
             consumer.session.timeout.ms     50000  DYNAMIC_GROUP_CONFIG
-            ! 15 more at their defaults; --all shows them
+            ! 19 more at their defaults; --all shows them
             exit 0
             $ kq config set group tuned-group no.such.setting=1
             ! error: group tuned-group: Unknown group config name: no.such.setting
             exit 1
             $ kq config set group tuned-group consumer.session.timeout.ms=soon
             ! error: group tuned-group: Invalid value soon for configuration consumer.session.timeout.ms: Not a number of type INT
-            exit 1
-            $ kq config set group tuned-group consumer.session.timeout.ms=44999
-            ! error: group tuned-group: consumer.session.timeout.ms must be greater than or equal to group.consumer.min.session.timeout.ms
-            exit 1
-            $ kq config set group tuned-group consumer.heartbeat.interval.ms=15001
-            ! error: group tuned-group: consumer.heartbeat.interval.ms must be less than or equal to group.consumer.max.heartbeat.interval.ms
             exit 1
             $ kq config set group tuned-group share.auto.offset.reset=never
             ! error: group tuned-group: Invalid value never for configuration share.auto.offset.reset: Invalid value `never` for configuration share.auto.offset.reset. The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'.
@@ -369,7 +377,7 @@ fn settings_of_a_group() {
             exit 0
             $ kq config get group tuned-group
             NAME  VALUE  SOURCE
-            ! 17 more at their defaults; --all shows them
+            ! 21 more at their defaults; --all shows them
             exit 0
         "#]],
     );

@@ -327,7 +327,8 @@ fn the_cluster_recovers_after_all_brokers_are_killed() {
     produce(home, "orders", 0..10);
     run(home, "playground kill 1");
     run(home, "playground kill 2");
-    // One voter of three is not a majority, and kq reports this promptly.
+    // One voter of three is not a majority. If it was the leader, it steps down after an election timeout.
+    eventually("the quorum has no leader", || run_unchecked(home, "quorum status").0 == Some(1));
     let (code, health, stderr) = run_unchecked(home, "cluster health -o json");
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
     assert_eq!(code, Some(10), "{stderr}");

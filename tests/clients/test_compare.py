@@ -142,9 +142,11 @@ def test_settings_of_a_group(both, jvm, same, topic):
                   "share.renew.acknowledge.enable=perhaps", "streams.num.standby.replicas=3", "streams.num.standby.replicas=-1",
                   "streams.initial.rebalance.delay.ms=-1", "streams.session.timeout.ms=60001"]:
         ours, theirs = (jvm.run(TOOLS + config, "--bootstrap-server", b.bootstrap, "--alter", *entity, "--add-config", wrong) for b in both)
-        assert (ours.code, plain(ours.out, both[0])) == (theirs.code, plain(theirs.out, both[1])), wrong
-        assert plain(ours.err, both[0]) == plain(theirs.err, both[1]) and theirs.code != 0, wrong
-        assert "Exception: " in theirs.out + theirs.err, wrong
+        # kqd names the broker setting that holds a bound, and Kafka gives its value.
+        bound = re.compile(r"must be (in the range|(greater|less) than or equal to) .*")
+        ours, theirs = ([r.code] + [bound.sub("is out of bounds", plain(text, b)) for text in (r.out, r.err)] for r, b in zip((ours, theirs), both))
+        assert ours == theirs and theirs[0] != 0, wrong
+        assert "Exception: " in theirs[1] + theirs[2], wrong
 
 
 def test_offsets_log_dirs_and_deleting_records(both, same, topic, tmp_path):

@@ -270,7 +270,8 @@ def test_metadata_quorum(cluster, tools):
         tool("metadata-quorum", "add-controller", code=1)
     for tool in tools:
         tool(*remove, "--dry-run")
-        tool(*remove)
+        tool(*remove, "--unregister", "--dry-run")
+        tool(*remove, "--unregister")
         assert follower not in voters()
         tool(*remove, code=1)
         tool(*add, "--dry-run")

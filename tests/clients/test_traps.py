@@ -65,14 +65,13 @@ def test_produce_before_v3_is_advertised_yet_refused(conn, topic, version):
     assert conn.closed()
 
 
-def test_no_feature_is_claimed_that_is_not_built(kind, conn):
+def test_no_feature_is_claimed_that_is_not_built(conn):
     """Clients switch on transactions' second protocol by the finalized feature, not by the versions of the requests."""
     levels = raw.finalized_features(conn)
     assert levels["group.version"] == 1
     assert levels["transaction.version"] == 2
-    assert levels["share.version"] == 1
-    if kind == "kqd":
-        assert "streams.version" not in levels
+    assert levels["share.version"] == 2
+    assert levels["streams.version"] == 1
 
 
 def test_a_name_with_two_addresses_is_reached_by_either(own_broker, topic):

@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
 use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
 use kq::api::transfer_quorum_leader::{TransferQuorumLeader, TransferQuorumLeaderRequest};
+use kq::api::unregister_controller::{UnregisterController, UnregisterControllerRequest};
 use kq::error::ErrorCode;
 use kq::types::Uuid;
 use std::time::{Duration, Instant};
@@ -83,6 +84,16 @@ pub fn remove(kafka: &mut Kafka, voter: &Member) -> Result<(), Failure> {
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: voter.id, voter_directory_id: voter.directory };
     call_with_retries(kafka, voter.id, |kafka| {
         let answer = kafka.call::<RemoveRaftVoter>(To::Any, &request)?;
+        let response = answer.read()?;
+        Ok((response.error_code, response.error_message.map(|message| message.into_owned())))
+    })
+}
+
+/// Removes the registration that Kafka keeps of a former voter.
+pub(crate) fn unregister(kafka: &mut Kafka, id: i32) -> Result<(), Failure> {
+    let request = UnregisterControllerRequest { controller_id: id };
+    call_with_retries(kafka, id, |kafka| {
+        let answer = kafka.call::<UnregisterController>(To::Any, &request)?;
         let response = answer.read()?;
         Ok((response.error_code, response.error_message.map(|message| message.into_owned())))
     })

@@ -49,7 +49,9 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
         };
         let mut lines: BTreeMap<i16, String> =
             api_keys::client_apis().map(|(key, name)| (key, format!("{name}({key}): UNSUPPORTED"))).collect();
-        lines.extend(supported.into_iter().map(|(key, versions)| (key, describe(key, versions))));
+        // kqd does not list its own keys to Kafka's tool.
+        let supported = supported.into_iter().filter(|(key, _)| kq::api::OWN.iter().all(|row| row.key != *key));
+        lines.extend(supported.map(|(key, versions)| (key, describe(key, versions))));
         print(ui, &format!("{node} -> ("))?;
         for (index, line) in lines.values().enumerate() {
             print_fields(ui, &["", &format!("{line}{}", if index + 1 < lines.len() { "," } else { "" })])?;

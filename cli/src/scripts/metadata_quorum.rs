@@ -64,6 +64,9 @@ enum Action {
         /// The voter's directory id, as `describe --status` prints it
         #[arg(short = 'd', long, value_name = "ID", allow_hyphen_values = true, value_parser = parse_directory_id)]
         controller_directory_id: Uuid,
+        /// Also unregister the controller
+        #[arg(long)]
+        unregister: bool,
         /// Print what would be done
         #[arg(long)]
         dry_run: bool,
@@ -99,22 +102,33 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
             }
         }
         Action::AddController { dry_run } => add(ui, cluster, bootstrap, dry_run),
-        Action::RemoveController { controller_id: id, controller_directory_id: directory, dry_run } => {
-            if !dry_run {
-                let mut kafka = connect(ui, cluster.client()?, bootstrap)?;
-                let (_, members) = quorum::describe(&mut kafka)?;
-                let is_named = |member: &&Member| member.id == id && member.directory == directory;
-                let voter =
-                    members.iter().filter(is_named).find(|member| member.role != OBSERVER).ok_or_else(|| {
-                        Failure::new("VOTER_NOT_FOUND", format!("no voter has id {id} and directory id {directory}"))
-                            .hint("`describe --status` lists the voters")
-                    })?;
-                voters::remove(&mut kafka, voter)?;
+        Action::RemoveController { controller_id: id, controller_directory_id: directory, unregister, dry_run } => {
+            let mut kafka = if dry_run { None } else { Some(connect(ui, cluster.client()?, bootstrap)?) };
+            if let Some(kafka) = &mut kafka {
+                remove(kafka, id, directory)?;
             }
             let verb = if dry_run { "DRY RUN of removing" } else { "Removed" };
-            print(ui, &format!("{verb}  KRaft controller {id} with directory id {directory}"))
+            print(ui, &format!("{verb} KRaft controller {id} with directory id {directory}"))?;
+            if !unregister {
+                return Ok(());
+            }
+            if let Some(kafka) = &mut kafka {
+                voters::unregister(kafka, id)?;
+            }
+            let verb = if dry_run { "DRY RUN of unregistering" } else { "Unregistered" };
+            print(ui, &format!("{verb} KRaft controller {id}"))
         }
     }
+}
+
+fn remove(kafka: &mut Kafka, id: i32, directory: Uuid) -> Result<(), Failure> {
+    let (_, members) = quorum::describe(kafka)?;
+    let is_named = |member: &&Member| member.id == id && member.directory == directory;
+    let voter = members.iter().filter(is_named).find(|member| member.role != OBSERVER).ok_or_else(|| {
+        Failure::new("VOTER_NOT_FOUND", format!("no voter has id {id} and directory id {directory}"))
+            .hint("`describe --status` lists the voters")
+    })?;
+    voters::remove(kafka, voter)
 }
 
 /// Connects to a broker, or to the active controller: a standby controller does not forward requests.

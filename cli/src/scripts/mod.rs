@@ -1,5 +1,5 @@
 //! Drop-in replacements for Apache Kafka's shell scripts. Each is a link to `kq`, which dispatches on the name that it
-//! was started under. Other scripts parse their output, so flags, stdout and exit codes are those of Kafka 4.3.
+//! was started under. Other scripts parse their output, so flags, stdout and exit codes are those of Kafka 4.4.
 
 mod acls;
 mod add_scram;

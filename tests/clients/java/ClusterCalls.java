@@ -70,9 +70,9 @@ public final class ClusterCalls extends Calls {
         assertEquals(List.of(1), voters());
     }
 
-    /** Kafka has the feature that makes a quorum dynamic, and it is off. kqd has no such switch. */
+    /** The feature that makes a quorum dynamic is off in this Kafka, and always on in kqd. */
     private boolean isStatic() throws Exception {
-        return get(admin.describeFeatures().featureMetadata()).supportedFeatures().containsKey("kraft.version");
+        return !get(admin.describeFeatures().featureMetadata()).finalizedFeatures().containsKey("kraft.version");
     }
 
     public void unregisterBroker() {

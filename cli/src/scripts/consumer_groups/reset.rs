@@ -201,7 +201,7 @@ fn read_file(path: &str, default_group: Option<&str>) -> Result<Plans, Abort> {
 
 fn plan_from_file(kafka: &mut Kafka, group: &str, path: &str, plan: Plan) -> Result<Plan, Abort> {
     if plan.is_empty() {
-        print_error(&format!("No reset plan for group {group} found"));
+        print_error(&format!("No reset plan for group {group} found."));
         return Ok(plan);
     }
     let partitions: Vec<TopicPartition> = plan.keys().cloned().collect();

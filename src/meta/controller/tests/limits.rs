@@ -68,6 +68,7 @@ fn share_groups_and_brokers_without_them_exclude_each_other() {
             > unregister 2
             no broker 2 any more
             > feature share.version=1
+            kq.share.level is at level 1
             share.version is at level 1
             = share.version ok
             > register 2
