@@ -2,7 +2,6 @@
 
 use super::denied::{Denied, message, owned, verdict};
 use super::{Authorize, Verdict, amend};
-use crate::api::consumer_group_describe::{self, ConsumerGroupDescribe};
 use crate::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatResponse};
 use crate::api::delete_groups::DeleteGroupsV3;
 use crate::api::delete_groups::v3::{DeletableGroupResult, DeleteGroupsResponse};
@@ -36,8 +35,6 @@ pub(super) const TOPIC_DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 
 /// The first version of OffsetCommit and OffsetFetch that has topic ids instead of names.
 const TOPIC_IDS_FROM: i16 = 10;
-pub(super) const HIDDEN_TOPICS: &str =
-    "The group has described topic(s) that the client is not authorized to describe.";
 
 /// The name of a topic in OffsetCommit or OffsetFetch; `None` for an unknown id, which the handler reports.
 fn topic_name<'n>(access: &'n Access<'_>, version: i16, name: &'n str, id: Uuid) -> Option<&'n str> {
@@ -311,43 +308,6 @@ impl Authorize for DescribeGroups {
             denied.restore(&mut response.groups);
         }))
     }
-}
-
-impl Authorize for ConsumerGroupDescribe {
-    fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
-        let denied = Denied::remove_names(
-            &mut request.group_ids,
-            |id| access.allows(Describe, Group, id),
-            |group_id| consumer_group_describe::DescribedGroup {
-                error_code: GROUP_DENIED.code(),
-                group_id,
-                ..Default::default()
-            },
-        );
-        let wants_operations = request.include_authorized_operations;
-        Verdict::Amend(amend::<ConsumerGroupDescribe>(move |access, response| {
-            for group in &mut response.groups {
-                if has_hidden_topic(access, group) {
-                    *group = consumer_group_describe::DescribedGroup {
-                        error_code: TOPIC_DENIED.code(),
-                        error_message: Some(HIDDEN_TOPICS.into()),
-                        group_id: owned(&group.group_id),
-                        ..Default::default()
-                    };
-                }
-                if wants_operations {
-                    group.authorized_operations = group_operations(access, group.error_code, &group.group_id);
-                }
-            }
-            denied.restore(&mut response.groups);
-        }))
-    }
-}
-
-fn has_hidden_topic(access: &Access<'_>, group: &consumer_group_describe::DescribedGroup<'_>) -> bool {
-    let assignments = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
-    let mut topics = assignments.flat_map(|assignment| &assignment.topic_partitions);
-    topics.any(|topic| !access.allows(Describe, Topic, &topic.topic_name))
 }
 
 impl Authorize for ListGroups {

@@ -8,6 +8,7 @@ mod cluster;
 mod configs;
 mod delegation_tokens;
 mod denied;
+mod group_describe;
 mod groups;
 mod records;
 mod share;

@@ -1,7 +1,7 @@
 //! Authorization of the APIs of share groups and of the share coordinator (KIP-932).
 
 use super::denied::{Denied, message, owned, verdict};
-use super::groups::{GROUP_DENIED, HIDDEN_TOPICS, TOPIC_DENIED, group_operations, member_verdict};
+use super::groups::{GROUP_DENIED, TOPIC_DENIED, member_verdict};
 use super::{Authorize, Verdict, amend};
 use crate::api::alter_share_group_offsets::{
     AlterShareGroupOffsets, AlterShareGroupOffsetsResponse, AlterShareGroupOffsetsResponsePartition,
@@ -17,7 +17,6 @@ use crate::api::describe_share_group_offsets::{
 };
 use crate::api::share_acknowledge::{ShareAcknowledge, ShareAcknowledgeResponse};
 use crate::api::share_fetch::{ShareFetch, ShareFetchResponse};
-use crate::api::share_group_describe::{DescribedGroup, ShareGroupDescribe};
 use crate::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatResponse};
 use crate::api::{
     delete_share_group_state, initialize_share_group_state, read_share_group_state, read_share_group_state_summary,
@@ -39,38 +38,6 @@ impl Authorize for ShareGroupHeartbeat {
         };
         Verdict::Refuse(ShareGroupHeartbeatResponse { error_code: code.code(), ..Default::default() })
     }
-}
-
-impl Authorize for ShareGroupDescribe {
-    fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
-        let denied = Denied::remove_names(
-            &mut request.group_ids,
-            |id| access.allows(Describe, Group, id),
-            |group_id| DescribedGroup { error_code: GROUP_DENIED.code(), group_id, ..Default::default() },
-        );
-        let wants_operations = request.include_authorized_operations;
-        Verdict::Amend(amend::<ShareGroupDescribe>(move |access, response| {
-            for group in &mut response.groups {
-                if has_hidden_topic(access, group) {
-                    *group = DescribedGroup {
-                        error_code: TOPIC_DENIED.code(),
-                        error_message: Some(HIDDEN_TOPICS.into()),
-                        group_id: owned(&group.group_id),
-                        ..Default::default()
-                    };
-                }
-                if wants_operations {
-                    group.authorized_operations = group_operations(access, group.error_code, &group.group_id);
-                }
-            }
-            denied.restore(&mut response.groups);
-        }))
-    }
-}
-
-fn has_hidden_topic(access: &Access<'_>, group: &DescribedGroup<'_>) -> bool {
-    let mut topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
-    topics.any(|topic| !access.allows(Describe, Topic, &topic.topic_name))
 }
 
 /// The handler checks the topics, because a request need not name those of its share session. It also rejects a null
