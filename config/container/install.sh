@@ -20,8 +20,8 @@ ln -s /opt/kafka opt/bitnami/kafka
 # Confluent's image has the scripts without .sh.
 ln -s /opt/kafka/bin/{kq,kqd} usr/bin
 for name in acls broker-api-versions configs console-consumer console-producer consumer-groups consumer-perf-test \
-  delete-records dump-log get-offsets leader-election log-dirs metadata-quorum producer-perf-test reassign-partitions \
-  server-start server-stop storage topics; do
+  delegation-tokens delete-records dump-log get-offsets leader-election log-dirs metadata-quorum producer-perf-test \
+  reassign-partitions server-start server-stop storage topics; do
   for path in "opt/kafka/bin/kafka-$name.sh" "usr/bin/kafka-$name"{,.sh}; do ln -s /opt/kafka/bin/kq "$path"; done
 done
 

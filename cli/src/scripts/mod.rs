@@ -78,4 +78,12 @@ mod tests {
     fn a_release_links_every_script() {
         assert_eq!(super::SCRIPTS.map(|(name, _)| name), SCRIPT_NAMES);
     }
+
+    #[test]
+    fn the_image_links_every_kafka_script() {
+        let words: Vec<&str> = include_str!("../../../config/container/install.sh").split([' ', ';']).collect();
+        for name in SCRIPT_NAMES.iter().filter_map(|name| name.strip_prefix("kafka-")?.strip_suffix(".sh")) {
+            assert!(words.contains(&name), "{name}");
+        }
+    }
 }
