@@ -3,7 +3,7 @@
 //! An unsupported version gets a v0 response with error 35 and the version ranges (KIP-511). The response header is
 //! always v0, without tagged fields. In v5 a client can name the cluster and node that it expects (KIP-1242).
 
-use super::{Api, Context, OWN, Row, TABLE, push_telemetry};
+use super::{Api, Context, OWN, Row, TABLE, init_producer_id, push_telemetry};
 use crate::broker::{Broker, ReplyTo};
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -152,7 +152,11 @@ fn send_response(
             .chain(OWN)
             .take_while(|row| row.key <= key_max)
             .filter(|row| is_served(row) && !push_telemetry::is_hidden(row.key, &broker.state.settings))
-            .map(|row| ApiVersion { api_key: row.key, min_version: row.advertised_min, max_version: row.served.1 })
+            .map(|row| ApiVersion {
+                api_key: row.key,
+                min_version: row.advertised_min,
+                max_version: init_producer_id::unstable_version(broker, row.key).unwrap_or(row.served.1),
+            })
             .collect(),
     };
     // Java clients 3.3 to 3.8 fail on a minimum level of 0 (KAFKA-17011). Clients that support it send v4.

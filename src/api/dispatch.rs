@@ -193,12 +193,7 @@ fn admit(
     if key == api_versions::ApiVersions::KEY && broker.security.is_enabled() {
         broker.security.mark_client(frame.conn);
     }
-    if row.serves(version) {
-        return Ok(Some(row));
-    }
-    if (key, version) == (InitProducerId::KEY, init_producer_id::UNSTABLE_VERSION)
-        && broker.state.settings.transactions.unstable_api_versions
-    {
+    if row.serves(version) || init_producer_id::unstable_version(broker, key) == Some(version) {
         return Ok(Some(row));
     }
     if key == api_versions::ApiVersions::KEY {

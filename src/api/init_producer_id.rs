@@ -1,7 +1,7 @@
 //! InitProducerId (22), v0–v5. Assigns a producer id and epoch (KIP-98). With a transactional id, it also fences
 //! earlier producers and aborts their transaction.
 //!
-//! v3 lets a producer request an epoch bump (KIP-360). As in Apache Kafka 4.3, v6 is accepted only with
+//! v3 lets a producer request an epoch bump (KIP-360). As in Apache Kafka, v6 is served only with
 //! `unstable.api.versions.enable`, and its two-phase commit (KIP-939) is refused.
 
 use super::txn_errors::fenced_error;
@@ -48,10 +48,15 @@ message! {
     }
 }
 
-/// The version that is still in development. It is never advertised.
-pub(super) const UNSTABLE_VERSION: i16 = 6;
+/// The version that is still in development.
+const UNSTABLE_VERSION: i16 = 6;
 /// The first version that knows PRODUCER_FENCED.
 const FENCED_FROM: i16 = 4;
+
+/// The version in development that this broker serves of an API, if any.
+pub(super) fn unstable_version(broker: &Broker, key: i16) -> Option<i16> {
+    (key == InitProducerId::KEY && broker.state.settings.transactions.unstable_api_versions).then_some(UNSTABLE_VERSION)
+}
 
 pub(super) fn handle(
     broker: &mut Broker,

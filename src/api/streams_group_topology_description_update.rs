@@ -68,7 +68,8 @@ pub(super) fn handle(
 ) {
     let response = StreamsGroupTopologyDescriptionUpdateResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
-        error_message: is_enabled(broker).then(|| "The broker does not store topology descriptions.".into()),
+        error_message: is_enabled(broker)
+            .then(|| "The broker has no streams group topology description plugin configured.".into()),
         ..Default::default()
     };
     cx.to.send(&response, out);

@@ -58,6 +58,9 @@ pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<
     if !list(own.get(tags).map_or("", String::as_str)).all(|tag| seen.insert(tag)) {
         return Err(ConfigError::new(format!("{tags} must not contain duplicate tag keys.")));
     }
+    if seen.contains("") {
+        return Err(ConfigError::new(format!("{tags} must not contain an empty tag key.")));
+    }
     match own.get(DEAD_LETTER_TOPIC).map(|topic| topic.trim()) {
         None | Some("") => Ok(()),
         Some(topic) => broker.share.check_dead_letter_topic(topic),

@@ -103,6 +103,7 @@ mod tests {
             ("streams.assignor.name", "range", false),
             ("streams.rack.aware.assignment.tags", "zone,rack", true),
             ("streams.rack.aware.assignment.tags", "zone, zone", false),
+            ("streams.rack.aware.assignment.tags", "zone,,rack", false),
         ] {
             let own = BTreeMap::from([(name.to_owned(), value.to_owned())]);
             assert_eq!(group_config::check(&broker(""), &own).is_ok(), is_valid, "{name}={value}");

@@ -2,14 +2,15 @@
 import uuid
 
 import pytest
-
 import raw
-from broker import Broker
 from calls import eventually
 from conftest import KIND
 from messages import call, error_codes
 from scripts import drop_in, kafka_tool
 
+from broker import Broker
+
+INIT_PRODUCER_ID = 22
 ILLEGAL_GENERATION, UNSUPPORTED_VERSION, INVALID_REQUEST, GROUP_ID_NOT_FOUND = 22, 35, 42, 69
 UNKNOWN_TOPIC_ID, STALE_MEMBER_EPOCH, REBOOTSTRAP_REQUIRED, CONTROLLER_ID_NOT_REGISTERED = 100, 113, 129, 136
 
@@ -81,6 +82,14 @@ def test_deleting_groups_in_v3(conn, topic):
 def test_the_active_controller_is_not_unregistered(conn):
     codes = [call(conn, "UnregisterController", ControllerId=node)["ErrorCode"] for node in (1, 9)]
     assert codes == [INVALID_REQUEST, 0 if KIND == "kqd" else CONTROLLER_ID_NOT_REGISTERED]
+
+
+def test_an_unstable_version_is_listed_once_it_is_enabled(conn, own_broker):
+    def newest(connection):
+        return {api["ApiKey"]: api["MaxVersion"] for api in call(connection, "ApiVersions", 0)["ApiKeys"]}
+
+    with raw.Conn(own_broker({"unstable.api.versions.enable": "true"})) as unstable:
+        assert newest(unstable).items() - newest(conn).items() == {(INIT_PRODUCER_ID, 6)}
 
 
 def test_formatted_levels_apply_once(tmp_path, jvm):

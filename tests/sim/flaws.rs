@@ -96,22 +96,22 @@ fn assert_detected(flaw: impl AnyFlaw, kind: Kind, recorded: u64) {
 
 #[test]
 fn flaw_old_epoch_resumed() {
-    assert_detected(Flaw::OldEpochResumed, CLUSTER, 33);
+    assert_detected(Flaw::OldEpochResumed, CLUSTER, 0);
 }
 
 #[test]
 fn flaw_earlier_fetch_counted() {
-    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH, 25);
+    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH, 18);
 }
 
 #[test]
 fn flaw_joining_not_counted() {
-    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 112);
+    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 94);
 }
 
 #[test]
 fn flaw_late_answer_taken() {
-    assert_detected(Flaw::LateAnswerTaken, LATE_ANSWER, 0);
+    assert_detected(Flaw::LateAnswerTaken, LATE_ANSWER, 1);
 }
 
 #[test]
@@ -126,12 +126,12 @@ fn flaw_too_few_commit() {
 
 #[test]
 fn flaw_damage_untold() {
-    assert_detected(Flaw::DamageUntold, CLUSTER, 326);
+    assert_detected(Flaw::DamageUntold, CLUSTER, 425);
 }
 
 #[test]
 fn flaw_unclean_stop_trusted() {
-    assert_detected(Flaw::UncleanStopTrusted, CLUSTER, 298);
+    assert_detected(Flaw::UncleanStopTrusted, CLUSTER, 615);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn flaw_checkpoint_before_sync() {
 
 #[test]
 fn flaw_future_log_not_synced() {
-    assert_detected(Flaw::FutureLogNotSynced, DATA, 17);
+    assert_detected(Flaw::FutureLogNotSynced, DATA, 23);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn flaw_unstored_offsets_skipped() {
 
 #[test]
 fn flaw_task_assigned_before_release() {
-    assert_detected(StreamsFlaw::TaskAssignedBeforeRelease, STREAMS, 0);
+    assert_detected(StreamsFlaw::TaskAssignedBeforeRelease, STREAMS, 11);
 }
 
 #[test]
