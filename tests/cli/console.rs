@@ -7,7 +7,7 @@ use expect_test::expect;
 #[test]
 fn keys_headers_and_tombstones_as_kafkas_tools_have_them() {
     check(
-        r"~ topic create console-text -p 1 --wait
+        r"~ topic create console-text -p 1 -c retention.ms=-1 --wait
           'h1:v1,h2:NIL\tk1\tone\nNIL\tk2\tNIL\n' | console-producer --topic console-text --timestamp 1000 --reader-property parse.key=true --reader-property parse.headers=true --reader-property null.marker=NIL
           'alone\n' | console-producer --topic console-text --property parse.key=true
           'a=1\nb=2\n' | console-producer -t console-text --timestamp 2000 -f %k=%v -H x:y -z zstd --ack-format '%t-%p@%o '
@@ -69,7 +69,7 @@ fn keys_headers_and_tombstones_as_kafkas_tools_have_them() {
 #[test]
 fn json_goes_out_and_in_without_loss() {
     check(
-        r#"~ topic create console-json -p 1 --wait
+        r#"~ topic create console-json -p 1 -c retention.ms=-1 --wait
           '{"key":"k","value":{"base64":"/wA="},"headers":[{"key":"h","value":"v"},{"key":"n","value":null}],"timestamp":5}\n{"value":null,"key":"gone","timestamp":6}\n' | console-producer -t console-json --input json
           'key,value,timestamp,header.h\nc,"1,2",7,x\n,plain,8,\n' | console-producer -t console-json --input csv
           console-consumer -t console-json --from-beginning -e --output json

@@ -6,7 +6,7 @@ use expect_test::expect;
 #[test]
 fn produce_and_consume_take_a_bare_topic() {
     check(
-        r"~ --timeout 20s topic create short-forms -p 1 --wait
+        r"~ --timeout 20s topic create short-forms -p 1 -c retention.ms=-1 --wait
           'a\n' | produce short-forms --timestamp 1000
           'b\n' | -X client.id=short topic produce --timestamp 2000 short-forms
           consume short-forms -o start:end

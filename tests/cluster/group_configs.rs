@@ -50,7 +50,7 @@ fn group_configs_are_described_altered_and_persisted() {
     let mut client = coordinator(&broker);
     assert_eq!(client.create("t", 1, &[]), 0);
     let broker_default = format!("5:group.{SESSION}=45000");
-    assert_eq!(describe(&mut client, "g", SESSION), ("45000".to_owned(), 5, broker_default.clone(), 17));
+    assert_eq!(describe(&mut client, "g", SESSION), ("45000".to_owned(), 5, broker_default.clone(), 21));
     assert_eq!(listed(&mut client), [""; 0]);
     let (code, epoch, interval) = client.consumer_heartbeat(&join_heartbeat("g", "m", "t"));
     assert_eq!((code, interval), (ErrorCode::None, 5_000));
@@ -58,7 +58,7 @@ fn group_configs_are_described_altered_and_persisted() {
     let set = [(SESSION, Some("50000")), (HEARTBEAT, Some("6000"))];
     assert_eq!(alter(&mut client, "g", &set), (ErrorCode::None, String::new()));
     let own = format!("8:{SESSION}=50000 {broker_default}");
-    assert_eq!(describe(&mut client, "g", SESSION), ("50000".to_owned(), 8, own.clone(), 17));
+    assert_eq!(describe(&mut client, "g", SESSION), ("50000".to_owned(), 8, own.clone(), 21));
     assert_eq!(describe(&mut client, "h", SESSION).0, "45000");
     assert_eq!(listed(&mut client), ["g"]);
     assert_eq!(
@@ -87,7 +87,7 @@ fn group_configs_are_described_altered_and_persisted() {
     let mut client = coordinator(&broker);
     assert_eq!(
         describe(&mut client, "g", SESSION),
-        ("50000".to_owned(), 8, own, 17),
+        ("50000".to_owned(), 8, own, 21),
         "the config should survive a restart"
     );
     assert_eq!(
