@@ -60,11 +60,21 @@ impl Cluster {
         let unfinished = |cluster: &Cluster| cluster.missing_upload().or_else(|| cluster.leaked_object());
         if self.store.is_some()
             && !self.advance_until(UPLOAD_MS_MAX, |cluster| unfinished(cluster).is_none())
-            && let Some(what) = unfinished(self)
+            && let Some(what) = self.missing_upload().or_else(|| self.leak_after_grace_period())
         {
             self.oracle.violated(format!("{UPLOAD_MS_MAX} ms after the last write, {what}"));
         }
         self.check_local_logs();
+    }
+
+    /// A deletion that a fast clock has dated stays in its grace period until the other clocks get there.
+    fn leak_after_grace_period(&mut self) -> Option<String> {
+        if let Some(peak) = self.hosts.iter().filter_map(|host| host.peak_skew_ms).max() {
+            let latest = self.hosts.iter().map(|host| host.skew_ms).fold(peak, Millis::max);
+            self.hosts.iter_mut().for_each(|host| host.skew_ms = latest);
+            self.advance_until(UPLOAD_MS_MAX, |cluster| cluster.leaked_object().is_none());
+        }
+        self.leaked_object()
     }
 
     pub(super) fn missing_upload(&self) -> Option<String> {
