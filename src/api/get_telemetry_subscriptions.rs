@@ -1,4 +1,4 @@
-//! GetTelemetrySubscriptions (71), v0. Tells a client which metrics to push, and how often (KIP-714).
+//! GetTelemetrySubscriptions (71), v0. Returns which metrics a client should push, and how often (KIP-714).
 
 use super::{Api, Context};
 use crate::broker::Broker;

@@ -384,7 +384,7 @@ def test_kq_doctor_explains_what_the_kdc_refuses(kdc, slow_kdc, server, kq):
 
 def test_kq_doctor_explains_what_the_broker_refuses(kdc, slow_kdc, server, kq):
     if server.kind == "kafka":
-        pytest.skip("Kafka does not tell a client why it refuses a ticket")
+        pytest.skip("Kafka does not report why it refuses a ticket")
     address, alice = server.endpoint(), kdc.jaas("alice")
     behind = shifted_clock(-HOUR_S) | {"KRB5_CONFIG": slow_kdc.config}
     assert_diagnosis(kq, address, client_properties(alice), "clock skew", **behind)

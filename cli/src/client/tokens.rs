@@ -116,7 +116,7 @@ impl Kafka {
         Ok(tokens)
     }
 
-    /// Looks a token up by its id. Whoever may change a token may also see it.
+    /// Looks a token up by its id. A principal that may change a token may also describe it.
     ///
     /// # Errors
     /// As for [`Kafka::create_token`], or the caller sees no such token.
