@@ -206,7 +206,7 @@ class Client:
                 "replicas": [p["replicas"] for p in partitions],
                 "configs": self.configs(TOPIC, name, DYNAMIC_TOPIC, first),
                 # These topics are compared through their coordinators, which may write to them at any time.
-                "logs": [self.read(name, p["index"]) for p in partitions if not name.startswith(("__", FEATURE_PREFIX))],
+                "logs": [self.read(name, p["index"]) for p in partitions if not name.startswith(("_", FEATURE_PREFIX))],
             }
         with self.admin() as admin:
             cluster_id = admin.describe_cluster().result(TIMEOUT_S).cluster_id
