@@ -199,6 +199,9 @@ _kq() {
             kq__subcmd__cluster,init)
                 cmd="kq__subcmd__cluster__subcmd__init"
                 ;;
+            kq__subcmd__cluster,pull)
+                cmd="kq__subcmd__cluster__subcmd__pull"
+                ;;
             kq__subcmd__cluster,rebalance)
                 cmd="kq__subcmd__cluster__subcmd__rebalance"
                 ;;
@@ -213,6 +216,9 @@ _kq() {
                 ;;
             kq__subcmd__cluster,rollback)
                 cmd="kq__subcmd__cluster__subcmd__rollback"
+                ;;
+            kq__subcmd__cluster,rotate-ca)
+                cmd="kq__subcmd__cluster__subcmd__rotate__subcmd__ca"
                 ;;
             kq__subcmd__cluster,rotate-certs)
                 cmd="kq__subcmd__cluster__subcmd__rotate__subcmd__certs"
@@ -1645,7 +1651,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster)
-            opts="-h --help init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy"
+            opts="-h --help init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1659,7 +1665,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__apply)
-            opts="-N -R -x -c -C -o -v -q -h --no-restart --skip-probe --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --no-restart --skip-probe --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1757,7 +1763,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__check)
-            opts="-N -R -x -c -C -o -v -q -h --fix --category --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --fix --category --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1847,7 +1853,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__deploy)
-            opts="-N -R -x -c -C -o -v -q -h --start --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --start --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1937,7 +1943,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__destroy)
-            opts="-N -R -x -c -C -o -v -q -h --keep-data --keep-logs --keep-znodes --yes-name --force --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --keep-data --keep-logs --keep-znodes --yes-name --force --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2031,7 +2037,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__disable)
-            opts="-N -R -x -c -C -o -v -q -h --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2117,7 +2123,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__enable)
-            opts="-N -R -x -c -C -o -v -q -h --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2265,7 +2271,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__init)
-            opts="-v -q -h --name --hosts --template --from --zookeeper --secure --secure-existing --file --quiet --color --help"
+            opts="-v -q -h --name --hosts --template --from --dir --zookeeper --secure --secure-existing --file --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2287,12 +2293,66 @@ _kq() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --zookeeper)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
                 --file)
                     COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__cluster__subcmd__pull)
+            opts="-o -v -q -h --topology --deploy-dir --with-secrets --dry-run --connect-timeout --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --topology)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --deploy-dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --connect-timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-key)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
                     return 0
                     ;;
                 --color)
@@ -2373,7 +2433,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__recover)
-            opts="-y -N -R -x -c -C -o -v -q -h --cluster-id --assume-lost --force --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --cluster-id --assume-lost --force --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2467,7 +2527,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__replace)
-            opts="-y -N -R -x -c -C -o -v -q -h --address --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --address --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2561,7 +2621,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__restart)
-            opts="-N -R -x -c -C -o -v -q -h --rolling --force --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --rolling --force --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2659,7 +2719,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__rollback)
-            opts="-y -N -R -x -c -C -o -v -q -h --canary --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --canary --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2760,8 +2820,98 @@ _kq() {
             COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
             return 0
             ;;
+        kq__subcmd__cluster__subcmd__rotate__subcmd__ca)
+            opts="-y -N -R -x -c -C -o -v -q -h --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help trust reissue drop"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --wait)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --node)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -N)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --role)
+                    COMPREPLY=($(compgen -W "broker controller" -- "${cur}"))
+                    return 0
+                    ;;
+                -R)
+                    COMPREPLY=($(compgen -W "broker controller" -- "${cur}"))
+                    return 0
+                    ;;
+                --exclude)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -x)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --concurrency)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -c)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --connect-timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --topology)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ssh-key)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
         kq__subcmd__cluster__subcmd__rotate__subcmd__certs)
-            opts="-N -R -x -c -C -o -v -q -h --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2851,7 +3001,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__scale__subcmd__in)
-            opts="-y -N -R -x -c -C -o -v -q -h --dead --keep-data --throttle --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --dead --keep-data --throttle --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2945,7 +3095,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__scale__subcmd__out)
-            opts="-y -N -R -x -c -C -o -v -q -h --id --address --rack --roles --no-rebalance --throttle --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --id --address --rack --roles --no-rebalance --throttle --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3089,7 +3239,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__start)
-            opts="-y -N -R -x -c -C -o -v -q -h --accept-lost-logs --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --accept-lost-logs --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3179,7 +3329,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__status)
-            opts="-N -R -x -c -C -o -v -q -h --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3265,7 +3415,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__stop)
-            opts="-y -N -R -x -c -C -o -v -q -h --force --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --force --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3355,7 +3505,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__upgrade)
-            opts="-y -N -R -x -c -C -o -v -q -h --canary --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --canary --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4143,7 +4293,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__dist)
-            opts="-N -R -x -c -C -o -v -q -h --to --exclude-path --checksum --delete --dry-run --diff --bwlimit --release --config-only --dir --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --to --exclude-path --checksum --delete --dry-run --diff --bwlimit --release --config-only --dir --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5065,7 +5215,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__install)
-            opts="-o -v -q -h --from-file --mirror --dir --use --list --output --quiet --color --help"
+            opts="-o -v -q -h --from-file --mirror --dir --target --use --list --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5081,6 +5231,10 @@ _kq() {
                     ;;
                 --dir)
                     COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --target)
+                    COMPREPLY=($(compgen -W "x86_64-linux aarch64-linux" -- "${cur}"))
                     return 0
                     ;;
                 --output)
@@ -6861,13 +7015,17 @@ _kq() {
             return 0
             ;;
         kq__subcmd__release__subcmd__pack)
-            opts="-o -v -q -h --to --output --quiet --color --help"
+            opts="-o -v -q -h --to --binaries --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --to)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --binaries)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -856,35 +856,38 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand txn; and __fish_seen_subcommand_from find-hanging" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand txn; and __fish_seen_subcommand_from find-hanging" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand txn; and __fish_seen_subcommand_from find-hanging" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "init" -d 'Write a starter cluster.toml without changing any host'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "validate" -d 'Validate cluster.toml and report errors with their line numbers'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "check" -d 'Check the hosts\' limits, disks, clocks, ports, hostname resolution and access to ZooKeeper and the bucket'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "show" -d 'Show the nodes in cluster.toml, or the configuration generated for one node'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "deploy" -d 'Install the release, configuration and service on the hosts'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "start" -d 'Start kqd on the hosts and wait until the cluster is healthy'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "stop" -d 'Shut down kqd cleanly on the hosts and wait until it exits'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "restart" -d 'Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "apply" -d 'Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "upgrade" -d 'Upgrade the cluster to another release, one host at a time and without downtime'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "rollback" -d 'Roll the cluster back to a release that is still on its hosts, one host at a time'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "scale-out" -d 'Add hosts to the running cluster and move replicas onto them. No other broker restarts'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "scale-in" -d 'Move all replicas off hosts and remove them from the running cluster. No other broker restarts'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "replace" -d 'Give the node of a dead host to a new host. No replica is reassigned, and no other broker restarts'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "recover" -d 'Rebuild the metadata quorum from the surviving nodes, after a majority of the voters has lost its data'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "rebalance" -d 'Even out replicas, leaders and bytes over all brokers'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "rotate-certs" -d 'Give the hosts new keys and certificates, without a restart'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "status" -d 'Show each node\'s state, uptime, release and load'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "health" -d 'Check that all brokers are up, all replicas are in sync and the remote store works; exit with 10 if not'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "enable" -d 'Start kqd automatically when the host boots'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "disable" -d 'Do not start kqd automatically when the host boots'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs status health enable disable destroy" -f -a "destroy" -d 'Stop the cluster and remove it from its hosts, including all data'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "init" -d 'Write a starter cluster.toml without changing any host'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "pull" -d 'Get a cluster\'s current cluster.toml from its hosts, and save its profile'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "validate" -d 'Validate cluster.toml and report errors with their line numbers'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "check" -d 'Check the hosts\' limits, disks, clocks, ports, hostname resolution and access to ZooKeeper and the bucket'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "show" -d 'Show the nodes in cluster.toml, or the configuration generated for one node'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "deploy" -d 'Install the release, configuration and service on the hosts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "start" -d 'Start kqd on the hosts and wait until the cluster is healthy'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "stop" -d 'Shut down kqd cleanly on the hosts and wait until it exits'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "restart" -d 'Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "apply" -d 'Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "upgrade" -d 'Upgrade the cluster to another release, one host at a time and without downtime'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "rollback" -d 'Roll the cluster back to a release that is still on its hosts, one host at a time'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "scale-out" -d 'Add hosts to the running cluster and move replicas onto them. No other broker restarts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "scale-in" -d 'Move all replicas off hosts and remove them from the running cluster. No other broker restarts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "replace" -d 'Give the node of a dead host to a new host. No replica is reassigned, and no other broker restarts'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "recover" -d 'Rebuild the metadata quorum from the surviving nodes, after a majority of the voters has lost its data'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "rebalance" -d 'Even out replicas, leaders and bytes over all brokers'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "rotate-certs" -d 'Give the hosts new keys and certificates, without a restart'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "rotate-ca" -d 'Replace the cluster\'s CA in three steps, without downtime'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "status" -d 'Show each node\'s state, uptime, release and load'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "health" -d 'Check that all brokers are up, all replicas are in sync and the remote store works; exit with 10 if not'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "enable" -d 'Start kqd automatically when the host boots'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "disable" -d 'Do not start kqd automatically when the host boots'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance rotate-certs rotate-ca status health enable disable destroy" -f -a "destroy" -d 'Stop the cluster and remove it from its hosts, including all data'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l name -d 'Cluster name' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l hosts -d 'The ssh host names; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l template -d 'Cluster layout: 1node, 3node, multi-rack' -r -f -a "1node\t''
 3node\t''
 multi-rack\t''"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l from -d 'Take the settings from this server.properties. Node ids count up from its id, in the order of --hosts' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l dir -d 'Keep the release, the data and the logs in this directory of each host, such as one that a user without sudo owns [default: /opt/kq, /var/lib/kq and /var/log/kq]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l zookeeper -d 'Store the metadata in this ZooKeeper ensemble: HOST:PORT,HOST:PORT/CHROOT' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l file -d 'File to write' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
@@ -895,6 +898,26 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l topology -d 'The file to write [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l deploy-dir -d 'The cluster\'s deploy_dir [default: the one in the file, else that of the running kqd, else /opt/kq]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l with-secrets -d 'Also copy the passwords and keys in the file, from the hosts\' server.properties'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -l dry-run -d 'Show the changes without writing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from pull" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from validate" -l topology -d 'Topology file [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from validate" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
@@ -935,6 +958,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -l fix -d 'Apply the safe fixes (directories, user, kernel settings), then check again'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -975,6 +999,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l start -d 'Also start the cluster and wait until it is healthy'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1002,6 +1027,7 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l accept-lost-logs -d 'Recreate partitions as empty if their only replica was in a lost log directory'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s y -l yes -d 'Do not ask for confirmation of --accept-lost-logs'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1029,6 +1055,7 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l force -d 'Kill processes that are still running after --wait'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1058,6 +1085,7 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l rolling -d 'Restart one host at a time, with a safety check before and after each'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l force -d 'Kill processes that do not stop within --wait'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1087,6 +1115,7 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l no-restart -d 'Only write the files; they take effect at the next start'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l skip-probe -d 'Skip the pre-restart safety check. Partitions may go offline'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1118,6 +1147,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l offline -d 'Stop all hosts, then start them with the new release. Faster, but the cluster is unavailable meanwhile'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1149,6 +1179,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l offline -d 'Stop all hosts, then start them with the new release. Faster, but the cluster is unavailable meanwhile'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1182,6 +1213,7 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l no-rebalance -d 'Do not move existing replicas'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s y -l yes -d 'Do not ask for confirmation. Only scale-in asks'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1211,6 +1243,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l keep-data -d 'Keep the data directories and server.log on the hosts'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s y -l yes -d 'Do not ask for confirmation. Only scale-in asks'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1238,6 +1271,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1267,6 +1301,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l force -d 'Kill processes that do not stop within --wait'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1314,9 +1349,37 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
+controller\t'Votes in the metadata quorum'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s C -l cluster -d 'Use the cluster with this name, as recorded by `kq cluster start`' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l topology -d 'The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l ssh-config -d 'Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l ssh-user -d 'Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l ssh-key -d 'Log in with this private key [env: KQ_SSH_KEY]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s y -l yes -d 'Do not ask whether the clients trust the new CA'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
@@ -1337,6 +1400,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1382,6 +1446,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1406,6 +1471,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1436,6 +1502,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l keep-znodes -d 'Keep the metadata in ZooKeeper, for example if the ensemble no longer exists'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l force -d 'Kill processes that are still running after --wait'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l dry-run -d 'Show the plan and its pending steps without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -2392,6 +2459,8 @@ complete -c kq -n "__fish_kq_using_subcommand ui" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand install" -l from-file -d 'Install from this archive' -r -F
 complete -c kq -n "__fish_kq_using_subcommand install" -l mirror -d 'Install from this directory or URL, which must have a SHA256SUMS file [env: KQ_MIRROR]' -r
 complete -c kq -n "__fish_kq_using_subcommand install" -l dir -d 'Local installation directory [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand install" -l target -d 'Install the build for hosts of this platform. `kq dist` and `kq cluster` give each host the one that it can run [default: this machine\'s]' -r -f -a "x86_64-linux\t''
+aarch64-linux\t''"
 complete -c kq -n "__fish_kq_using_subcommand install" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -2435,6 +2504,7 @@ complete -c kq -n "__fish_kq_using_subcommand release; and not __fish_seen_subco
 complete -c kq -n "__fish_kq_using_subcommand release; and not __fish_seen_subcommand_from pack key trust" -f -a "key" -d 'Print this machine\'s public signing key, generating a key pair if there is none'
 complete -c kq -n "__fish_kq_using_subcommand release; and not __fish_seen_subcommand_from pack key trust" -f -a "trust" -d 'Trust releases signed by a key; without a key, list the trusted keys'
 complete -c kq -n "__fish_kq_using_subcommand release; and __fish_seen_subcommand_from pack" -l to -d 'Output directory' -r -F
+complete -c kq -n "__fish_kq_using_subcommand release; and __fish_seen_subcommand_from pack" -l binaries -d 'Pack the kq and kqd in this directory, which may be built for another architecture' -r -F
 complete -c kq -n "__fish_kq_using_subcommand release; and __fish_seen_subcommand_from pack" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
 wide\t'Aligned columns, including the extra ones'
 json\t'One JSON document'
@@ -2538,6 +2608,7 @@ complete -c kq -n "__fish_kq_using_subcommand dist" -l delete -d 'Delete files i
 complete -c kq -n "__fish_kq_using_subcommand dist" -l dry-run -d 'Show what would be copied without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l diff -d 'Show a diff of the text files that differ on the hosts'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l config-only -d 'Copy only the configuration'
+complete -c kq -n "__fish_kq_using_subcommand dist" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand dist" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand dist" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand dist" -s h -l help -d 'Print help (see more with \'--help\')'

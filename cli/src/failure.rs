@@ -85,6 +85,11 @@ impl Failure {
         Failure { kind: Kind::Usage, ..Failure::new("USAGE", message) }
     }
 
+    /// A failed preflight check (exit code 3).
+    pub fn refusal(code: &str, message: impl Into<String>) -> Self {
+        Failure { kind: Kind::Preflight, ..Failure::new(code, message) }
+    }
+
     /// A timeout (exit code 124).
     pub fn timed_out(message: impl Into<String>) -> Self {
         Failure {

@@ -1,43 +1,5 @@
-//! kq, the command-line tool for operators. Data goes to stdout, messages go to stderr, and the exit code reports the
-//! result.
+//! The program `kq`.
 
-mod args;
-mod client;
-mod cmd;
-mod diff;
-mod failure;
-mod fleet;
-mod input;
-mod log_files;
-mod output;
-mod password;
-mod pattern;
-mod perf;
-mod playground;
-mod push;
-mod report;
-mod scripts;
-mod signal;
-mod time;
-mod units;
-mod web;
-
-#[cfg(test)]
-#[path = "../../tests/support/rng.rs"]
-pub mod rng;
-
-use std::process::ExitCode;
-
-/// The first argument that runs this executable as the broker daemon. Used by `kq playground`.
-pub const DAEMON_FLAG: &str = "--daemon";
-
-fn main() -> ExitCode {
-    let words: Vec<_> = std::env::args_os().collect();
-    if let Some(code) = scripts::dispatch(&words).or_else(|| cmd::run_before_parsing(&words)) {
-        return code;
-    }
-    match cmd::Cli::from_words(&words) {
-        Ok(cli) => ExitCode::from(cli.run()),
-        Err(error) => ExitCode::from(cmd::usage(&error, &words)),
-    }
+fn main() -> std::process::ExitCode {
+    kq_cli::main()
 }

@@ -17,6 +17,7 @@
 //! logging, zookeeper        server.log; the ZooKeeper session
 //! recovery                  reads stored metadata, also for the CLI; rebuilds a lost quorum
 //! input                     reads users' files, also for the CLI
+//! internal                  items for the CLI that are no interface
 //! deprecated                old names of public items
 //! ```
 
@@ -29,6 +30,8 @@ mod environment;
 mod event_loop;
 mod executor;
 pub mod input;
+#[doc(hidden)]
+pub mod internal;
 pub mod kerberos;
 pub mod logging;
 mod net;

@@ -425,6 +425,9 @@ fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDir
         dirs.cluster_id,
         std::process::id()
     );
+    if let Some(warning) = crate::internal::unoptimized_warning() {
+        tracing::warn!("{warning}");
+    }
     for line in config_notes {
         tracing::info!("{line}");
     }

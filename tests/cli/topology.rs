@@ -179,7 +179,7 @@ fn a_zookeeper_topology_has_only_brokers() {
             !   hint:  write host1:2181,host2:2181/chroot
             exit 2
             $ kq cluster init --hosts a,b --zookeeper z1,z2/kq --file new.toml
-            ! wrote new.toml with hosts a, b; next: kq cluster deploy --start
+            ! wrote new.toml with hosts a, b; next: kq dist, then kq cluster start
             exit 0
             $ kq cluster validate --topology new.toml
             new.toml is valid: cluster prod on a, b, with ZooKeeper at z1,z2/kq
@@ -233,7 +233,7 @@ fn nothing_is_imported_from_a_file_that_kqd_refuses() {
             exit 2
             $ kq cluster validate
             ! error: there is no cluster.toml in the current directory
-            !   hint:  create one with `kq cluster init --hosts a,b,c`, or give its path with --topology or KQ_TOPOLOGY
+            !   hint:  create one with `kq cluster init --hosts a,b,c`, get a cluster's with `kq cluster pull HOST`, or give its path with --topology or KQ_TOPOLOGY
             exit 2
         "#]],
     );

@@ -76,6 +76,7 @@ pub fn shown_value<'a>(name: &str, value: &'a str) -> &'a str {
 pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(Path::new(".")))?;
     file.write_all(bytes)?;
+    file.as_file().sync_all()?;
     file.persist(path)?;
     Ok(())
 }

@@ -238,7 +238,15 @@ impl Settings {
     /// What to do if no bootstrap server is reachable.
     pub fn unreachable_hint(&self) -> String {
         let source = match self.all.get("bootstrap.servers") {
-            None => return "start a broker with `kq playground`, or specify one with -b HOST:PORT".into(),
+            None => {
+                let profiles = Profiles::load().unwrap_or_default().profiles;
+                return match profiles.iter().find(|(_, profile)| profile.topology.is_some()) {
+                    Some((name, _)) => {
+                        format!("no cluster is selected: add `-C {name}`, or run `kq profile use {name}`")
+                    }
+                    None => "start a broker with `kq playground`, or specify one with -b HOST:PORT".into(),
+                };
+            }
             Some(origin) if origin.from == FROM_FLAG => String::new(),
             Some(origin) => format!(" (from {})", origin.from),
         };

@@ -4,10 +4,11 @@
 use crate::args::OutputArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::fleet::distribute::{self, Copied, Payload, Row, STEP};
-use crate::fleet::plan::{Intent, Record};
+use crate::fleet::distribute::{self, ClusterFiles, Copied, Row, STEP};
+use crate::fleet::plan::{Intent, Record, RunOptions};
+use crate::fleet::revision::RevisionArgs;
 use crate::fleet::sync::Options;
-use crate::fleet::topology::{HostArgs, Target};
+use crate::fleet::topology::HostArgs;
 use crate::output::{Column, Ui};
 use crate::units::parse_size;
 use serde_json::json;
@@ -21,9 +22,10 @@ use std::path::PathBuf;
     after_help = "Only files that differ in size or modification time are copied, and for large files only the changed blocks. Each file is \
 replaced atomically; permissions, symlinks and times are preserved. Broker data directories, local or remote, are never copied, \
 overwritten or deleted. The hosts only need sshd. Without paths, the hosts receive \
-DIR/releases/VERSION, DIR/current and DIR/config/server.properties, where DIR is `deploy_dir` in cluster.toml.
+DIR/releases/VERSION, DIR/current and DIR/config/server.properties, where DIR is `deploy_dir` in cluster.toml. Missing \
+directories, certificates and the service are set up too, so that `kq cluster start` can follow.
 
-Exit codes: 0 the hosts are in sync, 1 something could not be copied, 2 usage error, 4 a host is unreachable.
+Exit codes: 0 the hosts are in sync, 1 something could not be copied, 2 usage error, 3 a preflight check failed, 4 a host is unreachable.
 
 Examples:
   kq dist
@@ -69,6 +71,8 @@ pub struct Args {
     #[command(flatten)]
     pub hosts: HostArgs,
     #[command(flatten)]
+    revision: RevisionArgs,
+    #[command(flatten)]
     pub output: OutputArgs,
 }
 
@@ -88,28 +92,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let (cargo, targets) = match args.paths.is_empty() {
-        true => Payload::of_cluster(&args.hosts, args.config_only, args.release.as_deref(), args.dir.as_deref())?,
-        false => (Payload::of_paths(&args.paths, args.to.as_deref())?, args.hosts.targets()?),
-    };
-    // Changes to the cluster's own files take the cluster lock and are recorded in the journal.
-    let record = match &cargo.cluster {
-        Some((cluster, version)) if !args.dry_run => {
-            let what = version.as_ref().map_or("the configuration".to_owned(), |version| format!("release {version}"));
-            let title = format!("distribute {what} to cluster {}", cluster.name);
-            let steps = vec![(STEP.to_owned(), targets.iter().map(|target| target.host.clone()).collect())];
-            Some(Record::open(Intent { cluster, title: &title, steps, resume_args: &[] }, ctx.resumes.as_deref())?)
-        }
-        _ => None,
-    };
-    let result = copy(ui, args, &cargo, &targets, record.as_ref());
-    match record {
-        Some(record) => record.end(result),
-        None => result,
-    }
-}
-
-fn copy(ui: &mut Ui, args: &Args, cargo: &Payload, targets: &[Target], record: Option<&Record>) -> Result<(), Failure> {
     let options = Options {
         checksum: args.checksum,
         delete: args.delete,
@@ -117,28 +99,60 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Payload, targets: &[Target], record: O
         bytes_per_s: args.bwlimit,
         diff: args.diff,
     };
-    let Copied { source, rows, mut failures } =
-        distribute::copy(ui, &args.hosts, cargo, targets, &args.exclude_path, &options, record)?;
+    if args.paths.is_empty() {
+        return copy_cluster_files(ui, ctx, args, &options);
+    }
+    let items = distribute::items(&args.paths, args.to.as_deref())?;
+    let copied = distribute::copy(ui, &args.hosts, &items, &args.exclude_path, &options)?;
+    report(ui, args, copied)
+}
+
+/// Changes to the cluster's own files take the cluster lock and are recorded in the journal.
+fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) -> Result<(), Failure> {
+    let cluster = &args.hosts.topology()?;
+    if let Some(stranger) = args.hosts.choose(Some(cluster))?.iter().find(|target| target.id.is_none()) {
+        let message = format!("{} is not a node in {}", stranger.host, cluster.path.display());
+        return Err(Failure::usage(message).hint("specify the paths to copy, or add the node to the topology file"));
+    }
+    let files = match args.config_only {
+        true => ClusterFiles::config_only(cluster),
+        false => ClusterFiles::with_release(cluster, args.release.as_deref(), args.dir.as_deref())?,
+    };
+    args.revision.check(ui, cluster, &args.hosts)?;
+    let (nodes, resumes) = (args.hosts.nodes(cluster)?, ctx.resumes.as_deref());
+    let steps = vec![(STEP.to_owned(), nodes.iter().map(|node| node.host.clone()).collect())];
+    let intent = Intent { cluster, title: &files.title(), steps, resume_args: &[] };
+    let record = if args.dry_run { None } else { Some(Record::open(intent, resumes)?) };
+    let run = RunOptions { hosts: &args.hosts, dry_run: args.dry_run, resumes };
+    let result = files.copy(ui, &nodes, &run, options, record.as_ref()).and_then(|copied| report(ui, args, copied));
+    match record {
+        Some(record) => record.end(result),
+        None => result,
+    }
+}
+
+fn report(ui: &mut Ui, args: &Args, Copied { sources, rows, mut failures }: Copied) -> Result<(), Failure> {
+    let hosts = rows.len() + failures.len();
     print_changes(ui, args, &rows)?;
     ui.rows(COLUMNS, &rows)?;
     ui.flush()?;
-    for dir in &source.data_dirs {
+    for dir in sources.iter().flat_map(|source| &source.data_dirs) {
         ui.warn(format!("skipped {}: it is a broker's data directory", dir.display()));
     }
     for (host, dir) in rows.iter().flat_map(|row| row.outcome.data_dirs.iter().map(|dir| (&row.host, dir))) {
         ui.warn(format!("{host}: skipped {}: it is a broker's data directory", dir.display()));
     }
-    if !source.special.is_empty() {
+    for source in sources.iter().filter(|source| !source.special.is_empty()) {
         let (first, count) = (source.special[0].display(), source.special.len());
         ui.warn(format!("skipped {count} special files (pipes, sockets, devices), such as {first}"));
     }
-    if args.delete && !source.complete {
+    if args.delete && !sources.iter().all(|source| source.complete) {
         ui.warn("nothing was deleted, because some local files could not be read");
     }
-    let file_errors = source.read_failures();
+    let file_errors: Vec<Failure> = sources.iter().flat_map(|source| source.read_failures()).collect();
     file_errors.iter().for_each(|file_error| ui.error(file_error));
     failures.extend(rows.iter().filter_map(|row| row.outcome.failure(ui, &row.host)));
-    Failure::of_hosts(ui, failures, targets.len())?;
+    Failure::of_hosts(ui, failures, hosts)?;
     match file_errors.len() {
         0 => Ok(()),
         count => {

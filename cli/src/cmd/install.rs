@@ -3,7 +3,7 @@
 use super::releases::list_remote;
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::fleet::release::{Home, Keys, Mirror, Outcome, ReleaseRequirements, Version, target, unpack};
+use crate::fleet::release::{Home, Keys, Mirror, Outcome, ReleaseRequirements, TARGETS, Version, target, unpack};
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::fs::File;
@@ -21,6 +21,7 @@ Exit codes: 0 installed, 1 rejected or failed, 2 usage error, 4 the mirror is un
 Examples:
   kq install --from-file kq-0.4.0-x86_64-linux.tar.gz
   kq install 0.4.0 --mirror /mnt/releases --use
+  kq install 0.4.0 --mirror /mnt/releases --target aarch64-linux
   kq install --mirror http://files.example.com/kq"
 )]
 pub struct Args {
@@ -36,6 +37,10 @@ pub struct Args {
     /// Local installation directory [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// Install the build for hosts of this platform. `kq dist` and `kq cluster` give each host the one that it can run
+    /// [default: this machine's]
+    #[arg(long, value_name = "PLATFORM", value_parser = TARGETS)]
+    target: Option<String>,
     /// Make this release the active one
     #[arg(long = "use")]
     switch: bool,
@@ -61,20 +66,21 @@ const COLUMNS: &[Column<Row>] = &[
 ];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    let home = Home::find(args.dir.as_deref());
+    let (own, platform) = (Home::find(args.dir.as_deref()), args.target.clone().unwrap_or_else(target));
+    let (home, is_native) = (own.for_target(&platform), platform == target());
     if args.list {
-        return list_remote(ui, args.mirror.as_deref(), &home);
+        return list_remote(ui, args.mirror.as_deref(), &home, &platform);
     }
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
     let version = args.version.as_deref().filter(|text| *text != "latest").map(str::parse).transpose()?;
-    let wanted = ReleaseRequirements { version, target: target() };
+    let wanted = ReleaseRequirements { version, target: platform };
     let (manifest, outcome) = match &args.from_file {
         Some(path) => from_file(ui, &home, path, &wanted)?,
         None => {
             let mirror = Mirror::find(args.mirror.as_deref())?;
-            let offer = mirror.choose(wanted.version.as_ref())?;
+            let offer = mirror.choose(wanted.version.as_ref(), &wanted.target)?;
             let wanted = ReleaseRequirements { version: Some(offer.version.clone()), ..wanted };
             let fetched = mirror.fetch(&offer, &home, ui)?;
             let installed = from_file(ui, &home, &fetched.path, &wanted);
@@ -83,7 +89,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         }
     };
     let version = manifest.version;
-    if args.switch || home.current().is_none() {
+    if is_native && (args.switch || home.current().is_none()) {
         home.switch(&version)?;
     }
     let result = match outcome {
@@ -91,8 +97,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         Outcome::Already => "already there",
         Outcome::Repaired => "mended",
     };
-    let row = Row { result, active: home.current().as_ref() == Some(&version), path: home.release(&version), version };
-    if !row.active {
+    let row = Row { result, active: own.current().as_ref() == Some(&version), path: home.release(&version), version };
+    if is_native && !row.active {
         ui.note(format!(
             "{} is still the active release; to switch, run `kq install {} --use`",
             active(&home),

@@ -357,6 +357,11 @@ impl Ctx {
 pub fn perform(name: &'static str, settings: UiSettings, run: impl FnOnce(&mut Ui) -> Result<(), Failure>) -> u8 {
     let mut ui = Ui::new(name, settings);
     crate::output::logging::install(ui.verbosity(), ui.colored(&std::io::stderr()));
+    let measures_or_deploys = name.starts_with("bench.")
+        || ["cluster.deploy", "cluster.upgrade", "dist", "playground", "release.pack", "version"].contains(&name);
+    if let Some(warning) = kqd::internal::unoptimized_warning().filter(|_| measures_or_deploys) {
+        ui.warn(warning);
+    }
     let result = run(&mut ui);
     ui.finish(result)
 }

@@ -2,7 +2,7 @@
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::fleet::release::{Home, Mirror, Offer, Version};
+use crate::fleet::release::{Home, Mirror, Offer, Version, target};
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::path::PathBuf;
@@ -55,13 +55,13 @@ const REMOTE: &[Column<Remote>] = &[
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let home = Home::find(args.dir.as_deref());
     if args.remote {
-        return list_remote(ui, args.mirror.as_deref(), &home);
+        return list_remote(ui, args.mirror.as_deref(), &home, &target());
     }
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
     let current = home.current();
-    let row = |version: Version| {
+    let row = |home: &Home, version: Version| {
         let manifest = home.manifest(&version);
         Row {
             active: current.as_ref() == Some(&version),
@@ -71,22 +71,25 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
             version,
         }
     };
-    let rows: Vec<Row> = home.installed()?.into_iter().map(row).collect();
+    let mut rows = Vec::new();
+    for home in home.all_targets() {
+        rows.extend(home.installed()?.into_iter().map(|version| row(&home, version)));
+    }
     if rows.is_empty() {
         ui.note(format!("no releases are installed in {}; install one with `kq install`", home.dir().display()));
     }
     ui.rows(COLUMNS, &rows)
 }
 
-/// Prints the releases that a mirror has for this platform.
+/// Prints the releases that a mirror has for a platform.
 ///
 /// # Errors
 /// If the mirror cannot be read.
-pub fn list_remote(ui: &mut Ui, mirror: Option<&str>, home: &Home) -> Result<(), Failure> {
+pub fn list_remote(ui: &mut Ui, mirror: Option<&str>, home: &Home, target: &str) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(REMOTE, &[]);
     }
-    let (offers, installed) = (Mirror::find(mirror)?.offers()?, home.installed()?);
+    let (offers, installed) = (Mirror::find(mirror)?.offers(target)?, home.installed()?);
     let row = |offer: Offer| Remote { installed: installed.contains(&offer.version), offer };
     ui.rows(REMOTE, &offers.into_iter().map(row).collect::<Vec<_>>())
 }

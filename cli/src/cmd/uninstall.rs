@@ -24,15 +24,17 @@ pub struct Args {
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let (home, version) = (Home::find(args.dir.as_deref()), args.version.parse::<Version>()?);
-    let path = home.find_installed(&version)?;
+    let homes = home.targets_with(&version)?;
     if args.change.dry_run {
-        ui.note(format!("would remove {}", path.display()));
+        homes.iter().for_each(|home| ui.note(format!("would remove {}", home.release(&version).display())));
         return Ok(());
     }
     if home.current().as_ref() == Some(&version) {
         args.change.confirm(ui, &format!("{version} is the active release: remove it?"))?;
     }
-    home.remove(&version)?;
-    ui.note(format!("removed {}", path.display()));
+    for home in homes {
+        home.remove(&version)?;
+        ui.note(format!("removed {}", home.release(&version).display()));
+    }
     Ok(())
 }

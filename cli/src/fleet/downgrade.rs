@@ -14,7 +14,7 @@ use crate::fleet::topology::{HostArgs, Topology};
 /// The release lacks a feature that the cluster uses or that the hosts' release of the same version has, or a selected
 /// host cannot be asked.
 pub fn check_local_release(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<(), Failure> {
-    let missing = missing_features(&release.dir)?;
+    let missing = missing_features(release.any_dir())?;
     refuse_if_used(hosts, topology, &release.version, &missing)?;
     refuse_older_build(hosts, topology, &release.version.parse()?, &missing)
 }

@@ -137,29 +137,30 @@ fn require_one_origin(survey: &Survey<'_>) -> Result<(), Failure> {
         return Ok(());
     }
     let groups: Vec<String> = by_origin.values().map(|nodes| host_list(nodes)).collect();
-    Err(refusal("MIXED_CLUSTERS", "the hosts hold separate clusters with the same ID; nothing was changed".to_owned())
-        .because(format!("one is on {}", groups.join(", and another on ")))
-        .hint("stop the hosts that formed a cluster after they lost their disks, and move their data directories away"))
-}
-
-fn refusal(code: &str, message: String) -> Failure {
-    Failure { kind: Kind::Preflight, ..Failure::new(code, message) }
+    Err(Failure::refusal(
+        "MIXED_CLUSTERS",
+        "the hosts hold separate clusters with the same ID; nothing was changed".to_owned(),
+    )
+    .because(format!("one is on {}", groups.join(", and another on ")))
+    .hint("stop the hosts that formed a cluster after they lost their disks, and move their data directories away"))
 }
 
 fn no_source(survey: &Survey<'_>, topology: &Topology) -> Failure {
     let name = &topology.name;
     let conflicts = survey.conflicts(|_| true);
     let mut failure = if survey.cluster_id.is_none() && !conflicts.is_empty() {
-        refusal("MIXED_CLUSTERS", format!("the hosts of cluster {name} hold several clusters"))
+        Failure::refusal("MIXED_CLUSTERS", format!("the hosts of cluster {name} hold several clusters"))
             .hint("name the one to keep with --cluster-id; `kq xcall ls DATA_DIR` shows the partitions of each")
     } else {
         let has_store = topology.nodes.iter().any(|node| topology.remote_store(node).is_some());
-        refusal("NO_METADATA", format!("no reachable host has the metadata of cluster {name}")).hint(if has_store {
+        let otherwise = if has_store {
             "bring back a host that has its data; to rebuild the cluster from its bucket, run `kq cluster destroy`, \
              `kq cluster deploy --start` and `kq restore --all`"
         } else {
             "bring back a host that has its data; to give up all data and start over, run `kq cluster destroy`"
-        })
+        };
+        Failure::refusal("NO_METADATA", format!("no reachable host has the metadata of cluster {name}"))
+            .hint(format!("{}; otherwise {otherwise}", super::survey::moved_data_hint(topology)))
     };
     failure.causes = conflicts;
     failure.causes.extend(survey.hosts.iter().filter_map(problem));
@@ -206,7 +207,8 @@ fn decide<'a>(
     if actions.changes_data() || options.resumed {
         return Ok(actions);
     }
-    let failure = refusal("QUORUM_INTACT", format!("cluster {name} has not lost its quorum; nothing was changed"));
+    let failure =
+        Failure::refusal("QUORUM_INTACT", format!("cluster {name} has not lost its quorum; nothing was changed"));
     Err(if is_running {
         failure.because("a majority of the voters is running with the metadata").hint(
             "use `kq cluster deploy --start` for a wiped host and `kq cluster replace` for a dead one; if the voters \
@@ -224,7 +226,7 @@ fn decide<'a>(
 fn require_readable(survey: &Survey<'_>) -> Result<(), Failure> {
     let Some(host) = survey.hosts.iter().find(|host| host.state == Damaged) else { return Ok(()) };
     let message = format!("cannot read the metadata on {}, which may be the latest", host.node.host);
-    Err(refusal("METADATA", message).because(problem(host).unwrap_or_default()).hint(format!(
+    Err(Failure::refusal("METADATA", message).because(problem(host).unwrap_or_default()).hint(format!(
         "repair the disk; or move {METADATA_TOPIC}-0 out of its data directory, which keeps the node's replicas"
     )))
 }
@@ -234,7 +236,7 @@ fn choose_first<'a>(survey: &Survey<'a>, source: &'a Node) -> Result<&'a Node, F
     let controllers = survey.hosts.iter().filter(|host| host.state != Unknown && host.node.is(Role::Controller));
     let first = controllers.min_by_key(|host| (host.node.id != source.id, host.state != Current));
     first.map(|host| host.node).ok_or_else(|| {
-        refusal("NO_CONTROLLER", "no host with the controller role is reachable".to_owned())
+        Failure::refusal("NO_CONTROLLER", "no host with the controller role is reachable".to_owned())
             .hint("in the topology file, change the host of a controller to a new machine")
     })
 }

@@ -2,7 +2,7 @@
 
 use crate::failure::Failure;
 use crate::fleet::agent::service::{Probe, Releases, ServiceStatus, State};
-use crate::fleet::host::each;
+use crate::fleet::host::{each, split_results};
 use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::Version;
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
@@ -59,13 +59,7 @@ pub fn fetch_hosts<'a>(ui: &Ui, hosts: &HostArgs, topology: &'a Topology) -> Res
         let alone = probe.and_then(|probe| serde_json::from_value(probe["single_replica"]["partitions"].clone()).ok());
         Ok(HostState { node, service, releases, single_replica_partitions: alone.unwrap_or_default() })
     });
-    let (mut found, mut failures) = (Vec::new(), Vec::new());
-    for seen in seen {
-        match seen {
-            Ok(seen) => found.push(seen),
-            Err(failure) => failures.push(failure),
-        }
-    }
+    let (found, failures) = split_results(seen);
     Failure::of_hosts(ui, failures, nodes.len())?;
     Ok(found)
 }

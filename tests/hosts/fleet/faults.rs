@@ -4,7 +4,6 @@ use crate::Story;
 use crate::cluster::{pids, topology};
 use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
-use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -34,8 +33,7 @@ fn unfit_hosts(stage: &mut Stage) {
 
     // The host has a different CPU architecture.
     let uname = stage.machines[1].path("/usr/local/bin/uname");
-    std::fs::write(&uname, "#!/bin/sh\necho aarch64\n").expect("a fake uname");
-    std::fs::set_permissions(&uname, std::fs::Permissions::from_mode(0o755)).expect("a program");
+    stage.machines[1].shadow("uname", "echo aarch64");
     stage.kq(&deploy).exits_with(3).prints("kq2 has architecture aarch64").prints("1 of 3 hosts failed: kq2");
     std::fs::remove_file(&uname).expect("remove the fake uname");
 

@@ -156,8 +156,12 @@ fn other_cluster(stage: &mut Stage) {
     let conflict = format!("kq2 has data of cluster ID {}, not {id}", cluster_id(&stage.machines[1]));
     stage.kq(&["cluster", "status"]).exits_with(10).prints(&conflict).prints("kq cluster recover");
     stage.kq(&["cluster", "start"]).exits_with(3).prints(&conflict);
-    // Without its record, kq cannot tell which cluster is the right one.
-    fs::remove_file(stage.home.join("config/clusters/prod.id.json")).expect("the record");
+    // The operator's machine and the hosts record the right ID. Without both records, the operator must name it.
+    let record = stage.home.join("config/clusters/prod.id.json");
+    fs::remove_file(&record).expect("the record");
+    stage.kq(&["cluster", "recover", "--dry-run"]).exits_with(0).prints(&conflict);
+    fs::remove_file(&record).expect("the record");
+    stage.kq(&["xcall", "rm", "/opt/kq/config/topology.json"]).exits_with(0);
     stage.kq(&["cluster", "recover", "-y"]).exits_with(3).prints("--cluster-id");
     let recovered = stage.kq(&["cluster", "recover", "--cluster-id", &id, "-y"]).exits_with(0);
     recovered.prints("Move the other cluster's data aside");

@@ -77,9 +77,19 @@ impl Machine {
         let (kq, cache) = (env!("CARGO_BIN_EXE_kq"), self.path("/root/.cache/kq"));
         let metadata = fs::metadata(kq).expect("kq");
         let modified_ns = metadata.mtime() * 1_000_000_000 + metadata.mtime_nsec();
-        let name = format!("agent-{}-{:x}-{modified_ns:x}", env!("CARGO_PKG_VERSION"), metadata.size());
+        let glibc = Command::new("getconf").arg("GNU_LIBC_VERSION").output().expect("getconf").stdout;
+        let platform =
+            String::from_utf8_lossy(&glibc).trim().replace("glibc ", &format!("{}-", std::env::consts::ARCH));
+        let name = format!("agent-{}-{:x}-{modified_ns:x}-{platform}", env!("CARGO_PKG_VERSION"), metadata.size());
         fs::create_dir_all(&cache).expect("a cache");
         symlink(kq, cache.join(name)).expect("a link");
+    }
+
+    /// Puts a shell script before a program of the machine in the `PATH`.
+    pub fn shadow(&self, program: &str, script: &str) {
+        let path = self.path("/usr/local/bin").join(program);
+        fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("set permissions");
     }
 
     /// Simulates a power cycle: kills all processes, keeps the files and boots again.

@@ -2,7 +2,7 @@
 //! writable root, and runs a real sshd. Each story (test scenario) starts from fresh hosts and checks what a user would
 //! see.
 //!
-//! Arguments after `--` select stories by a substring of their name. Stories named `bench_…` measure speed and run only
+//! Arguments after `--` select stories by a substring of their name. Stories named `bench_…` or `portable_…` run only
 //! on request, and those named `soak_…` or listed in [`SOAK_ONLY`] on request or with `KQ_SOAK=1`.
 //! `KQ_FLEET_KEEP=1` keeps the files of a failed story.
 
@@ -27,10 +27,13 @@ mod cluster;
 mod diagnostics;
 mod dist;
 mod faults;
+mod first_hour;
 mod load;
 mod logs;
 mod lost_hosts;
 mod machine;
+mod operators;
+mod platforms;
 mod reach;
 mod release;
 mod restore;
@@ -68,6 +71,9 @@ const STORIES: &[&[Story]] = &[
     lost_hosts::STORIES,
     secure::STORIES,
     rolling::STORIES,
+    operators::STORIES,
+    first_hour::STORIES,
+    platforms::STORIES,
     by_hand::STORIES,
     boot::STORIES,
     check::STORIES,
@@ -120,7 +126,17 @@ const ALONE: &[&str] = &[
 ];
 
 /// Stories that test or measure the upload of kq's agent. The hosts of the other stories have it from the start.
-const WITHOUT_AGENT: &[&str] = &["bench_dist", "bench_xcall", "cluster_life", "cluster_unfit_hosts", "reach_ps"];
+const WITHOUT_AGENT: &[&str] = &[
+    "bench_dist",
+    "bench_xcall",
+    "cluster_life",
+    "cluster_unfit_hosts",
+    "first_readme",
+    "old_glibc",
+    "portable_arm64",
+    "portable_glibc",
+    "reach_ps",
+];
 
 /// Long stories that the gate has no time for.
 const SOAK_ONLY: &[&str] =
@@ -130,8 +146,8 @@ fn is_wanted(name: &str, words: &[&str]) -> bool {
     if (name.starts_with("soak_") || SOAK_ONLY.contains(&name)) && words.is_empty() {
         return std::env::var_os("KQ_SOAK").is_some();
     }
-    if name.starts_with("bench_") {
-        return words.iter().any(|word| word.starts_with("bench") && name.contains(word));
+    if let Some(kind) = ["bench", "portable"].into_iter().find(|kind| name.starts_with(kind)) {
+        return words.iter().any(|word| word.starts_with(kind) && name.contains(word));
     }
     words.is_empty() || words.iter().any(|word| name.contains(word))
 }

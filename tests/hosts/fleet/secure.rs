@@ -3,6 +3,7 @@
 use crate::cluster::pids;
 use crate::diagnostics::{check_bundle, check_metrics_port};
 use crate::net::address;
+use crate::scale::kill_and_resume;
 use crate::stage::Stage;
 use crate::{Story, zookeeper};
 use std::fs;
@@ -13,28 +14,19 @@ use std::time::Duration;
 
 pub const STORIES: &[Story] = &[
     ("secure_deploy", 3, deploy),
+    ("secure_new_ca", 3, new_authority),
     ("soak_secure_raft", 4, migrate_raft),
     ("soak_secure_zookeeper", 4, migrate_zookeeper),
 ];
 
 const KEY_STORE: &str = "/opt/kq/config/node.pem";
 
-fn read(stage: &Stage, name: &str) -> String {
-    fs::read_to_string(stage.home.join(name)).expect(name)
-}
-
-fn edit(stage: &Stage, old: &str, new: &str) {
-    let text = read(stage, "cluster.toml");
-    assert!(text.contains(old), "no `{old}` in {text}");
-    stage.write("cluster.toml", &text.replace(old, new));
-}
-
 /// Writes a topology of the first three machines, with their addresses.
 pub fn init(stage: &Stage, flags: &[&str]) {
     stage.kq(&[&["cluster", "init", "--hosts", "kq1,kq2,kq3"][..], flags].concat()).exits_with(0);
     for id in 1..=3 {
         let host = format!("host = \"kq{id}\"\n");
-        edit(stage, &host, &format!("{host}address = \"{}\"\n", address(id)));
+        stage.edit("cluster.toml", &host, &format!("{host}address = \"{}\"\n", address(id)));
     }
 }
 
@@ -59,11 +51,11 @@ fn under_load(stage: &Stage, connection: &[&str], work: impl FnOnce() + Send) {
 
 fn deploy(stage: &mut Stage) {
     init(stage, &["--secure"]);
-    edit(stage, "[global]\n", "[global]\nuser = \"kqd\"\nmetrics_port = 9644\n");
+    stage.edit("cluster.toml", "[global]\n", "[global]\nuser = \"kqd\"\nmetrics_port = 9644\n");
     let deployed = stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     stage.kq(&["topic", "create", "-C", "prod", "orders", "-p", "3"]).exits_with(0);
 
-    let admin = read(stage, "prod-secrets/admin.properties");
+    let admin = stage.read("prod-secrets/admin.properties");
     let password = admin.split('"').nth(3).expect("a password");
     let journals = fs::read_dir(stage.home.join("config/runs")).expect("the journals").flatten();
     let mut texts: Vec<String> = journals.filter_map(|entry| fs::read_to_string(entry.path()).ok()).collect();
@@ -109,11 +101,54 @@ fn deploy(stage: &mut Stage) {
     stage.kq(&["user", "list", "-b", &broker, "--command-config", "recovered.properties"]).exits_with(0);
 
     // Neither another CA nor a missing section reaches a running cluster.
-    edit(stage, "[security]\n", "[security]\ndir = \"other\"\n");
+    stage.edit("cluster.toml", "[security]\n", "[security]\ndir = \"other\"\n");
     stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0);
     stage.kq(&["cluster", "rotate-certs"]).exits_with(3).prints("kqd trusts another CA");
-    edit(stage, "[security]\ndir = \"other\"\n", "");
+    stage.edit("cluster.toml", "[security]\ndir = \"other\"\n", "");
     stage.kq(&["cluster", "apply", "-q"]).exits_with(3).prints("from security stage secured to plaintext");
+}
+
+/// Replaces the CA under load. Each step is tried too early, and is killed and resumed.
+fn new_authority(stage: &mut Stage) {
+    init(stage, &["--secure"]);
+    for line in ["dist", "cluster start", "topic create -C prod orders -p 3"] {
+        stage.run(line).exits_with(0);
+    }
+    assert!(stage.command("cp").args(["-r", "prod-secrets", "old"]).status().expect("cp").success());
+    stage.write("stolen.pem", &stage.machines[0].read(KEY_STORE));
+    stage.write(
+        "stolen.properties",
+        "security.protocol=SSL\nssl.keystore.location=stolen.pem\nssl.truststore.location=prod-secrets/ca.pem\n",
+    );
+    let list = |port, file| stage.run(&format!("topic list -b {}:{port} --command-config {file}", address(2)));
+    let rotate = |step, line| kill_and_resume(stage, &["cluster", "rotate-ca", step, "-y"], line);
+    let processes = pids(stage);
+    under_load(stage, &["-C", "prod"], || {
+        stage.run("cluster rotate-ca reissue -y").exits_with(3).prints("rotate-ca trust");
+        stage.run("cluster rotate-ca trust -N kq1").exits_with(0);
+        stage.run("cluster rotate-ca reissue -y").exits_with(3).prints("does not trust the new CA");
+        stage.run("cluster rotate-ca reissue -y -N kq1").exits_with(3).prints("would be cut off");
+        stage.run("cluster apply").exits_with(3).prints("finish `kq cluster rotate-ca trust`");
+        rotate("trust", "+ Trust both");
+        list(9092, "old/admin.properties").exits_with(0);
+    });
+    under_load(stage, &["-C", "prod"], || {
+        stage.run("cluster rotate-ca drop").exits_with(3).prints("rotate-ca reissue");
+        rotate("reissue", "+ Issue");
+        list(9092, "old/admin.properties").exits_with(6);
+        list(9094, "stolen.properties").exits_with(0);
+        stage.run("cluster status").prints("the old CA is still trusted");
+        rotate("drop", "+ Trust only");
+    });
+    assert_eq!(pids(stage), processes);
+    list(9094, "stolen.properties").exits_with(6);
+    list(9092, "prod-secrets/admin.properties").exits_with(0);
+
+    // An operator with the old secrets cannot bring the old CA back, not even to a stopped node.
+    stage.run("cluster stop -N kq3").exits_with(0);
+    stage.write("old.toml", &stage.read("cluster.toml").replace("[security]\n", "[security]\ndir = \"old\"\n"));
+    stage.run("cluster deploy -N kq3 --topology old.toml").exits_with(3).prints("the host has a newer CA");
+    stage.run("cluster start").exits_with(0);
 }
 
 fn migrate_raft(stage: &mut Stage) {
@@ -141,13 +176,13 @@ fn migrate(stage: &Stage) {
     under_load(stage, &["-b", &plaintext], || {
         stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0);
         apply();
-        edit(stage, "\"add-listeners\"", "\"secured\"");
+        stage.edit("cluster.toml", "\"add-listeners\"", "\"secured\"");
         stage.kq(&["cluster", "apply", "-q"]).exits_with(3).prints("apply stage = \"move-nodes\"");
-        edit(stage, "\"secured\"", "\"move-nodes\"");
+        stage.edit("cluster.toml", "\"secured\"", "\"move-nodes\"");
         apply();
     });
     under_load(stage, &["-C", "prod"], || {
-        edit(stage, "\"move-nodes\"", "\"secured\"");
+        stage.edit("cluster.toml", "\"move-nodes\"", "\"secured\"");
         apply();
         stage.kq(&["cluster", "scale-out", "kq4", "--address", &address(4)]).exits_with(0);
         stage.kq(&["cluster", "scale-in", "kq4", "-y"]).exits_with(0);

@@ -112,6 +112,11 @@ impl Stage {
         CommandOutput::run(self.command(env!("CARGO_BIN_EXE_kq")).args(args))
     }
 
+    /// Runs `kq` with the words of `line` as its arguments.
+    pub fn run(&self, line: &str) -> CommandOutput {
+        self.kq(&line.split(' ').collect::<Vec<_>>())
+    }
+
     /// Runs `kq` with an additional environment variable.
     pub fn kq_with(&self, name: &str, value: impl AsRef<OsStr>, args: &[&str]) -> CommandOutput {
         CommandOutput::run(self.command(env!("CARGO_BIN_EXE_kq")).env(name, value).args(args))
@@ -126,6 +131,19 @@ impl Stage {
                 let _ = run("ssh", &["-S", &socket, "-O", "exit", "nobody"]);
             }
         }
+    }
+
+    /// Reads a file in the user's home.
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.home.join(name)).expect(name)
+    }
+
+    /// Replaces text in a file in the user's home.
+    #[track_caller]
+    pub fn edit(&self, name: &str, old: &str, new: &str) {
+        let text = self.read(name);
+        assert!(text.contains(old), "no `{old}` in {text}");
+        self.write(name, &text.replace(old, new));
     }
 
     /// Writes a file into the user's home.

@@ -35,11 +35,15 @@ fn add_user(machine: &Machine) {
     fs::set_permissions(rule, Permissions::from_mode(0o440)).expect("set permissions");
 }
 
+/// Makes ssh log in as the ordinary user.
+pub fn log_in_as_user(stage: &Stage) {
+    stage.machines.iter().for_each(add_user);
+    stage.edit("ssh_config", "User root", &format!("User {USER}"));
+}
+
 /// Deploys with the same commands as root would use. Without sudo rights, the error mentions sudo.
 fn deploy(stage: &mut Stage) {
-    stage.machines.iter().for_each(add_user);
-    let config = fs::read_to_string(stage.home.join("ssh_config")).expect("an ssh configuration");
-    stage.write("ssh_config", &config.replace("User root", &format!("User {USER}")));
+    log_in_as_user(stage);
     topology(stage);
     let said = stage.kq(&["cluster", "deploy"]);
     assert_ne!(said.code, 0, "without systemd, kqd runs as the login user, who cannot write to /opt");

@@ -93,6 +93,25 @@ fn systemd(stage: &mut Stage) {
 
     stage.kq(&["cluster", "stop"]).exits_with(0);
     on(stage, HOST, "! systemctl is-active kqd");
+    // This systemd also accepts the unit for version 219, in which a shell keeps kqd's errors for kq.
+    stage.machines[0].shadow("systemctl", r#"[ "$1" = --version ] && echo systemd 219 || exec /bin/systemctl "$@""#);
+    stage.run("dist").exits_with(0);
+    stage.run("cluster start").exits_with(0);
+    on(
+        stage,
+        HOST,
+        "systemctl cat kqd | grep ReadWriteDirectories && systemctl show kqd | grep -x MainPID=$(pidof kqd)",
+    );
+    stage.run("cluster stop").exits_with(0).prints("stopped cleanly");
+    on(stage, HOST, "echo ssl.keystore.location=/absent.pem >>/opt/kq/config/server.properties");
+    on(
+        stage,
+        HOST,
+        "echo listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT >>/opt/kq/config/server.properties",
+    );
+    stage.run("cluster start").exits_with(5).prints("/absent.pem");
+    on(stage, HOST, "grep absent.pem /var/log/kq/kqd.err && rm /usr/local/bin/systemctl");
+    stage.run("dist").exits_with(0);
     // If systemd cannot execute kqd, kq reports it and there is no restart loop.
     on(stage, HOST, "cp /opt/kq/current/bin/kqd /root/kqd && echo >/opt/kq/current/bin/kqd");
     stage

@@ -19,6 +19,7 @@ pub const STORIES: &[Story] = &[
     ("upgrade_killed", 3, killed),
     ("soak_upgrade_from_0_1", 3, from_first_release),
     ("soak_upgrade_from_0_2", 3, from_second_release),
+    ("soak_upgrade_from_0_3", 3, from_third_release),
 ];
 
 /// Installs two releases locally and starts a cluster with the first.
@@ -110,7 +111,7 @@ fn transactions(stage: &Stage) {
 const RELEASED: &str = "0.1.0";
 
 fn from_first_release(stage: &mut Stage) {
-    upgrade_released(stage, "8bd6161");
+    upgrade_released(stage, "8bd6161", RELEASED);
     let said = stage.kq(&["cluster", "rollback", "-y"]).exits_with(3);
     said.prints(&format!("release {RELEASED} does not support transactions"));
     assert_eq!(versions(stage), [OWN; 3]);
@@ -118,7 +119,7 @@ fn from_first_release(stage: &mut Stage) {
 
 /// This release has transactions, although it reports the same version as the first.
 fn from_second_release(stage: &mut Stage) {
-    upgrade_released(stage, "f8c150d9");
+    upgrade_released(stage, "f8c150d9", RELEASED);
     stage.kq(&["cluster", "rollback", "-y"]).exits_with(0);
     assert_eq!(versions(stage), [RELEASED; 3]);
     let consume = ["console-consumer", "-C", "prod", "-t", "paid", "--from-beginning", "-e"];
@@ -126,9 +127,15 @@ fn from_second_release(stage: &mut Stage) {
     assert_eq!(said.stdout, "one\n");
 }
 
+/// The hosts get their first revision of the topology from the upgrade.
+fn from_third_release(stage: &mut Stage) {
+    upgrade_released(stage, "3b140b85", "0.3.0");
+    stage.run("cluster pull kq1 --topology pulled.toml").exits_with(0).prints("revision 1,");
+}
+
 /// Deploys with the real kq and kqd of a release. Under load, this build then upgrades the cluster, rolls it back,
 /// manages the old kqd and upgrades again. Last, it commits a transaction.
-fn upgrade_released(stage: &Stage, commit: &str) {
+fn upgrade_released(stage: &Stage, commit: &str, version: &str) {
     let cache = std::env::var("KQ_CACHE").expect("KQ_CACHE is not set: use tests/run soak fleet, which sets it");
     let kq = format!("{cache}/release-{commit}/kq");
     assert!(Path::new(&kq).exists(), "{kq} is missing: use tests/run soak fleet, which builds it");
@@ -141,20 +148,20 @@ fn upgrade_released(stage: &Stage, commit: &str) {
     }
     stage.write("cluster.toml", &text);
     released(&["cluster", "deploy", "--start"]);
-    assert_eq!(versions(stage), [RELEASED; 3]);
+    assert_eq!(versions(stage), [version; 3]);
 
     pack(stage);
     stage.kq(&["install", OWN, "--mirror", "mirror", "--use"]).exits_with(0);
     let bootstrap: Vec<String> = (1..=3).map(|id| format!("{}:9092", address(id))).collect();
     let loads = Load::start(stage, &bootstrap.join(","));
     let upgrade = || {
-        stage.kq(&["cluster", "upgrade", OWN, "-y"]).exits_with(0).prints(&format!("from {RELEASED} to {OWN}"));
+        stage.kq(&["cluster", "upgrade", OWN, "-y"]).exits_with(0).prints(&format!("from {version} to {OWN}"));
         assert_eq!(versions(stage), [OWN; 3]);
     };
     upgrade();
     stage.kq(&["cluster", "rollback", "-y"]).exits_with(0);
     stage.kq(&["cluster", "apply"]).exits_with(0);
-    assert_eq!(versions(stage), [RELEASED; 3]);
+    assert_eq!(versions(stage), [version; 3]);
     upgrade();
     stage.kq(&["cluster", "apply"]).exits_with(0);
     stage.kq(&["cluster", "status"]).exits_with(0).prints("healthy");

@@ -36,8 +36,9 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let topology = args.fleet.hosts.topology()?;
+    let topology = args.fleet.topology(ui)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
+    topology.require_secrets()?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
     if ui.prints_notices() && !ui.wants_schema() {
         preview(ui, &args.fleet.hosts, &topology, &nodes, args.no_restart);

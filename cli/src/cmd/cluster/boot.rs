@@ -32,7 +32,7 @@ pub fn disable(ui: &mut Ui, ctx: &Ctx, args: &DisableArgs) -> Result<(), Failure
 }
 
 fn run(ui: &mut Ui, ctx: &Ctx, fleet: &FleetArgs, word: &str, boot: Boot) -> Result<(), Failure> {
-    let topology = fleet.hosts.topology()?;
+    let topology = fleet.topology(ui)?;
     let nodes = fleet.hosts.nodes(&topology)?;
     fleet.execute(ui, ctx, &Plan::new(format!("{word} cluster {}", topology.name), &topology, &nodes).all(boot))
 }

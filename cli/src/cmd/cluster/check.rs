@@ -9,6 +9,7 @@ use crate::fleet::check::evaluate::{Verdict, evaluate};
 use crate::fleet::check::{Category, Fix, Row};
 use crate::fleet::host::each;
 use crate::fleet::plan::{Intent, Record};
+use crate::fleet::revision::RevisionArgs;
 use crate::fleet::topology::{HostArgs, Topology};
 use crate::output::{Column, Ui};
 use serde_json::json;
@@ -30,6 +31,8 @@ pub struct Args {
     category: Vec<Category>,
     #[command(flatten)]
     hosts: HostArgs,
+    #[command(flatten)]
+    revision: RevisionArgs,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -57,6 +60,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let topology = args.hosts.topology()?;
     let hosts: Vec<String> = args.hosts.choose(Some(&topology))?.into_iter().map(|target| target.host).collect();
+    args.revision.check(ui, &topology, &args.hosts)?;
     let (mut rows, mut failures) = check_all(args, &topology, &hosts);
     if args.fix {
         let mut stuck = Vec::new();

@@ -30,7 +30,7 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let topology = args.fleet.hosts.topology()?;
+    let topology = args.fleet.topology(ui)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     let nodes = args.fleet.hosts.nodes(&topology)?;
     let named = args.version.as_deref().or(topology.version.as_deref());

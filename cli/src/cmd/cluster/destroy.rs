@@ -1,12 +1,11 @@
 //! `kq cluster destroy`.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use crate::client::profile::Profiles;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Remove, RemoveZnodes, Stop};
-use crate::fleet::survey::cluster_id;
 use crate::fleet::topology::Topology;
 use crate::output::Ui;
 
@@ -38,7 +37,7 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let topology = args.fleet.hosts.topology()?;
+    let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     if !args.fleet.dry_run {
         let hosts = nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ");
@@ -65,14 +64,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if let Some(store) = topology.nodes.iter().find_map(|node| topology.remote_store(node)) {
         ui.note(format!("the objects in {} are kept; `kq restore` brings them into a new cluster", store.url()));
     }
-    cluster_id::clear(&topology)?;
-    let mut profiles = Profiles::load()?;
-    let known = profiles.profiles.get(&topology.name).and_then(|profile| profile.bootstrap_server.clone());
-    if known == Some(topology.bootstrap()) {
-        profiles.profiles.remove(&topology.name);
-        profiles.current = profiles.current.take().filter(|current| *current != topology.name);
-        profiles.save()?;
-    }
+    let removed = topology.remove_profile();
+    KnownCluster::forget(&topology).and(removed)?;
+    ui.note(format!("cluster {} is destroyed, and its profile is removed", topology.name));
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::State;
 use crate::fleet::plan::{Plan, RunOptions, run, start_agent_read_only, start_client_agent};
+use crate::fleet::revision::RevisionArgs;
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::output::{Settings, Ui};
 use crate::time::parse_duration;
@@ -20,6 +21,8 @@ pub struct FleetArgs {
     pub dry_run: bool,
     #[command(flatten)]
     pub hosts: HostArgs,
+    #[command(flatten)]
+    revision: RevisionArgs,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -38,6 +41,16 @@ impl FleetArgs {
         self.output.settings()
     }
 
+    /// Loads the topology, and compares it with the hosts' revision.
+    ///
+    /// # Errors
+    /// The file is missing, invalid or outdated.
+    pub fn topology(&self, ui: &Ui) -> Result<Topology, Failure> {
+        let topology = self.hosts.topology()?;
+        self.revision.check(ui, &topology, &self.hosts)?;
+        Ok(topology)
+    }
+
     /// Runs a plan, or only prints it in a dry run.
     ///
     /// # Errors
@@ -52,7 +65,8 @@ impl FleetArgs {
         for node in topology.nodes.iter().filter(|node| node.is(Role::Controller) && observers.contains(&node.id)) {
             ui.note(format!(
                 "controller {0} is not a voter yet; next: kq quorum add -C {1} {0}",
-                node.id, topology.name
+                node.id,
+                topology.profile_name()
             ));
         }
     }

@@ -31,6 +31,7 @@ use std::path::PathBuf;
 
 Examples:
   kq cluster init --hosts kq1,kq2,kq3
+  kq cluster init --hosts kq1,kq2,kq3 --dir /opt/module/kq
   kq cluster init --hosts kq1,kq2,kq3 --secure
   kq cluster init --hosts kq1,kq2,kq3 --zookeeper zk1:2181,zk2:2181,zk3:2181/kq
   kq cluster init --hosts kq1,kq2,kq3 --from config/server.properties
@@ -48,6 +49,10 @@ pub struct Args {
     /// Take the settings from this server.properties. Node ids count up from its id, in the order of --hosts
     #[arg(long, value_name = "FILE", requires = "hosts", conflicts_with = "template")]
     from: Option<PathBuf>,
+    /// Keep the release, the data and the logs in this directory of each host, such as one that a user without sudo owns
+    /// [default: /opt/kq, /var/lib/kq and /var/log/kq]
+    #[arg(long, value_name = "DIR")]
+    dir: Option<String>,
     /// Store the metadata in this ZooKeeper ensemble: HOST:PORT,HOST:PORT/CHROOT
     #[arg(long, value_name = "CONNECT")]
     zookeeper: Option<String>,
@@ -55,7 +60,7 @@ pub struct Args {
     #[arg(long)]
     secure: bool,
     /// Begin to secure the running cluster in --file: add [security] to the file, and create the secrets
-    #[arg(long, conflicts_with_all = ["name", "hosts", "template", "from", "zookeeper", "secure"])]
+    #[arg(long, conflicts_with_all = ["name", "hosts", "template", "from", "dir", "zookeeper", "secure"])]
     secure_existing: bool,
     /// File to write
     #[arg(long, value_name = "FILE", default_value = FILE)]
@@ -109,6 +114,15 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(path) = &args.from {
         import(path, &mut starter)?.iter().for_each(|warning| ui.warn(warning));
     }
+    if let Some(dir) = args.dir.as_deref().map(|dir| dir.trim_end_matches('/')) {
+        if !dir.starts_with('/') {
+            return Err(
+                Failure::usage("--dir must be an absolute path below /").hint("for example, --dir /opt/module/kq")
+            );
+        }
+        dir.clone_into(&mut starter.deploy_dir);
+        (starter.data_dirs, starter.log_dir) = (vec![format!("{dir}/data")], format!("{dir}/logs"));
+    }
     if let Some(connect) = &args.zookeeper {
         parse_connect(connect)?;
         starter.set_zookeeper(connect);
@@ -130,7 +144,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     })?;
     create_secrets(ui, &topology)?;
     // Imported directories, ports and znodes may still be in use by the brokers that the file came from.
-    let next = if args.from.is_some() { "kq cluster check" } else { "kq cluster deploy --start" };
+    let next = if args.from.is_some() { "kq cluster check" } else { "kq dist, then kq cluster start" };
     ui.note(format!("wrote {} with hosts {}; next: {next}", args.file.display(), hosts.join(", ")));
     Ok(())
 }

@@ -8,9 +8,11 @@ mod destroy;
 mod fleet;
 mod health;
 mod init;
+mod pull;
 mod rebalance;
 mod recover;
 mod restart;
+mod rotate_ca;
 mod rotate_certs;
 mod scale;
 mod show;
@@ -26,6 +28,7 @@ use clap::Subcommand;
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     Init(init::Args),
+    Pull(pull::Args),
     Validate(show::ValidateArgs),
     Check(check::Args),
     Show(show::Args),
@@ -42,6 +45,7 @@ pub enum Verb {
     Recover(recover::Args),
     Rebalance(rebalance::Args),
     RotateCerts(rotate_certs::Args),
+    RotateCa(rotate_ca::Args),
     Status(status::Args),
     #[command(alias = "info")]
     Health(health::Args),
@@ -55,6 +59,7 @@ impl Verb {
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Init(args) => perform("cluster.init", args.story.settings(), |ui| init::run(ui, &args)),
+            Verb::Pull(args) => perform("cluster.pull", args.output.settings(), |ui| pull::run(ui, &args)),
             Verb::Check(args) => perform("cluster.check", args.output.settings(), |ui| check::run(ui, ctx, &args)),
             Verb::Validate(args) => perform("cluster.validate", args.output.settings(), |ui| show::validate(ui, &args)),
             Verb::Show(args) => perform("cluster.show", args.output.settings(), |ui| show::run(ui, &args)),
@@ -84,6 +89,9 @@ impl Verb {
             }
             Verb::RotateCerts(args) => {
                 perform("cluster.rotate-certs", args.fleet.settings(), |ui| rotate_certs::run(ui, ctx, &args))
+            }
+            Verb::RotateCa(args) => {
+                perform("cluster.rotate-ca", args.fleet.settings(), |ui| rotate_ca::run(ui, ctx, &args))
             }
             Verb::Status(args) => perform("cluster.status", args.output.settings(), |ui| status::run(ui, &args)),
             Verb::Health(args) => perform("cluster.health", args.common.settings(), |ui| health::run(ui, ctx, &args)),

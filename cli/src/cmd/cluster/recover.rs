@@ -45,7 +45,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Err(Failure::usage("-N and -R do not apply to this command, which needs every surviving node")
             .hint("give up a host with -x"));
     }
-    let topology = hosts.topology()?;
+    let topology = args.fleet.topology(ui)?;
     let options = RecoverOptions {
         hosts,
         cluster_id: args.cluster_id.as_deref(),

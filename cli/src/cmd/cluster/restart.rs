@@ -34,7 +34,7 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let topology = args.fleet.hosts.topology()?;
+    let topology = args.fleet.topology(ui)?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
     let within = args.wait.within;
     let restart = |position: Option<String>| Restart {

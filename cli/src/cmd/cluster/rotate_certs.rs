@@ -5,6 +5,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{CheckSecurity, IssueCertificate, ServeCertificate};
+use crate::fleet::topology::{Security, Topology};
 use crate::output::Ui;
 
 /// Give the hosts new keys and certificates, without a restart
@@ -23,15 +24,19 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let topology = args.fleet.hosts.topology()?;
+    let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
-    let Some(security) = &topology.security else {
-        return Err(Failure::usage(format!("{} has no [security] section", topology.path.display()))
-            .hint("kqd reloads stores of your own when you replace their files"));
-    };
+    let security = require_security(&topology)?;
     let plan = Plan::new(format!("renew the certificates of cluster {}", topology.name), &topology, &nodes)
         .all(CheckSecurity(security.clone()))
         .all(IssueCertificate { security: security.clone(), renew: true })
         .all(ServeCertificate { within: args.wait.within });
     args.fleet.execute(ui, ctx, &plan)
+}
+
+pub fn require_security(topology: &Topology) -> Result<&Security, Failure> {
+    topology.security.as_ref().ok_or_else(|| {
+        Failure::usage(format!("{} has no [security] section", topology.path.display()))
+            .hint("kqd reloads stores of your own when you replace their files")
+    })
 }

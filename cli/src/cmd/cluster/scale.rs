@@ -133,13 +133,13 @@ pub fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> 
     }
     let (ids, addresses, roles) = (args.id.clone(), args.address.clone(), args.roles.clone());
     let new = NewHosts { hosts, ids, addresses, racks, roles, rebalance: !args.no_rebalance };
-    let plan = scale::scale_out(ui, &fleet.hosts.topology()?, &new, &options)?;
+    let plan = scale::scale_out(ui, &fleet.topology(ui)?, &new, &options)?;
     fleet.execute(ui, ctx, &plan)
 }
 
 pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
     let (options, fleet) = (args.scale.options(ctx)?, &args.scale.fleet);
-    let topology = fleet.hosts.topology()?;
+    let topology = fleet.topology(ui)?;
     let nodes = match selection(&args.hosts).nodes(&topology) {
         // The interrupted run had already removed the hosts from the file.
         Err(_) if options.resumed => Vec::new(),
@@ -164,7 +164,7 @@ pub fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure
         return crate::fleet::plan::print_schema(ui);
     }
     let (options, fleet) = (unthrottled(&args.fleet, args.wait, ctx)?, &args.fleet);
-    let topology = fleet.hosts.topology()?;
+    let topology = fleet.topology(ui)?;
     let new = selection(std::slice::from_ref(&args.new)).choose(None)?;
     let old = match selection(std::slice::from_ref(&args.old)).nodes(&topology) {
         // The interrupted run had already changed the file.

@@ -32,7 +32,7 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let topology = args.fleet.hosts.topology()?;
+    let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     let suffix = if args.accept_lost_logs { ", accepting lost logs" } else { "" };
     let title = format!("start cluster {}{suffix}", topology.name);
@@ -81,6 +81,15 @@ pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology) -> Resu
     fleet.report_observers(ui, topology);
     let name = &topology.name;
     ui.note(format!("cluster {name} is running at {}", topology.bootstrap()));
-    ui.note(format!("next: kq topic create -C {name} orders"));
+    ui.note(format!("next: kq topic create -C {} orders", announce_profile(ui, topology)));
     Ok(())
+}
+
+/// Returns the name of the cluster's profile, with a warning if it is not the cluster's name.
+pub fn announce_profile(ui: &Ui, topology: &Topology) -> String {
+    let (name, profile) = (&topology.name, topology.profile_name());
+    if profile != *name {
+        ui.warn(format!("this cluster's profile is {profile}, because another cluster had the name {name} first"));
+    }
+    profile
 }

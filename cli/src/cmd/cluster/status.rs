@@ -5,9 +5,10 @@ use crate::args::OutputArgs;
 use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::{Health, HealthReport};
-use crate::fleet::agent::service::{InspectCertificate, InspectData, ServiceStatus, State, StoredData};
+use crate::fleet::agent::service::{InspectCertificate, InspectData, ReadRevision, ServiceStatus, State, StoredData};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
+use crate::fleet::revision::{Revision, RevisionArgs};
 use crate::fleet::survey::{HostData, RECOVER_HINT, Responses, Survey, cluster_id};
 use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::{Column, Ui, section};
@@ -16,11 +17,13 @@ use std::time::Duration;
 
 /// Show each node's state, uptime, release and load
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Exit codes: 0 healthy, 10 a node is down or the cluster is unhealthy, 4 a host is \
-         unreachable.\n\nExample:\n  kq cluster status -o json")]
+#[command(after_help = "Exit codes: 0 healthy, 10 a node is down or the cluster is unhealthy, 3 the topology file \
+         is outdated, 4 a host is unreachable.\n\nExample:\n  kq cluster status -o json")]
 pub struct Args {
     #[command(flatten)]
     hosts: HostArgs,
+    #[command(flatten)]
+    revision: RevisionArgs,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -39,6 +42,7 @@ struct NodeReport {
     certificate_problem: Option<String>,
     /// `None` with ZooKeeper, or if the data directories cannot be inspected.
     stored: Option<StoredData>,
+    revision: Result<Option<Revision>, Failure>,
 }
 
 struct ClusterSummary {
@@ -122,11 +126,22 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let topology = args.hosts.topology()?;
     let nodes = args.hosts.nodes(&topology)?;
     let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));
+    let revisions =
+        nodes.iter().zip(&answers).filter_map(|(node, report)| Some((*node, report.as_ref().ok()?.revision.clone())));
+    if args.revision.compare(ui, &topology, revisions.collect())? {
+        ui.note(format!(
+            "{} has changes that the hosts lack; `kq cluster apply` deploys them",
+            topology.path.display()
+        ));
+    }
+    if topology.security.as_ref().is_some_and(|security| security.secrets.is_rotating()) {
+        ui.warn("the old CA is still trusted: finish `kq cluster rotate-ca`, whose last step is `drop`");
+    }
     let (mut rows, mut failures, mut health) = (Vec::new(), Vec::new(), None::<HealthReport>);
     let mut responses = Responses::new();
     for (node, answer) in nodes.iter().zip(answers) {
         let service = match answer {
-            Ok(NodeReport { service, health: seen, certificate_problem, stored }) => {
+            Ok(NodeReport { service, health: seen, certificate_problem, stored, .. }) => {
                 if let Some(stored) = stored {
                     responses.insert(node.id, Ok(HostData { service: service.clone(), stored }));
                 }
@@ -177,6 +192,7 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
     let (mut agent, deployment) = start_agent_read_only(topology, node, args.hosts.connect_options())?;
     let service = agent.call(&State(deployment.clone()))?;
     let stored = if topology.zookeeper().is_none() { agent.call(&InspectData(deployment.clone())).ok() } else { None };
+    let revision = agent.call(&ReadRevision(deployment.deploy_dir.clone()));
     let certificate_problem = if topology.security.is_some() && service.whole {
         agent.call(&InspectCertificate { deployment, names: node.certificate_names() })?.problem
     } else {
@@ -186,7 +202,7 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
         topology.nodes.iter().filter(|node| node.is(crate::fleet::topology::Role::Broker)).map(|node| node.id);
     let question = Health { access: topology.access(node), brokers: brokers.collect(), within: Duration::ZERO };
     let health = if service.running.is_some() { agent.call(&question).ok() } else { None };
-    Ok(NodeReport { service, health, certificate_problem, stored })
+    Ok(NodeReport { service, health, certificate_problem, stored, revision })
 }
 
 fn verdict(

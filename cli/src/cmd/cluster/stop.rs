@@ -26,7 +26,7 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let topology = args.fleet.hosts.topology()?;
+    let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     if ui.can_prompt() && !(args.yes || args.fleet.dry_run || ctx.resumes.is_some() || ui.wants_schema()) {
         let hosts: Vec<&str> = nodes.iter().map(|node| node.host.as_str()).collect();

@@ -77,7 +77,7 @@ pub struct RollArgs {
 pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
     let (roll, version) = (&args.roll, &args.version);
     let release = Release::find(Some(version.as_str()))?;
-    let topology = roll.fleet.hosts.topology()?;
+    let topology = roll.fleet.topology(ui)?;
     let mut seen = fetch_hosts(ui, &roll.fleet.hosts, &topology)?;
     check_local_release(&roll.fleet.hosts, &topology, &release)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
@@ -88,7 +88,7 @@ pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure
 
 pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failure> {
     let roll = &args.roll;
-    let topology = roll.fleet.hosts.topology()?;
+    let topology = roll.fleet.topology(ui)?;
     let mut seen = fetch_hosts(ui, &roll.fleet.hosts, &topology)?;
     let version = args.version.clone().or_else(|| previous_release(&seen)).ok_or_else(|| {
         Failure::new("NO_RELEASE", "no older release is installed on all hosts")

@@ -23,6 +23,9 @@ pub struct Args {
     /// Output directory
     #[arg(long, value_name = "DIR", default_value = ".")]
     to: PathBuf,
+    /// Pack the kq and kqd in this directory, which may be built for another architecture
+    #[arg(long, value_name = "DIR")]
+    binaries: Option<PathBuf>,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -52,5 +55,5 @@ pub fn run(ui: &mut Ui, tree: &Command, args: &Args) -> Result<(), Failure> {
         ui.note(format!("created a release signing key: {}", keys.secret_path().display()));
         ui.note(format!("to install these releases on another machine, run `kq release trust {key}` there"));
     }
-    ui.rows(COLUMNS, &[pack(&args.to, generated.into_iter().map(place).collect(), &keys)?])
+    ui.rows(COLUMNS, &[pack(&args.to, args.binaries.as_deref(), generated.into_iter().map(place).collect(), &keys)?])
 }

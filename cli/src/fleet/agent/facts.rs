@@ -6,8 +6,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     pub hostname: String,
-    /// As in `uname -m`.
-    pub machine: String,
     /// The user id that the agent runs as; 0 is root.
     pub uid: u32,
     /// The user's name, or the numeric id if it has no name.
@@ -26,7 +24,6 @@ impl Facts {
         let uname = rustix::system::uname();
         Facts {
             hostname: uname.nodename().to_string_lossy().into_owned(),
-            machine: uname.machine().to_string_lossy().into_owned(),
             uid: rustix::process::getuid().as_raw(),
             user: user(rustix::process::getuid().as_raw()),
             home: std::env::home_dir().map_or_else(|| "/".to_owned(), |home| home.to_string_lossy().into_owned()),

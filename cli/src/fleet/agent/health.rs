@@ -38,6 +38,13 @@ pub struct HealthReport {
     pub load: Vec<(i32, usize, usize)>,
 }
 
+impl HealthReport {
+    /// Whether a broker is registered and not fenced.
+    pub fn is_active(&self, id: i32) -> bool {
+        self.load.iter().any(|(other, ..)| *other == id) && !self.health.fenced.contains(&id)
+    }
+}
+
 impl AgentRequest for Health {
     const NAME: &'static str = "health";
     type Response = HealthReport;

@@ -134,6 +134,11 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         service::SetAside::NAME => one::<service::SetAside>(question, link),
         rejoin::AwaitRejoin::NAME => one::<rejoin::AwaitRejoin>(question, link),
         remote_store::CheckStore::NAME => one::<remote_store::CheckStore>(question, link),
+        service::HasUnit::NAME => one::<service::HasUnit>(question, link),
+        service::ReadRevision::NAME => one::<service::ReadRevision>(question, link),
+        service::WriteRevision::NAME => one::<service::WriteRevision>(question, link),
+        service::ReadSecrets::NAME => one::<service::ReadSecrets>(question, link),
+        service::InstallTrust::NAME => one::<service::InstallTrust>(question, link),
         other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }
 }

@@ -1,6 +1,7 @@
 //! The settings that differ between two versions of a `server.properties` file.
 
 use crate::fleet::plan::HIDDEN;
+use crate::fleet::topology::shared::is_url_with_key;
 use kq::config::{BrokerSettings, Entry, parse_properties, table};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,7 +18,7 @@ pub struct SettingChange {
 impl fmt::Display for SettingChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = |value: &Option<String>| match value.as_deref() {
-            Some(_) if table::is_sensitive(&self.name) => HIDDEN.to_owned(),
+            Some(value) if table::is_sensitive(&self.name) || is_url_with_key(value) => HIDDEN.to_owned(),
             Some("") | None => "\"\"".to_owned(),
             Some(value) => value.to_owned(),
         };
@@ -62,7 +63,7 @@ pub fn hide_secrets(unified: &str) -> String {
         let key = text.split(['=', ':']).next().unwrap_or_default().trim();
         let is_content = index >= HEADER_LINES && ["+", "-", " "].contains(&sign) && !text.trim().is_empty();
         let is_prose = text.starts_with("# ") && !text.contains('=');
-        if !is_content || is_prose || !table::is_sensitive(key) {
+        if !is_content || is_prose || !(table::is_sensitive(key) || is_url_with_key(text)) {
             format!("{line}\n")
         } else if table::known(key).is_some() {
             format!("{sign}{key}={HIDDEN}\n")

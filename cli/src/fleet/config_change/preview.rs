@@ -74,7 +74,7 @@ fn override_warnings(topology: &Topology, node: &Node, overrides: &Overrides) ->
                 format!(
                     "{subject} of {name} hides {hidden} in {}; remove it with `kq config unset -C {} {entity} {name}`",
                     topology.path.display(),
-                    topology.name
+                    topology.profile_name()
                 )
             }));
         }

@@ -1,27 +1,23 @@
 //! Starts and talks to the agent on a host. On first use the executable is compressed and uploaded to the user's cache
 //! directory; later runs reuse that copy. The agent exits when its connection closes.
 
-use super::strip_elf::strip_debug_data;
 use super::timeout_io::{IdleTimeout, TimeoutPipe};
-use super::{Host, MuxSession, Process, ProcessExit, Wait, quoted};
+use super::{Host, MuxSession, Platform, Process, ProcessExit, Wait, agent_program, quoted};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::facts::Facts;
 use crate::fleet::agent::link::HELLO;
 use crate::fleet::agent::{AgentRequest, FLAG, Link};
-use flate2::Compression;
-use flate2::write::GzEncoder;
-use std::fs::File;
 use std::io::{self, PipeReader, Read, Write};
-use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
-use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Duration;
 
 /// The shell script that starts the agent. `$1` is the agent's file name, and the remaining arguments are a command
-/// prefix such as `sudo -n`. If the agent is missing, the script prints `need MACHINE`, then reads a line with a size
-/// followed by that many bytes. It can run concurrently, including on hosts that share a home directory.
+/// prefix such as `sudo -n`. The script prints the host's platform. If the agent is missing, it prints `need`, then reads
+/// a line with a size followed by that many bytes. It can run concurrently, including on hosts of different platforms
+/// that share a home directory.
 const BOOTSTRAP_SCRIPT: &str = r#"
 name=$1; shift
 for home in "${XDG_CACHE_HOME:-$HOME/.cache}/kq" "/tmp/kq-agent-$(id -u)"; do
@@ -30,20 +26,26 @@ done
 if ! [ -w "$home" ] || ! [ -O "$home" ]; then
   echo "there is no folder of this user's own for kq: neither ~/.cache/kq nor $home" >&2; exit 1
 fi
-agent=$home/$name
+glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)
+platform=$(uname -m)-${glibc#glibc }
+echo "$platform"
+agent=$home/$name-$platform
 if ! [ -x "$agent" ]; then
-  echo "need $(uname -m)"
+  echo need
   read -r size || exit 1
   new=$home/new-$(uname -n)-$$
-  if head -c "$size" | gzip -dc >"$new" && chmod 755 "$new" && mv -f "$new" "$agent"; then
-    for old in "$home"/agent-*; do [ "$old" = "$agent" ] || rm -f "$old"; done
-    find "$home" -name 'new-*' -mmin +60 -exec rm -f {} + 2>/dev/null
-  else
+  if ! { head -c "$size" | gzip -dc >"$new" && chmod 755 "$new"; }; then
     rm -f "$new"; echo "kq cannot be put into $home" >&2; exit 1
   fi
+  "$new" --version >/dev/null </dev/null || { rm -f "$new"; exit 126; }
+  mv -f "$new" "$agent" || exit 1
+  for old in "$home"/agent-*; do case $old in "$home/$name"-*) ;; *) rm -f "$old" ;; esac; done
+  find "$home" -name 'new-*' -mmin +60 -exec rm -f {} + 2>/dev/null
 fi
 exec "$@" "$agent" "#;
 
+/// The exit code of the script if the host cannot run the agent.
+const CANNOT_EXECUTE: i32 = 126;
 /// How long to wait for the stderr and exit status of a failed agent.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extra timeout for uploading the executable over a slow network.
@@ -60,13 +62,14 @@ pub struct Agent {
     wait: Option<Wait>,
     _session: Option<MuxSession>,
     pub facts: Facts,
+    pub platform: Platform,
 }
 
 impl Agent {
     /// Starts the agent as the login user.
     ///
     /// # Errors
-    /// The host is unreachable, cannot store the executable, or has a different architecture.
+    /// The host is unreachable, or cannot store or run the executable.
     pub fn start(host: &Arc<dyn Host>) -> Result<Agent, Failure> {
         Agent::start_with(host, &[])
     }
@@ -77,11 +80,18 @@ impl Agent {
     /// As for [`Agent::start`], or sudo requires a password.
     pub fn start_as_root(host: &Arc<dyn Host>) -> Result<Agent, Failure> {
         let agent = Agent::start(host)?;
-        if agent.facts.uid == 0 { Ok(agent) } else { Agent::start_with(host, &["sudo", "-n"]) }
+        if agent.facts.uid == 0 {
+            return Ok(agent);
+        }
+        Agent::start_with(host, &["sudo", "-n"]).map_err(|failure| match failure.kind {
+            Kind::Unreachable => failure,
+            _ => Failure { message: format!("{} cannot use sudo on {}", agent.facts.user, host.name()), ..failure }
+                .hint("allow sudo without a password or a terminal, or log in as root with --ssh-user"),
+        })
     }
 
     fn start_with(host: &Arc<dyn Host>, before: &[&str]) -> Result<Agent, Failure> {
-        let (name, _) = program().map_err(|failure| failure.on(host.name()))?;
+        let name = agent_program::name().map_err(|failure| failure.on(host.name()))?;
         let words: Vec<String> = std::iter::once(name.as_str()).chain(before.iter().copied()).map(quoted).collect();
         let script = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
         let Process { stdin, stdout, stderr, wait, session } = host.start(&script)?;
@@ -98,10 +108,14 @@ impl Agent {
             wait: Some(wait),
             _session: session,
             facts: Facts::local(),
+            platform: Platform::default(),
         };
+        let line = agent.link.line().map_err(|error| agent.connection_failure(error))?;
+        agent.platform = Platform::parse(&line)
+            .ok_or_else(|| agent.connection_failure(io::Error::other(format!("unexpected platform `{line}`"))))?;
         let mut line = agent.link.line().map_err(|error| agent.connection_failure(error))?;
-        if let Some(machine) = line.strip_prefix("need ") {
-            agent.send_program(machine)?;
+        if line == "need" {
+            agent.send_program()?;
             line = agent.link.line().map_err(|error| agent.connection_failure(error))?;
         }
         let facts = line.strip_prefix(HELLO).and_then(|text| serde_json::from_str(text).ok());
@@ -110,21 +124,12 @@ impl Agent {
         Ok(agent)
     }
 
-    fn send_program(&mut self, machine: &str) -> Result<(), Failure> {
-        let own = &self.facts.machine;
-        if own != machine {
-            let message = format!("{} has architecture {machine}, but this kq is built for {own}", self.host.name());
-            return Err(Failure { kind: Kind::Preflight, ..Failure::new("ARCHITECTURE", message) }
-                .hint(
-                    "run kq from a machine with that architecture, or install a matching release on the host \
-                     manually",
-                )
-                .on(self.host.name()));
-        }
-        let packed = packed().map_err(|failure| failure.on(self.host.name()))?;
+    fn send_program(&mut self) -> Result<(), Failure> {
+        let name = self.host.name();
+        let packed = agent_program::packed(name, &self.platform).map_err(|failure| failure.on(name))?;
         self.timeout.set(self.host.response_timeout() + UPLOAD_TIMEOUT);
         let out = self.link.raw();
-        let sent = writeln!(out, "{}", packed.len()).and_then(|()| out.write_all(packed)).and_then(|()| out.flush());
+        let sent = writeln!(out, "{}", packed.len()).and_then(|()| out.write_all(&packed)).and_then(|()| out.flush());
         sent.map_err(|error| self.connection_failure(error))
     }
 
@@ -214,6 +219,12 @@ impl Agent {
         let why = stderr.trim().lines().last().map_or_else(|| error.to_string(), str::to_owned);
         let failure = Failure::new("AGENT", format!("the kq agent on {name} exited")).because(why).on(name);
         match ended {
+            Some(ProcessExit::Code(CANNOT_EXECUTE)) => {
+                Failure { kind: Kind::Preflight, message: format!("{name} cannot run kq"), ..failure }.hint(
+                    "a host needs Linux with glibc 2.17 or later; if the home directory is mounted with noexec, set \
+                     XDG_CACHE_HOME on the host to another directory",
+                )
+            }
             Some(ProcessExit::Code(_)) => {
                 failure.hint(format!("check that the home directory on {name} has free space"))
             }
@@ -225,34 +236,4 @@ impl Agent {
 
 fn closed_link() -> Link {
     Link::new(Box::new(io::empty()), Box::new(io::sink()))
-}
-
-/// The agent's file name, which changes with the executable, and the executable's size.
-fn program() -> Result<(String, u64), Failure> {
-    let meta = own_file().and_then(|file| file.metadata()).map_err(unreadable)?;
-    let (size, changed) = (meta.size(), meta.mtime() * 1_000_000_000 + meta.mtime_nsec());
-    Ok((format!("agent-{}-{size:x}-{changed:x}", env!("CARGO_PKG_VERSION")), size))
-}
-
-/// Opens the running executable, even if its file has been replaced.
-fn own_file() -> io::Result<File> {
-    File::open("/proc/self/exe")
-}
-
-fn unreadable(error: io::Error) -> Failure {
-    Failure::new("AGENT", "kq cannot read its own executable").because(error)
-}
-
-/// The compressed executable, computed once for all hosts that need it.
-fn packed() -> Result<&'static [u8], Failure> {
-    static PACKED: OnceLock<Result<Vec<u8>, Failure>> = OnceLock::new();
-    let pack = || {
-        let mut program = Vec::new();
-        own_file()?.read_to_end(&mut program)?;
-        strip_debug_data(&mut program)?;
-        let mut packer = GzEncoder::new(Vec::with_capacity(program.len() / 2), Compression::fast());
-        packer.write_all(&program)?;
-        packer.finish()
-    };
-    PACKED.get_or_init(|| pack().map_err(unreadable)).as_deref().map_err(Clone::clone)
 }

@@ -2,22 +2,25 @@
 //! streams. Anything that needs more than a shell goes through the [`Agent`].
 
 mod agent;
+mod agent_program;
+mod elf;
 mod local;
 mod login;
 mod login_shell;
 mod mux;
 mod parallel;
+mod platform;
 mod quote;
 mod ssh;
-mod strip_elf;
 mod timeout_io;
 
 pub use agent::Agent;
+pub use elf::{required_platform, strip_debug_data};
 pub use login::SshArgs;
 pub use mux::MuxSession;
-pub use parallel::each;
+pub use parallel::{each, split_results};
+pub use platform::Platform;
 pub use quote::quoted;
-pub use strip_elf::strip_debug_data;
 
 use crate::failure::Failure;
 use std::io::{PipeReader, PipeWriter};

@@ -24,6 +24,13 @@ pub fn each<I: Sync, T: Send>(items: &[I], concurrency: usize, work: impl Fn(&I)
     done.into_iter().map(|(_, outcome)| outcome).collect()
 }
 
+/// Separates the hosts' values from their errors.
+pub fn split_results<T, E>(results: Vec<Result<T, E>>) -> (Vec<T>, Vec<E>) {
+    let mut errors = Vec::new();
+    let values = results.into_iter().filter_map(|result| result.map_err(|error| errors.push(error)).ok()).collect();
+    (values, errors)
+}
+
 #[cfg(test)]
 mod tests {
     use super::each;

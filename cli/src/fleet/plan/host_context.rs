@@ -1,5 +1,6 @@
 //! Per-host state during a run.
 
+use super::Step;
 use super::interrupt::{Interrupt, interrupted};
 use super::journal::{Outcome, StepResult};
 use super::lock::HostLock;
@@ -7,7 +8,7 @@ use super::progress::RunReporter;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::AgentRequest;
 use crate::fleet::agent::lock::Holder;
-use crate::fleet::agent::service::{CONFIG_CHANGED, Config, Deployment, ServiceStatus, State};
+use crate::fleet::agent::service::{CONFIG_CHANGED, Config, Deployment, HasUnit, ServiceStatus, State};
 use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
 use crate::fleet::topology::{Node, Service, Topology, cluster_of};
 use crate::time::now_ms;
@@ -86,8 +87,8 @@ pub(super) struct RunParams<'a> {
 /// # Errors
 /// The host is unusable, sudo requires a password, or another cluster is deployed there.
 pub fn start_agent(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agent, Deployment), Failure> {
-    let (agent, deployment, as_root) = start_login_agent(cluster, node, host)?;
-    check_same_cluster(if as_root { Agent::start_as_root(host)? } else { agent }, deployment)
+    let (agent, deployment, sudo_failure) = start_with_sudo(cluster, node, host)?;
+    sudo_failure.map_or_else(|| check_same_cluster(agent, deployment), Err)
 }
 
 /// Like [`start_agent`], for read-only use. Falls back to the login user if sudo fails.
@@ -99,10 +100,8 @@ pub fn start_agent_read_only(
     node: &Node,
     reach: ConnectOptions,
 ) -> Result<(Agent, Deployment), Failure> {
-    let host = connect(&node.host, reach)?;
-    let (agent, deployment, as_root) = start_login_agent(cluster, node, &host)?;
-    let root = if as_root { Agent::start_as_root(&host).ok() } else { None };
-    check_same_cluster(root.unwrap_or(agent), deployment)
+    let (agent, deployment, _) = start_with_sudo(cluster, node, &connect(&node.host, reach)?)?;
+    check_same_cluster(agent, deployment)
 }
 
 /// Starts an agent for requests to the brokers. It uses sudo only if it needs the node's credentials.
@@ -116,25 +115,35 @@ pub fn start_client_agent(cluster: &Topology, node: &Node, options: ConnectOptio
     Agent::start(&connect(&node.host, options)?)
 }
 
-fn start_login_agent(
+/// Starts the agent, with sudo if the deployment needs it. If sudo fails, returns the login user's agent and the failure.
+fn start_with_sudo(
     cluster: &Topology,
     node: &Node,
     host: &Arc<dyn Host>,
-) -> Result<(Agent, Deployment, bool), Failure> {
-    let agent = Agent::start(host)?;
+) -> Result<(Agent, Deployment, Option<Failure>), Failure> {
+    let mut agent = Agent::start(host)?;
     let systemd = match cluster.global.service {
         Service::Auto => agent.facts.systemd,
         Service::Systemd => true,
         Service::Process => false,
     };
     let other_user = cluster.global.user.as_ref().is_some_and(|user| *user != agent.facts.user);
-    let as_root = agent.facts.uid != 0 && (systemd || other_user);
     let mut deployment = Deployment::of(cluster, node, systemd);
-    if as_root {
-        // Root is only used for setup; kqd runs as the login user.
-        deployment.user.get_or_insert_with(|| agent.facts.user.clone());
+    if agent.facts.uid == 0 || !(systemd || other_user) {
+        return Ok((agent, deployment, None));
     }
-    Ok((agent, deployment, as_root))
+    // Root is only used for setup; kqd runs as the login user.
+    deployment.user.get_or_insert_with(|| agent.facts.user.clone());
+    let failure = match Agent::start_as_root(host) {
+        Ok(root) => return Ok((root, deployment, None)),
+        Err(failure) => failure,
+    };
+    // A user without sudo cannot install a unit, but can run kq's supervisor.
+    let may_supervise = cluster.global.service == Service::Auto && !other_user && failure.kind != Kind::Unreachable;
+    if may_supervise && !agent.call(&HasUnit(deployment.clone()))? {
+        return Ok((agent, Deployment::of(cluster, node, false), None));
+    }
+    Ok((agent, deployment, Some(failure)))
 }
 
 /// Two clusters in the same directories would stop, overwrite and delete each other.
@@ -206,6 +215,24 @@ impl<'a> HostContext<'a> {
             running.outdated.take_if(|reason| reason.as_str() == CONFIG_CHANGED);
         }
         Ok(state)
+    }
+
+    /// Runs a step unless it is done, and returns its result and description.
+    pub(super) fn run(&mut self, step: &dyn Step, dry_run: bool) -> Result<(StepResult, String), Failure> {
+        self.check_lock()?;
+        Ok(match step.done(self)? {
+            Some(why) => (StepResult::Already, why),
+            None if dry_run => (StepResult::Due, step.dry_run(self)?),
+            None => (StepResult::Done, step.apply(self)?),
+        })
+    }
+
+    /// Runs a step outside a plan, and returns whether it had anything to do.
+    ///
+    /// # Errors
+    /// The step failed.
+    pub fn ensure(&mut self, step: &dyn Step, dry_run: bool) -> Result<bool, Failure> {
+        Ok(!matches!(self.run(step, dry_run)?.0, StepResult::Already))
     }
 
     /// Prints a progress message in the middle of a step.

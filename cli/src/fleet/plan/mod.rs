@@ -3,6 +3,7 @@
 //! host excludes other operators ([`lock`]). Ctrl-C stops a run between steps ([`interrupt`]).
 
 mod host_context;
+mod hosts;
 mod interrupt;
 pub mod journal;
 mod lock;
@@ -12,17 +13,40 @@ mod redact;
 mod run;
 
 pub use host_context::{HostContext, start_agent, start_agent_read_only, start_client_agent};
-pub use record::{Intent, Record};
+pub use hosts::{Hosts, with_hosts};
+pub use record::{Intent, Record, operator};
 pub use redact::HIDDEN;
 pub use run::{RunOptions, print_schema, run};
 
 use crate::failure::Failure;
 use crate::fleet::topology::{Node, Security, Topology};
 
+/// How a step makes the topology file take effect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum TopologyChange {
+    /// It writes a host's configuration.
+    Deploys,
+    /// It edits the file.
+    Saves,
+}
+
 /// One operation on a host.
 pub trait Step: Send + Sync {
     /// The title, in the imperative: `Start kqd`.
     fn title(&self) -> String;
+
+    /// Runs before the first step of the plan, so that its failure changes nothing.
+    ///
+    /// # Errors
+    /// The step cannot succeed on this host, whatever the earlier steps do.
+    fn check(&self, _: &mut HostContext<'_>) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// After a step that returns a change, the file becomes the hosts' latest revision.
+    fn topology_change(&self) -> Option<TopologyChange> {
+        None
+    }
 
     /// Returns a reason if there is nothing to do on this host. Makes no changes.
     ///

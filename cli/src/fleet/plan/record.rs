@@ -34,14 +34,19 @@ pub struct Intent<'a> {
     pub resume_args: &'a [String],
 }
 
+/// The user who runs this command, as `user@machine`.
+pub fn operator() -> String {
+    let facts = Facts::local();
+    format!("{}@{}", facts.user, facts.hostname)
+}
+
 impl Record {
     /// Creates a journal, or reopens that of the run `resumes`.
     ///
     /// # Errors
     /// The journal cannot be written. The run must not start in that case.
     pub fn open(intent: Intent<'_>, resumes: Option<&str>) -> Result<Record, Failure> {
-        let (title, facts) = (intent.title.to_owned(), Facts::local());
-        let who = format!("{}@{}", facts.user, facts.hostname);
+        let (title, who) = (intent.title.to_owned(), operator());
         let (journal, earlier) = match resumes {
             Some(id) => Journal::resume(id, who.clone())?,
             None => {

@@ -1,20 +1,19 @@
 //! Executes a plan. Each step runs on its hosts in parallel, and the next starts when all have finished. The run stops
 //! after the first step that fails on any host, or after the current step if it is interrupted.
 
-use super::host_context::{HostContext, RunParams};
+use super::host_context::HostContext;
 use super::interrupt::Interrupt;
 use super::journal::{Entry, Outcome, StepResult};
 use super::progress::RunReporter;
 use super::record::{Intent, Record};
-use super::{Plan, Planned};
+use super::{Hosts, Plan, Planned, TopologyChange};
 use crate::failure::{Failure, Kind};
-use crate::fleet::host::each;
+use crate::fleet::host::{each, split_results};
+use crate::fleet::revision::Publisher;
 use crate::fleet::survey::{check_start, record_new_cluster};
 use crate::fleet::topology::HostArgs;
 use crate::output::{Column, Ui};
-use crate::time::now_ms;
 use serde_json::json;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 /// Options for executing a plan.
@@ -52,14 +51,18 @@ pub fn run(ui: &mut Ui, plan: &Plan, order: &RunOptions<'_>) -> Result<(), Failu
     if ui.wants_schema() {
         return print_schema(ui);
     }
+    if plan.steps.iter().any(|planned| planned.step.topology_change().is_some()) {
+        plan.cluster.require_secrets()?;
+    }
     let starting = plan.guarded_starts();
     let is_new = !starting.is_empty() && check_start(ui, &plan.cluster, &starting, order.hosts, order.dry_run)?;
     let record = if order.dry_run { None } else { Some(open(plan, order)?) };
     let mut outcomes = Vec::new();
-    let result = perform_until_interrupted(ui, plan, order, record.as_ref(), &mut outcomes);
-    if is_new && !order.dry_run && result.is_ok() {
-        record_new_cluster(ui, &plan.cluster, order.hosts);
-    }
+    let result = {
+        let (reporter, interrupt) = (&RunReporter::new(ui, plan), &Interrupt::default());
+        Run { ui, plan, order, record: record.as_ref(), reporter, interrupt, is_new }
+            .perform_until_interrupted(&mut outcomes)
+    };
     if !ui.is_for_people() {
         ui.rows(OUTCOMES, &outcomes)?;
     }
@@ -75,113 +78,121 @@ fn open(plan: &Plan, order: &RunOptions<'_>) -> Result<Record, Failure> {
     Record::open(intent, order.resumes)
 }
 
-fn perform_until_interrupted(
-    ui: &Ui,
-    plan: &Plan,
-    order: &RunOptions<'_>,
-    record: Option<&Record>,
-    outcomes: &mut Vec<Outcome>,
-) -> Result<(), Failure> {
-    let (reporter, interrupt) = (RunReporter::new(ui, plan), Interrupt::default());
-    // A dry run changes nothing, so a signal can end it at any time.
-    let Some(record) = record else { return perform(ui, plan, order, None, &reporter, &interrupt, outcomes) };
-    let announce = || reporter.line("interrupted: finishing the current step; press Ctrl-C again to exit immediately");
-    let exit = || {
-        reporter.step_finished();
-        ui.exit(record.write_end(Err(interrupt.failure("interrupted before the current step finished"))));
-    };
-    interrupt.watch(announce, exit, || perform(ui, plan, order, Some(record), &reporter, &interrupt, outcomes))
+struct Run<'a> {
+    ui: &'a Ui,
+    plan: &'a Plan,
+    order: &'a RunOptions<'a>,
+    /// `None` in a dry run.
+    record: Option<&'a Record>,
+    reporter: &'a RunReporter<'a>,
+    interrupt: &'a Interrupt,
+    /// The plan forms the cluster.
+    is_new: bool,
 }
 
-fn perform(
-    ui: &Ui,
-    plan: &Plan,
-    order: &RunOptions<'_>,
-    record: Option<&Record>,
-    reporter: &RunReporter<'_>,
-    interrupt: &Interrupt,
-    outcomes: &mut Vec<Outcome>,
-) -> Result<(), Failure> {
-    reporter.plan(plan, record.map(|record| record.journal.id.as_str()));
-    let begin = RunParams {
-        reach: order.hosts.connect_options(),
-        at_ms: record.map_or_else(now_ms, |record| record.journal.began_ms),
-        resumed: order.resumes.is_some(),
-        earlier: record.map(|record| record.earlier.as_slice()).unwrap_or_default(),
-    };
-    let (nodes, connecting): (Vec<_>, _) = (plan.nodes.iter().collect(), Instant::now());
-    let opened = each(&nodes, order.hosts.concurrency(), |node| {
-        let opened =
-            HostContext::open(&plan.cluster, node, begin, record.map(|record| &record.holder), reporter, interrupt);
-        opened.map(Mutex::new).map_err(|failure| failure.on(&node.host))
-    });
-    let (mut sites, mut failures) = (Vec::new(), Vec::new());
-    for site in opened {
-        match site {
-            Ok(site) => sites.push(site),
-            Err(failure) => failures.push(failure),
-        }
-    }
-    let out: Vec<_> = failures.iter().filter_map(|failure| failure.host.as_deref().map(str::to_owned)).collect();
-    Failure::of_hosts(ui, failures, plan.nodes.len()).map_err(|mut failure| {
-        if order.resumes.is_none() {
-            failure.hint.get_or_insert_with(|| {
-                format!("nothing was changed: fix these hosts, or exclude them with -x {}", out.join(","))
-            });
-        }
-        failure
-    })?;
-    tracing::debug!("connected in {:?}", connecting.elapsed());
-    for (number, planned) in (1..).zip(&plan.steps) {
-        let title = planned.step.title();
-        let stopped = |when: &str| {
-            interrupt.failure(&format!("interrupted {when} step {number} of {}: {title}", plan.steps.len()))
+impl Run<'_> {
+    fn perform_until_interrupted(&self, outcomes: &mut Vec<Outcome>) -> Result<(), Failure> {
+        let Run { ui, record, reporter, interrupt, .. } = *self;
+        // A dry run changes nothing, so a signal can end it at any time.
+        let Some(record) = record else { return self.perform(outcomes) };
+        let announce =
+            || reporter.line("interrupted: finishing the current step; press Ctrl-C again to exit immediately");
+        let exit = || {
+            reporter.step_finished();
+            ui.exit(record.write_end(Err(interrupt.failure("interrupted before the current step finished"))));
         };
-        if interrupt.is_requested() {
-            return Err(stopped("before"));
-        }
-        reporter.step(&title, planned.on.len());
-        let together = planned.step.needs_all_hosts();
-        let at_a_time = if together { planned.on.len() } else { order.hosts.concurrency() };
-        // `None` stands for a host on which the interruption kept the step from starting or finishing.
-        let done = each(&planned.on, at_a_time, |at| {
-            if interrupt.is_requested() && !together {
-                return None;
-            }
-            let mut site = sites[*at].lock().unwrap_or_else(PoisonError::into_inner);
-            let (outcome, failure) = run_step(planned, &mut site, order.dry_run);
-            if failure.as_ref().is_some_and(|failure| failure.kind == Kind::Interrupted) {
-                site.report(&outcome.detail);
-                return None;
-            }
-            reporter.outcome(&outcome);
-            let written = record.map_or(Ok(()), |record| record.journal.write(&Entry::Step(outcome.clone())));
-            Some((outcome, failure.or(written.err()).map(|failure| failure.on(&site.node.host))))
-        });
-        reporter.step_finished();
-        let (is_complete, mut failures) = (done.iter().all(Option::is_some), Vec::new());
-        for (outcome, failure) in done.into_iter().flatten() {
-            outcomes.push(outcome);
-            failures.extend(failure);
-        }
-        Failure::of_hosts(ui, failures, planned.on.len())?;
-        if !is_complete {
-            return Err(stopped("during"));
-        }
+        interrupt.watch(announce, exit, || self.perform(outcomes))
     }
-    // The command may have more to do after the plan, and a calling script must not continue either.
-    if interrupt.is_requested() { Err(interrupt.failure("interrupted after the last step")) } else { Ok(()) }
+
+    fn perform(&self, outcomes: &mut Vec<Outcome>) -> Result<(), Failure> {
+        let Run { ui, plan, order, record, reporter, interrupt, is_new } = *self;
+        reporter.plan(plan, record.map(|record| record.journal.id.as_str()));
+        let connecting = Instant::now();
+        let (hosts, mut failures) = Hosts::open(plan, order, record, reporter, interrupt);
+        let (_, unfit) = split_results(hosts.each(|host| {
+            let id = host.node.id;
+            let mut own = plan.steps.iter().filter(|planned| planned.on.iter().any(|at| plan.nodes[*at].id == id));
+            own.try_for_each(|planned| planned.step.check(host))
+        }));
+        failures.extend(unfit);
+        let out: Vec<_> = failures.iter().filter_map(|failure| failure.host.as_deref().map(str::to_owned)).collect();
+        Failure::of_hosts(ui, failures, plan.nodes.len()).map_err(|mut failure| {
+            if order.resumes.is_none() {
+                failure.hint.get_or_insert_with(|| {
+                    format!("nothing was changed: fix these hosts, or exclude them with -x {}", out.join(","))
+                });
+            }
+            failure
+        })?;
+        tracing::debug!("connected in {:?}", connecting.elapsed());
+        let mut publisher = Publisher::begin(&plan.cluster, &hosts, order)?;
+        self.perform_steps(&hosts, &mut publisher, outcomes)?;
+        if is_new && !order.dry_run {
+            record_new_cluster(ui, &plan.cluster, order.hosts);
+        }
+        publisher.finish(ui, &hosts, plan.steps.iter().any(|planned| planned.step.starts_kqd()))
+    }
+
+    fn perform_steps(
+        &self,
+        hosts: &Hosts<'_>,
+        publisher: &mut Publisher,
+        outcomes: &mut Vec<Outcome>,
+    ) -> Result<(), Failure> {
+        let Run { ui, plan, order, record, reporter, interrupt, .. } = *self;
+        for (number, planned) in (1..).zip(&plan.steps) {
+            let title = planned.step.title();
+            let stopped = |when: &str| {
+                interrupt.failure(&format!("interrupted {when} step {number} of {}: {title}", plan.steps.len()))
+            };
+            if interrupt.is_requested() {
+                return Err(stopped("before"));
+            }
+            reporter.step(&title, planned.on.len());
+            let together = planned.step.needs_all_hosts();
+            let at_a_time = if together { planned.on.len() } else { order.hosts.concurrency() };
+            // `None` stands for a host on which the interruption kept the step from starting or finishing.
+            let done = each(&planned.on, at_a_time, |at| {
+                if interrupt.is_requested() && !together {
+                    return None;
+                }
+                let mut site = hosts.get(*at);
+                let (outcome, failure) = run_step(planned, &mut site, order.dry_run);
+                if failure.as_ref().is_some_and(|failure| failure.kind == Kind::Interrupted) {
+                    site.report(&outcome.detail);
+                    return None;
+                }
+                reporter.outcome(&outcome);
+                let written = record.map_or(Ok(()), |record| record.journal.write(&Entry::Step(outcome.clone())));
+                Some((outcome, failure.or(written.err()).map(|failure| failure.on(&site.node.host))))
+            });
+            reporter.step_finished();
+            let has_succeeded = done.iter().flatten().any(|(_, failure)| failure.is_none());
+            match planned.step.topology_change().filter(|_| has_succeeded) {
+                Some(TopologyChange::Deploys) => publisher.publish(ui, hosts)?,
+                Some(TopologyChange::Saves) => publisher.publish_saved(ui, hosts)?,
+                None => {}
+            }
+            let (is_complete, mut failures) = (done.iter().all(Option::is_some), Vec::new());
+            for (outcome, failure) in done.into_iter().flatten() {
+                outcomes.push(outcome);
+                failures.extend(failure);
+            }
+            Failure::of_hosts(ui, failures, planned.on.len())?;
+            if !is_complete {
+                return Err(stopped("during"));
+            }
+        }
+        // The command may have more to do after the plan, and a calling script must not continue either.
+        if interrupt.is_requested() { Err(interrupt.failure("interrupted after the last step")) } else { Ok(()) }
+    }
 }
 
 /// Runs one step on one host.
 fn run_step(planned: &Planned, site: &mut HostContext<'_>, dry_run: bool) -> (Outcome, Option<Failure>) {
     let began = Instant::now();
     let step = planned.step.as_ref();
-    let result = site.check_lock().and_then(|()| match step.done(site)? {
-        Some(why) => Ok((StepResult::Already, why)),
-        None if dry_run => Ok((StepResult::Due, step.dry_run(site)?)),
-        None => Ok((StepResult::Done, step.apply(site)?)),
-    });
+    let result = site.run(step, dry_run);
     let failure = result.as_ref().err().map(|failure| {
         let mut failure = failure.clone().on(&site.node.host);
         failure.message = format!("{}: {} failed: {}", site.node.host, step.title(), failure.message);

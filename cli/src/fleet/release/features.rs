@@ -67,7 +67,7 @@ pub fn missing_features(dir: &Path) -> Result<Vec<StoredFeature>, Failure> {
     Ok(StoredFeature::ALL.into_iter().filter(|feature| !feature.is_supported_by(&program)).collect())
 }
 
-fn contains(program: &[u8], text: &str) -> bool {
+pub(super) fn contains(program: &[u8], text: &str) -> bool {
     let (text, mut rest) = (text.as_bytes(), program);
     // Unlike a comparison at every position, this is also fast in an unoptimized build.
     while rest.skip_until(text[0]).is_ok_and(|skipped| skipped > 0) {

@@ -1,5 +1,6 @@
 //! The layout of installed releases on a machine: `releases/VERSION`, and a `current` symlink to the active one.
-//! Installing a release and switching `current` are both atomic.
+//! Installing a release and switching `current` are both atomic. Releases for hosts of another architecture have the same
+//! layout in `targets/TARGET`.
 
 use super::{Manifest, Version, links, manifest};
 use crate::failure::Failure;
@@ -33,6 +34,26 @@ impl Home {
 
     pub fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// The directory of the releases for a platform.
+    pub fn for_target(&self, target: &str) -> Home {
+        if target == super::target() { self.clone() } else { Home::at(self.dir.join("targets").join(target)) }
+    }
+
+    /// The directories of all platforms, this machine's first.
+    pub fn all_targets(&self) -> Vec<Home> {
+        let others = super::TARGETS.iter().map(|target| self.for_target(target)).filter(|home| home.dir != self.dir);
+        [self.clone()].into_iter().chain(others).collect()
+    }
+
+    /// Those of [`Home::all_targets`] that have a release.
+    ///
+    /// # Errors
+    /// None has it.
+    pub fn targets_with(&self, version: &Version) -> Result<Vec<Home>, Failure> {
+        let homes: Vec<Home> = self.all_targets().into_iter().filter(|home| home.release(version).is_dir()).collect();
+        if homes.is_empty() { Err(self.missing(version)) } else { Ok(homes) }
     }
 
     /// The `releases` directory.

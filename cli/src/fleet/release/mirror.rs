@@ -4,7 +4,7 @@
 use super::home::{cannot, sum_of};
 use super::manifest::Sum;
 use super::pack::write_atomically;
-use super::{Home, Version, download, target};
+use super::{Home, Version, download};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub enum Mirror {
     Web(String),
 }
 
-/// An archive that a mirror has for this platform.
+/// An archive that a mirror has for a platform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offer {
     /// The version in the file name. The archive's manifest must match it.
@@ -62,18 +62,18 @@ impl Mirror {
         })
     }
 
-    /// The archives for this platform, newest first.
+    /// The archives for a platform, newest first.
     ///
     /// # Errors
     /// The mirror is unreachable or has no list.
-    pub fn offers(&self) -> Result<Vec<Offer>, Failure> {
+    pub fn offers(&self, target: &str) -> Result<Vec<Offer>, Failure> {
         let text = match self {
             Mirror::Directory(dir) => kqd::input::read_config(&dir.join(LIST)).map_err(|error| {
                 cannot("read", &dir.join(LIST), &error).hint("`kq release pack --to DIR` packs a release and lists it")
             })?,
             Mirror::Web(url) => download::text(&format!("{url}/{LIST}"))?,
         };
-        let end = format!("-{}.tar.gz", target());
+        let end = format!("-{target}.tar.gz");
         let offer = |(file, sum): (String, Sum)| {
             let version = file.strip_prefix("kq-")?.strip_suffix(&end)?.parse().ok()?;
             Some(Offer { version, file, sum })
@@ -87,16 +87,15 @@ impl Mirror {
     ///
     /// # Errors
     /// There is no such archive. The hint lists the available versions.
-    pub fn choose(&self, version: Option<&Version>) -> Result<Offer, Failure> {
-        let offers = self.offers()?;
+    pub fn choose(&self, version: Option<&Version>, target: &str) -> Result<Offer, Failure> {
+        let offers = self.offers(target)?;
         let there: Vec<&str> = offers.iter().map(|offer| offer.version.as_str()).collect();
         let what = version.map_or_else(|| "no release".to_owned(), |version| format!("no release {version}"));
-        let missing =
-            Failure::new("NO_RELEASE", format!("{self} has {what} for {}", target())).hint(if there.is_empty() {
-                "contact the mirror's maintainer".into()
-            } else {
-                format!("available releases: {}", there.join(", "))
-            });
+        let missing = Failure::new("NO_RELEASE", format!("{self} has {what} for {target}")).hint(if there.is_empty() {
+            "contact the mirror's maintainer".into()
+        } else {
+            format!("available releases: {}", there.join(", "))
+        });
         offers.into_iter().find(|offer| version.is_none_or(|version| *version == offer.version)).ok_or(missing)
     }
 
@@ -173,22 +172,24 @@ fn list(text: &str) -> BTreeMap<String, Sum> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fleet::release::target;
 
     #[test]
     fn a_directory_lists_what_was_packed_into_it() {
         let dir = tempfile::tempdir().unwrap();
         let mirror = Mirror::new(dir.path().to_str().unwrap());
-        assert!(mirror.offers().unwrap_err().hint.is_some());
+        assert!(mirror.offers(&target()).unwrap_err().hint.is_some());
         let (one, two) = ("1".repeat(64), "2".repeat(64));
         let file = |version: &str| format!("kq-{version}-{}.tar.gz", target());
         for (name, sum) in [(file("0.2.0"), &one), (file("0.10.0"), &one), (file("0.10.0"), &two)] {
             add_to_list(dir.path(), &name, sum).unwrap();
         }
         add_to_list(dir.path(), "kq-0.11.0-other-machine.tar.gz", &one).unwrap();
-        let there: Vec<String> = mirror.offers().unwrap().iter().map(|o| format!("{} {}", o.version, o.sum)).collect();
+        let there: Vec<String> =
+            mirror.offers(&target()).unwrap().iter().map(|o| format!("{} {}", o.version, o.sum)).collect();
         assert_eq!(there, [format!("0.10.0 {two}"), format!("0.2.0 {one}")]);
-        assert_eq!(mirror.choose(None).unwrap().version.as_str(), "0.10.0");
-        let missing = mirror.choose(Some(&"0.3.0".parse().unwrap())).unwrap_err();
+        assert_eq!(mirror.choose(None, &target()).unwrap().version.as_str(), "0.10.0");
+        let missing = mirror.choose(Some(&"0.3.0".parse().unwrap()), &target()).unwrap_err();
         assert_eq!(missing.hint.unwrap(), "available releases: 0.10.0, 0.2.0");
     }
 

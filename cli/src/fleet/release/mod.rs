@@ -35,6 +35,9 @@ pub use pack::{Packed, pack};
 pub use unpack::{Outcome, ReleaseRequirements, unpack};
 pub use version::Version;
 
+/// The platforms for which releases are built.
+pub const TARGETS: [&str; 2] = ["x86_64-linux", "aarch64-linux"];
+
 /// The platform that this executable was built for, such as `x86_64-linux`.
 pub fn target() -> String {
     format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS)

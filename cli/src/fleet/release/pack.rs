@@ -1,10 +1,11 @@
 //! Packs kq, the kqd next to it and the supporting files into a signed archive. The output is reproducible: it has no
 //! owner names or timestamps, and a fixed file order.
 
+use super::features::contains;
 use super::keys::hex;
 use super::{Keys, Manifest, Version, links, manifest, mirror};
 use crate::failure::Failure;
-use crate::fleet::host::strip_debug_data;
+use crate::fleet::host::{required_platform, strip_debug_data};
 use aws_lc_rs::digest::{SHA256, digest};
 use flate2::{Compression, GzBuilder};
 use std::collections::BTreeMap;
@@ -42,32 +43,36 @@ pub struct Packed {
     pub bytes: u64,
 }
 
-/// Packs this kq, the kqd next to it, the bundled files and `more` into an archive in `to`, and adds it to the list
-/// there.
+/// Packs kq, kqd, the bundled files and `more` into an archive in `to`, and adds it to the list there. The programs are
+/// those in `binaries`, or else this kq and the kqd next to it.
 ///
 /// # Errors
 /// kqd is missing or has a different version, or the directory cannot be written.
-pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
+pub fn pack(to: &Path, binaries: Option<&Path>, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     let mut files = more;
     files.extend(TEXTS.map(|(path, text)| (path.to_owned(), text.as_bytes().to_vec())));
     files.insert(links::FILE.to_owned(), links::own_list().into_bytes());
     let own = std::env::current_exe().map_err(|error| unreadable(Path::new("kq"), &error))?;
-    let broker = own.with_file_name("kqd");
-    let version = Version::own();
-    let output = Command::new(&broker).arg("--version").output().map_err(|error| {
-        unreadable(&broker, &error).hint("a release needs both kq and kqd: build them with `cargo build --release`")
-    })?;
-    let output = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    if output != format!("kqd {version}") {
-        let message = format!("{} reports version `{output}`, but this is kq {version}", broker.display());
-        return Err(Failure::new("VERSION", message).hint("build both from the same source"));
+    let programs = match binaries {
+        Some(dir) => [("kq", dir.join("kq")), ("kqd", dir.join("kqd"))],
+        None => [("kq", "/proc/self/exe".into()), ("kqd", own.with_file_name("kqd"))],
+    };
+    let mut targets = Vec::new();
+    for (name, path) in programs {
+        let mut program = fs::read(&path).map_err(|error| {
+            unreadable(&path, &error).hint("a release needs both kq and kqd: `config/release/build.sh` builds them")
+        })?;
+        strip_debug_data(&mut program).map_err(|error| unreadable(&path, &error))?;
+        let target = required_platform(&program).map_or_else(super::target, |platform| platform.target());
+        check_version(name, &path, &program, &target)?;
+        files.insert(format!("bin/{name}"), program);
+        targets.push(target);
     }
-    for (name, path) in [("bin/kq", Path::new("/proc/self/exe")), ("bin/kqd", &broker)] {
-        let mut program = fs::read(path).map_err(|error| unreadable(path, &error))?;
-        strip_debug_data(&mut program).map_err(|error| unreadable(path, &error))?;
-        files.insert(name.to_owned(), program);
+    if targets[0] != targets[1] {
+        let message = format!("kq is built for {}, but kqd for {}", targets[0], targets[1]);
+        return Err(Failure::new("ARCHITECTURE", message).hint("build both for the same platform"));
     }
-    let manifest = manifest_of(version, super::target(), &files);
+    let manifest = manifest_of(Version::own(), targets.remove(0), &files);
     let text = manifest.to_text();
     let archive = archive(&manifest.name(), &text, &keys.sign(text.as_bytes())?, &files);
     let archive = archive.map_err(|error| Failure::new("PACK", "cannot pack the release").because(error))?;
@@ -78,6 +83,21 @@ pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
         .and_then(|()| mirror::add_to_list(to, &name, &sum))
         .map_err(|error| super::home::cannot("write", &path, &error))?;
     Ok(Packed { path, manifest, sum, bytes: archive.len() as u64 })
+}
+
+/// Checks that a program has this kq's version. One for another architecture cannot run here, so it is searched.
+fn check_version(name: &str, path: &Path, program: &[u8], target: &str) -> Result<(), Failure> {
+    let version = Version::own();
+    let found = if target == super::target() {
+        let output = Command::new(path).arg("--version").output().map_err(|error| unreadable(path, &error))?;
+        let output = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        (output != format!("{name} {version}")).then(|| format!("reports version `{output}`"))
+    } else {
+        (!contains(program, &format!("kqd {version}"))).then(|| "has another version".to_owned())
+    };
+    let Some(found) = found else { return Ok(()) };
+    let message = format!("{} {found}, but this is kq {version}", path.display());
+    Err(Failure::new("VERSION", message).hint("build both from the same source"))
 }
 
 /// Builds the manifest for `files`.

@@ -99,7 +99,9 @@ pub fn unpack(
     }
     files(entries, &manifest, &partial.0, at)?;
     links::create(&partial.0, &links::listed(&partial.0, &manifest)?)?;
-    check_broker_runs(&partial.0, &manifest)?;
+    if manifest.target == super::target() {
+        check_broker_runs(&partial.0, &manifest)?;
+    }
     let renamed = if before.is_some() { replace(&partial.0, &path) } else { fs::rename(&partial.0, &path) };
     let renamed = renamed.and_then(|()| sync(&home.releases()));
     renamed.map_err(|error| cannot("make", &path, &error))?;
@@ -182,13 +184,11 @@ fn check_requirements(manifest: &Manifest, wanted: &ReleaseRequirements) -> Resu
         return Err(Failure::new("VERSION", message).hint("a release can only be installed under its own version"));
     }
     if manifest.target != wanted.target {
-        let message = format!(
-            "release {} is built for {}, but this machine is {}",
-            manifest.version, manifest.target, wanted.target
-        );
-        return Err(
-            Failure::new("ARCHITECTURE", message).hint(format!("use kq-{}-{}.tar.gz", manifest.version, wanted.target))
-        );
+        let (version, found, wanted) = (&manifest.version, &manifest.target, &wanted.target);
+        let subject = if *wanted == super::target() { "this machine" } else { "--target" };
+        let message = format!("release {version} is built for {found}, but {subject} is {wanted}");
+        return Err(Failure::new("ARCHITECTURE", message)
+            .hint(format!("use kq-{version}-{wanted}.tar.gz, or install it for hosts with --target {found}")));
     }
     Ok(())
 }
@@ -270,7 +270,7 @@ fn check_broker_runs(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
     let wrong = |why: &dyn std::fmt::Display| {
         Failure::new("ARCHITECTURE", format!("kqd of release {} does not run on this machine", manifest.version))
             .because(why)
-            .hint("install the missing libraries, or use a release built on a similar system")
+            .hint("use an archive from `config/release/build.sh`, which runs on glibc 2.17 and later")
     };
     let output = output.map_err(|error| wrong(&error))?;
     let (out, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

@@ -43,7 +43,7 @@ pub fn scale_out(ui: &Ui, before: &Topology, new: &NewHosts, options: &ScaleOpti
     check_writable(&before.path)?;
     let (_, report) = inspect(before, member, options)?;
     let edit = Edit::Add(new_nodes(before, new, &report)?);
-    let after = edit.preview(&before.path).map_err(|failure| {
+    let after = edit.preview(before).map_err(|failure| {
         invalid_result(format!("cannot add {} to cluster {}", new.hosts.join(", "), before.name), failure)
     })?;
     let nodes: Vec<&Node> = after.nodes.iter().collect();

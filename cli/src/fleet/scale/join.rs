@@ -1,6 +1,6 @@
 //! Checks new hosts and installs kqd on them, for `scale-out` and `replace`.
 
-use super::{ScaleOptions, refusal};
+use super::ScaleOptions;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::service::{self, State};
@@ -78,7 +78,7 @@ pub(super) fn check_hosts(
         if let Some((other, port, why)) =
             facts.unreachable_ports.iter().find(|(other, ..)| is_new(host) || is_new(other))
         {
-            return Err(refusal("UNREACHABLE", format!("{host} cannot reach port {port} of {other}"))
+            return Err(Failure::refusal("UNREACHABLE", format!("{host} cannot reach port {port} of {other}"))
                 .because(why)
                 .hint("check the firewall, and give --address if the hosts know each other by another name")
                 .on(host));
@@ -88,7 +88,9 @@ pub(super) fn check_hosts(
                 && (id != node.id || report.id.as_ref() != Some(cluster))
             {
                 let message = format!("{} on {host} belongs to node {id} of cluster {cluster}", disk.path.display());
-                return Err(refusal("OTHER_CLUSTER", message).hint("empty the directory, or use another").on(host));
+                return Err(Failure::refusal("OTHER_CLUSTER", message)
+                    .hint("empty the directory, or use another")
+                    .on(host));
             }
         }
         Ok(())

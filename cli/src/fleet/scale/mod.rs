@@ -14,7 +14,7 @@ use super::agent::health::{Health, HealthReport};
 use super::host::Agent;
 use super::plan::start_client_agent;
 use super::topology::{HostArgs, Node, Role, Topology};
-use crate::failure::{Failure, Kind};
+use crate::failure::Failure;
 use std::time::Duration;
 
 /// The options that these plans share.
@@ -32,7 +32,7 @@ fn inspect(topology: &Topology, member: &Node, options: &ScaleOptions<'_>) -> Re
     let mut agent = start_client_agent(topology, member, options.hosts.connect_options())?;
     let report = agent.call(&Health { access: topology.access(member), brokers: Vec::new(), within: Duration::ZERO });
     let report = report.map_err(|failure| {
-        refusal("NOT_RUNNING", format!("cluster {} is not running", topology.name))
+        Failure::refusal("NOT_RUNNING", format!("cluster {} is not running", topology.name))
             .because(failure)
             .hint("start it with `kq cluster start`; before the first start, edit the topology file instead")
     })?;
@@ -45,7 +45,7 @@ fn require_running(topology: &Topology, report: &HealthReport, excused: &[i32]) 
     if report.health.controller.is_some() && !report.health.fenced.iter().any(is_down) {
         return Ok(());
     }
-    Err(refusal("UNHEALTHY", format!("cluster {} is not healthy; nothing was changed", topology.name))
+    Err(Failure::refusal("UNHEALTHY", format!("cluster {} is not healthy; nothing was changed", topology.name))
         .because(report.reasons.join("; "))
         .hint(
             "run `kq cluster start`; for a host that is gone for good, run `kq cluster replace OLD NEW`, or remove it \
@@ -57,10 +57,6 @@ fn require_running(topology: &Topology, report: &HealthReport, excused: &[i32]) 
 fn invalid_result(message: String, mut failure: Failure) -> Failure {
     failure.causes.insert(0, format!("the result would be invalid: {}", failure.message));
     Failure { message, ..failure }
-}
-
-fn refusal(code: &str, message: String) -> Failure {
-    Failure { kind: Kind::Preflight, ..Failure::new(code, message) }
 }
 
 fn voters(topology: &Topology) -> usize {

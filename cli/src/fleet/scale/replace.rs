@@ -1,7 +1,7 @@
 //! The plan of `kq cluster replace`.
 
 use super::join::{Installation, check_hosts};
-use super::{ScaleOptions, affects_others, inspect, invalid_result, refusal};
+use super::{ScaleOptions, affects_others, inspect, invalid_result};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::inspect::TryConnect;
@@ -43,14 +43,14 @@ pub fn replace(
     check_writable(&before.path)?;
     let edit = Edit::Replace { old: old.host.clone(), new: new.clone(), address: replacement.address.clone() };
     let after = edit
-        .preview(&before.path)
+        .preview(before)
         .map_err(|failure| invalid_result(format!("cannot replace {} with {new}", old.host), failure))?;
     let joining = after.member(new)?;
 
     let survey = Survey::take(before, options.hosts);
     let others = reachable_others(ui, &survey, old)?;
     let Some(member) = survey.nodes(|host| host.node.id != old.id && host.is_running()).first().copied() else {
-        return Err(refusal("NOT_RUNNING", format!("no other node of cluster {} is running", before.name))
+        return Err(Failure::refusal("NOT_RUNNING", format!("no other node of cluster {} is running", before.name))
             .hint("run `kq cluster start`, or `kq cluster recover` if a majority of the voters is lost"));
     };
     let nodes: Vec<&Node> = after.nodes.iter().filter(|node| node.id == old.id || others.contains(&node.id)).collect();
@@ -95,16 +95,14 @@ fn require_down(survey: &Survey<'_>, old: &Node, report: &HealthReport, agent: &
     let data = survey.hosts.iter().find(|host| host.node.id == old.id).and_then(|host| host.data.as_ref().ok());
     let is_running = match data {
         Some(data) => data.service.running.is_some() || data.service.kept,
-        None if old.is(Role::Broker) => {
-            report.load.iter().any(|(id, ..)| *id == old.id) && !report.health.fenced.contains(&old.id)
-        }
+        None if old.is(Role::Broker) => report.is_active(old.id),
         None => agent.call(&TryConnect(vec![(old.address.clone(), old.voter_port())]))?.contains(&None),
     };
     if !is_running {
         return Ok(());
     }
     let host = &old.host;
-    Err(refusal("RUNNING", format!("kqd on {host} is running; nothing was changed")).hint(format!(
+    Err(Failure::refusal("RUNNING", format!("kqd on {host} is running; nothing was changed")).hint(format!(
         "move a working node's data with `kq cluster scale-out` and `scale-in`, or run `kq cluster stop -N {host}`"
     )))
 }
@@ -117,8 +115,11 @@ fn require_controller(topology: &Topology, report: &HealthReport) -> Result<(), 
         Some(_) => crate::client::quorum::ZOOKEEPER_HINT,
         None => "run `kq cluster start`, or `kq cluster recover` if a majority of the voters is lost",
     };
-    Err(refusal("UNHEALTHY", format!("cluster {} has no active controller; nothing was changed", topology.name))
-        .hint(hint))
+    Err(Failure::refusal(
+        "UNHEALTHY",
+        format!("cluster {} has no active controller; nothing was changed", topology.name),
+    )
+    .hint(hint))
 }
 
 fn warn(ui: &Ui, old: &Node, new: &Node, report: &HealthReport) {

@@ -1,6 +1,6 @@
 //! The plan of `kq cluster scale-in`.
 
-use super::{ScaleOptions, affects_others, inspect, invalid_result, refusal, require_running, voters};
+use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, voters};
 use crate::client::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
@@ -46,7 +46,7 @@ pub fn scale_in(
         }
         None => failure,
     };
-    let after = edit.preview(&before.path).map_err(|failure| {
+    let after = edit.preview(before).map_err(|failure| {
         suggest_replacement(invalid_result(format!("cluster {} cannot do without {hosts}", before.name), failure))
     })?;
     check_writable(&before.path)?;
@@ -60,7 +60,7 @@ pub fn scale_in(
         require_down(leaving, &report)?;
         let trial = Rebalance { access: after.access(member), goal: goal.clone(), dry_run: true, within };
         trial.call(&mut agent, |_| true).map_err(|failure| {
-            let refused = refusal(&failure.code, format!("cannot drain {hosts}; nothing was changed"));
+            let refused = Failure::refusal(&failure.code, format!("cannot drain {hosts}; nothing was changed"));
             suggest_replacement(Failure { hint: failure.hint.clone(), ..refused.because(&failure) })
         })?;
     }
@@ -90,10 +90,9 @@ pub fn scale_in(
 
 /// A running broker cannot be unregistered, and `--dead` does not stop it.
 fn require_down(leaving: &Leaving<'_>, report: &HealthReport) -> Result<(), Failure> {
-    let is_up = |id: i32| report.load.iter().any(|(other, ..)| *other == id) && !report.health.fenced.contains(&id);
-    match leaving.nodes.iter().find(|node| leaving.dead && is_up(node.id)) {
+    match leaving.nodes.iter().find(|node| leaving.dead && report.is_active(node.id)) {
         None => Ok(()),
-        Some(node) => Err(refusal("RUNNING", format!("broker {} on {} is running", node.id, node.host))
+        Some(node) => Err(Failure::refusal("RUNNING", format!("broker {} on {} is running", node.id, node.host))
             .hint("run the command without --dead")),
     }
 }

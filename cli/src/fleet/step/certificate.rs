@@ -5,6 +5,7 @@ use crate::fleet::agent::service::{
     AwaitCertificate, CertificateStatus, InspectCertificate, InspectConfig, InstallCertificate,
 };
 use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::secrets::Trust;
 use crate::fleet::topology::{Security, SecurityStage};
 use kq::config::{BrokerSettings, parse_properties};
 use std::collections::BTreeSet;
@@ -23,10 +24,11 @@ impl Step for CheckSecurity {
         check_stage(host, config.current())?;
         let status = inspect(host)?;
         let has_other = has_other_authority(&self.0, &status);
-        if has_other && config.in_effect.is_some() {
-            let message = format!("kqd trusts another CA than the one in {}", self.0.secrets.0.display());
-            return Err(Failure { kind: Kind::Preflight, ..Failure::new("OTHER_CA", message) }
-                .hint("use the secrets directory of this cluster; to replace the CA, run `kq cluster stop` first"));
+        let is_outdated = self.0.secrets.trust().is_ok_and(|own| trusted(&status).is_newer_than(&own));
+        // During a rotation, a stopped host that has dropped the old CA must not get it back.
+        let has_dropped = self.0.secrets.next_authority()?.is_some_and(|next| next == trusted(&status));
+        if has_other && (config.in_effect.is_some() || is_outdated || has_dropped) {
+            return Err(other_authority(&self.0, host, &status));
         }
         if has_other || status.problem.is_some() {
             self.0.secrets.authority()?;
@@ -90,7 +92,7 @@ impl Step for IssueCertificate {
     }
 }
 
-/// Waits until the running kqd uses the certificate on its host for new connections.
+/// Waits until the running kqd uses the certificate and the CAs on its host for new connections.
 pub struct ServeCertificate {
     pub within: Duration,
 }
@@ -114,13 +116,35 @@ impl Step for ServeCertificate {
     }
 }
 
-fn inspect(host: &mut HostContext<'_>) -> Result<CertificateStatus, Failure> {
+pub fn inspect(host: &mut HostContext<'_>) -> Result<CertificateStatus, Failure> {
     host.agent.call(&InspectCertificate { deployment: host.deployment.clone(), names: host.node.certificate_names() })
 }
 
 fn has_other_authority(security: &Security, status: &CertificateStatus) -> bool {
-    let own = security.secrets.authority_certificate();
-    own.zip(status.authority.as_ref()).is_some_and(|(own, other)| !own.split_whitespace().eq(other.split_whitespace()))
+    status.authority.is_some() && security.secrets.trust().is_ok_and(|own| own != trusted(status))
+}
+
+/// The CAs that a host trusts.
+pub fn trusted(status: &CertificateStatus) -> Trust {
+    Trust::parse(status.authority.as_deref().unwrap_or_default())
+}
+
+/// The refusal of a host that trusts other CAs than this machine.
+pub fn other_authority(security: &Security, host: &HostContext<'_>, status: &CertificateStatus) -> Failure {
+    let (own, name) = (security.secrets.trust().unwrap_or_default(), &host.node.host);
+    let hint = if security.secrets.is_rotating() && own.includes(&trusted(status)) {
+        let has_dropped = security.secrets.next_authority().is_ok_and(|next| next == Some(trusted(status)));
+        format!("finish `kq cluster rotate-ca {}`", if has_dropped { "drop" } else { "trust" })
+    } else if trusted(status).is_newer_than(&own) {
+        "the host has a newer CA: copy the secrets directory from the operator who created it".to_owned()
+    } else {
+        format!(
+            "use the secrets directory of this cluster; if only this host has missed a new CA, run `kq cluster stop -N \
+             {name}` and `kq cluster deploy --start -N {name}`"
+        )
+    };
+    let message = format!("kqd trusts another CA than the one in {}", security.secrets.0.display());
+    Failure::refusal("OTHER_CA", message).hint(hint)
 }
 
 /// The hosts under which a node with this configuration is reached over TLS.

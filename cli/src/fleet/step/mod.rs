@@ -2,7 +2,7 @@
 
 mod accept_lost_logs;
 mod boot;
-mod certificate;
+pub mod certificate;
 mod check;
 mod create_admin;
 mod elect_leaders;

@@ -4,7 +4,7 @@ use super::certificate::check_stage;
 use crate::failure::Failure;
 use crate::fleet::agent::service::{CONFIG_MODE, Chown, Config, RecordConfig};
 use crate::fleet::config_change::diff;
-use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::plan::{HostContext, Step, TopologyChange};
 use crate::fleet::sync::put;
 
 /// Writes the configuration file if it has changed.
@@ -13,6 +13,10 @@ pub struct PushConfig;
 impl Step for PushConfig {
     fn title(&self) -> String {
         "Write the configuration".to_owned()
+    }
+
+    fn topology_change(&self) -> Option<TopologyChange> {
+        Some(TopologyChange::Deploys)
     }
 
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {

@@ -2,14 +2,14 @@
 
 use crate::failure::Failure;
 use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::release::{Home, Release};
-use crate::fleet::sync::{Excludes, Item, Options, Outcome, Source};
+use crate::fleet::release::Release;
+use crate::fleet::sync::{Options, Outcome, Source};
 use crate::fleet::topology::Topology;
 
 /// Copies the missing files of a release. A new release appears atomically, and the active release does not change.
 pub struct PushRelease {
     release: Release,
-    source: Source,
+    sources: Vec<Source>,
 }
 
 impl PushRelease {
@@ -18,15 +18,14 @@ impl PushRelease {
     /// # Errors
     /// The release cannot be read.
     pub fn new(release: Release, cluster: &Topology, hosts: usize) -> Result<PushRelease, Failure> {
-        let to = Home::at(&cluster.global.deploy_dir).release(&release.version.parse()?);
-        let item = Item { from: release.dir.clone(), to };
-        let source = Source::scan(&[item], &Excludes::default(), &Options::default(), hosts)?;
-        Ok(PushRelease { release, source })
+        let sources = release.scan(&cluster.global.deploy_dir, &Options::default(), hosts)?;
+        Ok(PushRelease { release, sources })
     }
 
     fn push(&self, site: &mut HostContext<'_>, dry_run: bool) -> Result<Outcome, Failure> {
-        let outcome = self.source.push_atomic(&mut site.agent, &Options { dry_run, ..Options::default() })?;
-        let failures = self.source.read_failures().into_iter().chain(outcome.failures.iter().cloned());
+        let source = &self.sources[self.release.build_for(&site.agent)?];
+        let outcome = source.push_atomic(&mut site.agent, &Options { dry_run, ..Options::default() })?;
+        let failures = source.read_failures().into_iter().chain(outcome.failures.iter().cloned());
         failures.take(1).try_for_each(Err)?;
         Ok(outcome)
     }
@@ -35,6 +34,10 @@ impl PushRelease {
 impl Step for PushRelease {
     fn title(&self) -> String {
         format!("Distribute release {}", self.release.version)
+    }
+
+    fn check(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
+        self.release.build_for(&site.agent).map(drop)
     }
 
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {

@@ -1,7 +1,7 @@
 //! Step: change the nodes in the topology file, on the operator's machine.
 
 use crate::failure::Failure;
-use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::plan::{HostContext, Step, TopologyChange};
 use crate::fleet::topology::Edit;
 
 /// Edits the topology file and updates the cluster's profile. It is a step so that it happens under the hosts' locks.
@@ -10,6 +10,10 @@ pub struct SaveTopology(pub Edit);
 impl Step for SaveTopology {
     fn title(&self) -> String {
         "Update the topology file and the profile".to_owned()
+    }
+
+    fn topology_change(&self) -> Option<TopologyChange> {
+        Some(TopologyChange::Saves)
     }
 
     fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {

@@ -14,7 +14,8 @@ impl Step for Service {
 
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         if !site.deployment.systemd {
-            return Ok(Some("no systemd: kq supervises kqd".to_owned()));
+            let missing = if site.agent.facts.systemd { "unit" } else { "systemd" };
+            return Ok(Some(format!("no {missing}: kq supervises kqd")));
         }
         let due = site.agent.call(&Install { place: site.deployment.clone(), dry_run: true })?;
         Ok((!due).then(|| "the unit is up to date".to_owned()))

@@ -3,7 +3,7 @@
 use super::PushConfig;
 use crate::failure::Failure;
 use crate::fleet::agent::service::{Chown, InspectConfig, ReloadConfig, ReloadOutcome};
-use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::plan::{HostContext, Step, TopologyChange};
 
 /// Writes the configuration file if it has changed, and applies it as far as possible without a restart. The node stays
 /// outdated only if a setting needs one. The step never restarts kqd.
@@ -12,6 +12,10 @@ pub struct UpdateConfig;
 impl Step for UpdateConfig {
     fn title(&self) -> String {
         "Update the configuration".to_owned()
+    }
+
+    fn topology_change(&self) -> Option<TopologyChange> {
+        Some(TopologyChange::Deploys)
     }
 
     fn done(&self, host: &mut HostContext<'_>) -> Result<Option<String>, Failure> {

@@ -3,8 +3,11 @@
 
 use super::{DataState, Survey, cluster_id};
 use crate::failure::{Failure, Kind};
+use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::{HostArgs, Role, Topology, host_list};
 use crate::output::Ui;
+use kq::log::checkpoint::META_PROPERTIES;
+use std::collections::BTreeSet;
 
 /// The hint for hosts that have lost the metadata or disagree about it.
 pub const RECOVER_HINT: &str = "`kq cluster recover` restores the cluster from the hosts that have its data; to give \
@@ -91,12 +94,28 @@ fn with_evidence(survey: &Survey<'_>, mut failure: Failure) -> Failure {
     if !current.is_empty() {
         failure = failure.because(format!("the metadata is on {}", host_list(&current)));
     } else if let Some(id) = &survey.recorded {
-        failure = failure.because(format!("{} records cluster ID {id}", cluster_id::path(survey.topology).display()));
+        failure = failure.because(format!("{} records cluster ID {id}", KnownCluster::path(survey.topology).display()));
     }
     for host in &survey.hosts {
         if let Err(unreachable) = &host.data {
             failure = failure.because(unreachable.message_with_host());
         }
     }
-    failure.hint(RECOVER_HINT)
+    if survey.has_running_quorum() {
+        return failure.hint(
+            "the cluster still has its quorum: leave out a host that serves another cluster, or make it rejoin this one \
+             with `kq cluster recover`",
+        );
+    }
+    match current.is_empty() {
+        true => failure.hint(format!("{}; otherwise {RECOVER_HINT}", moved_data_hint(survey.topology))),
+        false => failure.hint(RECOVER_HINT),
+    }
+}
+
+/// Data that is gone from every host has more likely been moved or unmounted than lost.
+pub fn moved_data_hint(topology: &Topology) -> String {
+    let dirs = topology.nodes.iter().filter_map(|node| node.data_dirs.first());
+    let files: BTreeSet<String> = dirs.map(|dir| dir.join(META_PROPERTIES).display().to_string()).collect();
+    format!("if the data was moved or is not mounted, put it where {} exists", Vec::from_iter(files).join(" or "))
 }

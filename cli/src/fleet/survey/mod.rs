@@ -6,7 +6,7 @@ mod guard;
 #[cfg(test)]
 mod tests;
 
-pub use guard::{RECOVER_HINT, check_start, record_new_cluster};
+pub use guard::{RECOVER_HINT, check_start, moved_data_hint, record_new_cluster};
 
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::Health;

@@ -6,6 +6,7 @@ use super::{Node, Role, Topology};
 use crate::failure::Failure;
 use std::fs;
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use toml_edit::{Array, DocumentMut, Item, RawString, Table, TableLike, Value, value};
 
@@ -34,18 +35,19 @@ pub enum Edit {
 }
 
 impl Edit {
-    /// The topology that the file at `path` would hold after the change.
+    /// The topology that the file of `before` would hold after the change.
     ///
     /// # Errors
-    /// The file cannot be read, or the result is not a valid topology.
-    pub fn preview(&self, path: &Path) -> Result<Topology, Failure> {
-        Topology::read(path, &self.edited(path, &read(path)?)?)
+    /// The result is not a valid topology.
+    pub fn preview(&self, before: &Topology) -> Result<Topology, Failure> {
+        let after = Topology::read(&before.path, &self.edited(&before.path, before.text.expose())?)?;
+        Ok(Topology { text: before.text.clone(), ..after })
     }
 
     /// Changes the file atomically. It is read again, so edits that were made since [`Edit::preview`] are kept.
     ///
     /// # Errors
-    /// As for [`Edit::preview`], or the file cannot be written.
+    /// As for [`Edit::preview`], or the file cannot be read or written.
     pub fn save(&self, path: &Path) -> Result<Topology, Failure> {
         let before = read(path)?;
         let after = self.edited(path, &before)?;
@@ -109,6 +111,21 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
         tempfile::tempfile_in(fs::canonicalize(path)?.with_file_name("")).map(drop)
     };
     probe().map_err(|error| unwritable(path, &error))
+}
+
+/// Creates or replaces a topology file. One with secrets gets mode 0600.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn write_file(path: &Path, text: &str, has_secrets: bool) -> Result<(), Failure> {
+    let write = || {
+        let file = fs::File::options().append(true).create(true).open(path)?;
+        if has_secrets {
+            file.set_permissions(fs::Permissions::from_mode(0o600))?;
+        }
+        replace(path, text)
+    };
+    write().map_err(|error| unwritable(path, &error))
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {

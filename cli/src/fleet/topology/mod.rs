@@ -4,30 +4,34 @@
 mod access;
 mod edit;
 mod import;
+mod profile;
 mod read;
 mod remote_storage;
 mod render;
 mod security;
 mod select;
+pub mod shared;
 mod starter;
 #[cfg(test)]
 mod tests;
 
 pub use access::{BrokerAccess, NodeSettings};
-pub use edit::{Edit, NewNode, begin_migration, check_writable};
+pub use edit::{Edit, NewNode, begin_migration, check_writable, write_file};
 pub use import::import;
 pub use render::cluster_of;
 pub use security::{NEW_CLUSTER_SECTION, Security, SecurityStage};
 pub use select::{HostArgs, Target};
 pub use starter::Starter;
 
-use crate::client::registry::URL_SETTING;
 use crate::failure::Failure;
 use kq::config::Entry;
+use kq::config::security::Secret;
 use std::path::{Path, PathBuf};
 
 /// The default name of the topology file.
 pub const FILE: &str = "cluster.toml";
+/// The default directory of the releases and the configuration on hosts.
+pub const DEPLOY_DIR: &str = "/opt/kq";
 /// The default directory of `server.log` on hosts.
 pub const LOG_DIR: &str = "/var/log/kq";
 /// The default client port.
@@ -55,6 +59,10 @@ pub struct Topology {
     pub warnings: Vec<String>,
     /// `zookeeper.connect` in `[server]`.
     zookeeper: Option<String>,
+    /// The content of the file. That of a previewed edit is the content before the edit.
+    pub text: Secret,
+    /// The settings that have a placeholder instead of their secret. The nodes lack them.
+    hidden: Vec<Entry>,
 }
 
 /// Settings shared by all hosts.
@@ -75,7 +83,7 @@ pub struct Global {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Service {
-    /// systemd if the host uses it, otherwise kq's supervisor.
+    /// systemd if the host uses it and kq can become root, otherwise kq's supervisor.
     #[default]
     Auto,
     /// A systemd unit.
@@ -157,7 +165,11 @@ impl Topology {
                 .then(|| "give the topology's path with --topology, or create one with `kq cluster init`".to_owned());
             Failure { hint, ..Failure::usage(format!("cannot read {}", path.display())).because(error) }
         })?;
-        read::read(&path, &text)
+        let topology = read::read(&path, &text)?;
+        if let Some(profile) = cluster.filter(|_| flag.is_none()) {
+            crate::fleet::known_cluster::KnownCluster::check_profile(profile, &topology)?;
+        }
+        Ok(topology)
     }
 
     /// Parses `text` as the contents of the file at `path`.
@@ -190,43 +202,20 @@ impl Topology {
         })
     }
 
-    /// Saves a profile named after the cluster, so that `-C NAME` works.
-    ///
-    /// # Errors
-    /// If the profiles file cannot be read or written.
-    pub fn save_profile(&self) -> Result<(), Failure> {
-        let mut profiles = crate::client::profile::Profiles::load()?;
-        let profile = profiles.profiles.entry(self.name.clone()).or_default();
-        let (bootstrap, path) = (Some(self.bootstrap()), std::path::absolute(&self.path).ok());
-        let before = profile.clone();
-        (profile.bootstrap_server, profile.topology) = (bootstrap, path);
-        if let Some(security) = &self.security {
-            // The login in the profile of another topology file belongs to another cluster.
-            let is_other_cluster = before.topology.is_some() && before.topology != profile.topology;
-            security.update_profile(profile, is_other_cluster)?;
-        }
-        // A URL that the user has entered, such as that of a load balancer, stays.
-        let old_hosts = before.bootstrap_server.iter().flat_map(|servers| servers.split(','));
-        let mut old_hosts = old_hosts.filter_map(|server| Some(format!("://{}:", server.rsplit_once(':')?.0)));
-        let urls = self.registry_urls();
-        if !urls.is_empty()
-            && before.settings.get(URL_SETTING).is_none_or(|old| old_hosts.any(|host| old.contains(&host)))
-        {
-            profile.set(URL_SETTING, &urls);
-        }
-        if *profile == before { Ok(()) } else { profiles.save() }
+    /// Identifies the file on this machine.
+    pub fn file_key(&self) -> String {
+        std::fs::canonicalize(&self.path).as_ref().unwrap_or(&self.path).display().to_string()
     }
 
-    /// The URLs of the brokers that serve the schema registry, comma-separated.
-    fn registry_urls(&self) -> String {
-        let url = |node: &Node| {
-            let settings = self.settings(node).load().ok()?;
-            let registry = settings.schema_registry()?;
-            let has_tls = registry.security_listener.is_some_and(|at| settings.security.listeners[at].tls.is_some());
-            let (scheme, address) = (if has_tls { "https" } else { "http" }, node.client_address());
-            Some(format!("{scheme}://{}:{}", address.rsplit_once(':')?.0, registry.address.1))
-        };
-        self.nodes.iter().filter_map(url).collect::<Vec<_>>().join(",")
+    /// Checks that the hosts' configurations can be generated.
+    ///
+    /// # Errors
+    /// The file has a placeholder instead of a secret.
+    pub fn require_secrets(&self) -> Result<(), Failure> {
+        let Some(Entry { line, key, .. }) = self.hidden.first() else { return Ok(()) };
+        let message = format!("{}:{line}: the value of {key} is missing", self.path.display());
+        Err(Failure { code: "TOPOLOGY".into(), ..Failure::usage(message) }
+            .hint("enter each hidden value, or copy them from the hosts with `kq cluster pull HOST --with-secrets`"))
     }
 
     /// The bootstrap servers: the advertised addresses of all brokers.
@@ -250,7 +239,11 @@ fn zookeeper_entry(settings: &[Entry]) -> Option<&Entry> {
     settings.iter().find(|entry| entry.key == ZOOKEEPER_CONNECT && !entry.value.trim().is_empty())
 }
 
-fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failure> {
+/// The path of the topology file, as for [`Topology::load`].
+///
+/// # Errors
+/// Nothing names one, and the current directory has none.
+pub fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failure> {
     if let Some(path) = flag {
         return Ok(path.to_owned());
     }
@@ -267,7 +260,9 @@ fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failure> 
     let here = PathBuf::from(FILE);
     match here.exists() {
         true => Ok(here),
-        false => Err(Failure::usage(format!("there is no {FILE} in the current directory"))
-            .hint("create one with `kq cluster init --hosts a,b,c`, or give its path with --topology or KQ_TOPOLOGY")),
+        false => Err(Failure::usage(format!("there is no {FILE} in the current directory")).hint(
+            "create one with `kq cluster init --hosts a,b,c`, get a cluster's with `kq cluster pull HOST`, or give its \
+             path with --topology or KQ_TOPOLOGY",
+        )),
     }
 }

@@ -2,8 +2,10 @@
 
 use super::remote_storage::RemoteStorageTable;
 use super::security::SecurityTable;
+use super::shared::is_placeholder;
 use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
 use crate::failure::Failure;
+use kq::config::security::Secret;
 use kq::config::text::{LineIndex, with_pasted_cause};
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
 use serde::Deserialize;
@@ -149,7 +151,7 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         version: file.cluster.version,
         global: Global {
             user: global.user,
-            deploy_dir: source.directory(global.deploy_dir, "/opt/kq")?,
+            deploy_dir: source.directory(global.deploy_dir, super::DEPLOY_DIR)?,
             data_dirs: data_dirs.clone(),
             log_dir: source.directory(global.log_dir, super::LOG_DIR)?,
             service: global.service,
@@ -157,6 +159,8 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         nodes: Vec::with_capacity(file.nodes.len()),
         warnings: Vec::new(),
         zookeeper: None,
+        text: Secret::new(text.to_owned()),
+        hidden: Vec::new(),
     };
     check_duplicates(&source, &file.nodes)?;
     let mut shared = entries(&source, &file.server)?;
@@ -177,6 +181,7 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let lines: Vec<usize> = file.nodes.iter().map(|node| source.line(node.get_ref().host.span().start)).collect();
     for table in file.nodes {
         let mut node = node(&source, table, &shared, &data_dirs, port, controller_port)?;
+        topology.hidden.extend(node.settings.extract_if(.., |entry| is_placeholder(&entry.value)));
         if let Some(security) = &topology.security {
             node.security = Some(security.clone());
             security.check(&node).map_err(|error| source.locate(error))?;
@@ -185,7 +190,9 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         topology.nodes.push(node);
     }
     check_addresses(&source, &topology, &lines)?;
-    topology.warnings = check_cluster(&source, &topology)?;
+    // A configuration may be invalid just because it lacks a secret.
+    topology.warnings =
+        check_cluster(&source, &topology).or_else(|invalid| topology.require_secrets().and(Err(invalid)))?;
     Ok(topology)
 }
 
@@ -412,7 +419,8 @@ fn entries(source: &Source<'_>, settings: &Settings) -> Result<Vec<Entry>, Failu
     Ok(entries)
 }
 
-fn text(value: &Value) -> Option<String> {
+/// A value as it stands in `server.properties`.
+pub(super) fn text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Integer(number) => Some(number.to_string()),

@@ -39,7 +39,7 @@ impl RemoteStorageTable {
         let mut entries = Vec::new();
         for (name, value) in fields {
             let Some(value) = value else { continue };
-            let (key, line) = (format!("remote.log.storage.{}", name.replace('_', ".")), line_of(value.span().start));
+            let (key, line) = (setting_name(name), line_of(value.span().start));
             if let Some(other) = shared.iter().find(|entry| entry.key == key) {
                 let message = format!("{name} conflicts with {key} on line {}", other.line);
                 return Err(ConfigError::new(message).at(line).hint("remove one of them"));
@@ -48,6 +48,11 @@ impl RemoteStorageTable {
         }
         Ok(entries)
     }
+}
+
+/// The broker setting for a key of the section.
+pub(super) fn setting_name(key: &str) -> String {
+    format!("remote.log.storage.{}", key.replace('_', "."))
 }
 
 impl Topology {

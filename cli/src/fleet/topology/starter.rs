@@ -1,6 +1,6 @@
 //! Writes the text of a new topology file.
 
-use super::{LOG_DIR, ZOOKEEPER_CONNECT};
+use super::{DEPLOY_DIR, LOG_DIR, ZOOKEEPER_CONNECT};
 use serde_json::json;
 use std::fmt::Write;
 
@@ -11,6 +11,7 @@ const REPLICAS_MAX: usize = 3;
 #[derive(Clone, Debug)]
 pub struct Starter {
     pub name: String,
+    pub deploy_dir: String,
     pub data_dirs: Vec<String>,
     pub log_dir: String,
     /// `port` in `[global]`, unless it is the default.
@@ -40,6 +41,7 @@ impl Starter {
             |(id, host): (i32, &String)| StarterNode { id, host: host.clone(), rack: None, listeners: Vec::new() };
         Starter {
             name: name.to_owned(),
+            deploy_dir: DEPLOY_DIR.to_owned(),
             data_dirs: vec!["/var/lib/kq".to_owned()],
             log_dir: LOG_DIR.to_owned(),
             port: None,
@@ -66,11 +68,12 @@ impl Starter {
              `kq cluster apply`.\n\n\
              [cluster]\nname = {}\n\n\
              [global]\n# user = \"kq\"                     # the account kqd runs as; defaults to the login user\n\
-             deploy_dir = \"/opt/kq\"\ndata_dirs = {}\nlog_dir = {}\n\
-             service = \"auto\"                  # systemd if the host runs it, otherwise process\n\
+             deploy_dir = {}\ndata_dirs = {}\nlog_dir = {}\n\
+             service = \"auto\"                  # systemd if the host runs it and you are root or have sudo, else process\n\
              # metrics_port = 9644             # serve metrics and probes to other hosts, without authentication\n\
              # schema_registry_port = 8081     # serve the schema registry on every broker\n",
             string(&self.name),
+            string(&self.deploy_dir),
             array(&self.data_dirs),
             string(&self.log_dir)
         );

@@ -1,28 +1,27 @@
-//! Inspects and replaces a host's certificate, and waits until kqd serves it.
+//! Inspects and replaces a host's certificate and trusted CAs, and waits until kqd uses them.
 
-use super::prepare::other_user;
+use super::prepare::replace_private;
 use super::state::kqd;
 use super::{Deployment, http};
 use crate::client::doctor::RENEWAL_DAYS;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE};
+use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE, Trust};
 use kq::config::Listener;
 use kq::config::security::{KeyStore, TlsSettings, TrustStore};
+use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, ClientConnection};
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, ClientConnection, SignatureScheme};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::fs;
-use std::io::{self, Write};
-use std::os::unix::fs::fchown;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use tempfile::NamedTempFile;
 
 /// Interval between handshakes while kqd still serves the old certificate.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -38,8 +37,10 @@ pub struct InspectCertificate {
 /// The result of [`InspectCertificate`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CertificateStatus {
-    /// The certificate of the CA that the host trusts, in PEM format.
+    /// The certificates of the CAs that the host trusts, in PEM format.
     pub authority: Option<String>,
+    /// The one among them that has issued the host's certificate. Empty if none has.
+    pub issuer: String,
     /// Why the host needs a new certificate, if it does.
     pub problem: Option<String>,
 }
@@ -55,7 +56,9 @@ impl AgentRequest for InspectCertificate {
         };
         let authority = read(AUTHORITY_FILE);
         let checked = authority.clone().and_then(|authority| check(&authority, &read(KEY_STORE_FILE)?, &self.names));
-        Ok(CertificateStatus { authority: authority.ok(), problem: checked.err() })
+        let trust = Trust::parse(authority.as_deref().unwrap_or_default());
+        let issuer = trust.issuers_of(&read(KEY_STORE_FILE).unwrap_or_default()).to_pem();
+        Ok(CertificateStatus { authority: authority.ok(), issuer, problem: checked.err() })
     }
 }
 
@@ -80,19 +83,29 @@ impl AgentRequest for InstallCertificate {
                 .because(why)
                 .hint("check the clocks of both machines, the node's address, and that ca.key belongs to ca.pem")
         })?;
-        for (name, text) in [(AUTHORITY_FILE, &self.authority), (KEY_STORE_FILE, &self.key_store)] {
-            let path = store_path(&self.deployment, name);
-            replace(&self.deployment, &path, text).map_err(|error| {
-                Failure::new("CERTIFICATE", format!("cannot write {}", path.display()))
-                    .because(error)
-                    .hint("check the disk space, and that the cluster is deployed on this host")
-            })?;
-        }
-        Ok(())
+        write_store(&self.deployment, AUTHORITY_FILE, &self.authority)?;
+        write_store(&self.deployment, KEY_STORE_FILE, &self.key_store)
     }
 }
 
-/// Request: wait until every listener that uses the host's key store serves the certificate in it.
+/// Request: replace the host's trust store, which a running kqd then reloads.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct InstallTrust {
+    pub deployment: Deployment,
+    /// The CAs' certificates in PEM format.
+    pub authority: String,
+}
+
+impl AgentRequest for InstallTrust {
+    const NAME: &'static str = "install-trust";
+    type Response = ();
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        write_store(&self.deployment, AUTHORITY_FILE, &self.authority)
+    }
+}
+
+/// Request: wait until every listener that uses the host's stores serves the certificate and trusts the CAs in them.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AwaitCertificate {
     pub deployment: Deployment,
@@ -116,6 +129,7 @@ impl AgentRequest for AwaitCertificate {
             [KEY_STORE_FILE, AUTHORITY_FILE].map(|name| store_path(&self.deployment, name).display().to_string());
         let unusable = |why: String| Failure::new("CERTIFICATE", format!("cannot use {keys}")).because(why);
         let wanted = CertificateDer::from_pem_file(&keys).map_err(|_| unusable("it holds no certificate".into()))?;
+        let trust = Trust::parse(&fs::read_to_string(&trusted).unwrap_or_default());
         let client = TlsSettings {
             keystore: Some(KeyStore::File { path: keys.clone(), password: None, key_password: None }),
             truststore: Some(TrustStore::File { path: trusted, password: None }),
@@ -131,7 +145,8 @@ impl AgentRequest for AwaitCertificate {
             if security.tls.as_ref().is_none_or(|tls| tls.keystore != client.keystore) {
                 continue;
             }
-            while let Err(why) = check_served(listener, &config, &wanted) {
+            let trust = security.tls.as_ref().filter(|tls| tls.truststore == client.truststore).map(|_| &trust);
+            while let Err(why) = check_served(listener, &config, &wanted, trust) {
                 if Instant::now() > deadline {
                     let message =
                         format!("{} does not serve the new certificate after {:?}", listener.name, self.within);
@@ -165,28 +180,54 @@ fn check(authority: &str, key_store: &str, names: &BTreeSet<String>) -> Result<(
     verify_after(RENEWAL_DAYS).map_err(|_| format!("the certificate expires within {RENEWAL_DAYS} days"))
 }
 
-/// Replaces a file atomically. The new file has mode 0600 and belongs to kqd's user before it gets its name.
-fn replace(deployment: &Deployment, path: &Path, text: &str) -> io::Result<()> {
-    let dir = path.with_file_name("");
-    let mut file = NamedTempFile::new_in(&dir)?;
-    file.write_all(text.as_bytes())?;
-    if let Some((uid, gid)) = other_user(deployment)? {
-        fchown(file.as_file(), Some(uid), Some(gid))?;
-    }
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    fs::File::open(dir)?.sync_all()
+fn write_store(deployment: &Deployment, name: &str, text: &str) -> Result<(), Failure> {
+    let path = store_path(deployment, name);
+    replace_private(deployment, &path, text).map_err(|error| {
+        Failure::new("CERTIFICATE", format!("cannot write {}", path.display()))
+            .because(error)
+            .hint("check the disk space, and that the cluster is deployed on this host")
+    })
 }
 
-fn check_served(listener: &Listener, config: &Arc<ClientConfig>, wanted: &[u8]) -> Result<(), Box<dyn Error>> {
+/// Records the CAs that a listener names when it asks for the client's certificate.
+#[derive(Debug)]
+struct RequestedIssuers {
+    resolver: Arc<dyn ResolvesClientCert>,
+    subjects: OnceLock<BTreeSet<Vec<u8>>>,
+}
+
+impl ResolvesClientCert for RequestedIssuers {
+    fn resolve(&self, subjects: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.subjects.get_or_init(|| subjects.iter().map(|subject| subject.to_vec()).collect());
+        self.resolver.resolve(subjects, schemes)
+    }
+
+    fn has_certs(&self) -> bool {
+        self.resolver.has_certs()
+    }
+}
+
+fn check_served(
+    listener: &Listener,
+    config: &ClientConfig,
+    wanted: &[u8],
+    trust: Option<&Trust>,
+) -> Result<(), Box<dyn Error>> {
+    let mut config = config.clone();
+    let issuers = Arc::new(RequestedIssuers { resolver: config.client_auth_cert_resolver, subjects: OnceLock::new() });
+    config.client_auth_cert_resolver = issuers.clone();
+    config.resumption = Resumption::disabled();
     let mut stream = http::connect(http::local(&listener.host), listener.port).ok_or("it accepts no connection")?;
     stream.set_read_timeout(Some(http::TIMEOUT))?;
-    let mut session = ClientConnection::new(Arc::clone(config), ServerName::try_from("localhost")?)?;
+    let mut session = ClientConnection::new(Arc::new(config), ServerName::try_from("localhost")?)?;
     while session.is_handshaking() {
         session.complete_io(&mut stream)?;
     }
     session.send_close_notify();
     session.write_tls(&mut stream)?;
+    if issuers.subjects.get().zip(trust).is_some_and(|(subjects, trust)| *subjects != trust.subjects()) {
+        return Err("it trusts other CAs".into());
+    }
     match session.peer_certificates() {
         Some([served, ..]) if served[..] == *wanted => Ok(()),
         _ => Err("it serves another certificate".into()),

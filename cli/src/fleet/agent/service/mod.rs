@@ -12,13 +12,14 @@ mod recover;
 mod releases;
 mod reload;
 mod remove;
+mod revision;
 mod start;
 mod state;
 mod stop;
 mod stored;
 mod unit;
 
-pub use certificate::{AwaitCertificate, CertificateStatus, InspectCertificate, InstallCertificate};
+pub use certificate::{AwaitCertificate, CertificateStatus, InspectCertificate, InstallCertificate, InstallTrust};
 pub use http::BAD_CONFIG;
 pub use in_effect::InEffect;
 pub use overrides::{ListOverrides, Overrides};
@@ -28,16 +29,19 @@ pub use recover::{RecoverQuorum, SetAside};
 pub use releases::{LastLines, Releases, VerifyRelease};
 pub use reload::{ConfigStatus, InspectConfig, RecordConfig, ReloadConfig, ReloadOutcome};
 pub use remove::Remove;
+pub use revision::{ReadRevision, ReadSecrets, WriteRevision};
 pub use start::{AcceptsLostLogs, Start, StartAcceptingLostLogs};
 pub use state::{CONFIG_CHANGED, Config, Running, ServiceStatus, State};
 pub use stop::Stop;
 pub use stored::{AssessLoss, ExportMetadata, InspectData, MetadataCopy, PartitionSample, StoredData};
-pub use unit::{Boot, Install};
+pub use unit::{Boot, HasUnit, Install};
 
 use crate::fleet::topology::{Node, Topology};
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+/// The configuration file in a `deploy_dir`.
+pub const CONFIG: &str = "config/server.properties";
 /// File mode of the configuration. It may contain secrets, so only kqd's user can read it.
 pub const CONFIG_MODE: u32 = 0o600;
 
@@ -74,7 +78,12 @@ impl Deployment {
 
     /// The path of kqd's configuration file.
     pub fn config(&self) -> PathBuf {
-        self.deploy_dir.join("config/server.properties")
+        self.deploy_dir.join(CONFIG)
+    }
+
+    /// Whether a node is deployed in this directory of this machine.
+    pub fn is_in(deploy_dir: &Path) -> bool {
+        deploy_dir.join(CONFIG).exists()
     }
 
     /// The symlink to the active release.

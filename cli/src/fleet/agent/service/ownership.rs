@@ -29,7 +29,7 @@ pub fn is_log(path: &Path) -> bool {
 
 fn is_deployed(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
-    ["releases", "config", "current", "current.partial", "downloads"].iter().any(|own| name == *own)
+    ["releases", "config", "current", "current.partial", "downloads", "targets"].iter().any(|own| name == *own)
 }
 
 /// Finds an entry in one of the deployment's directories that belongs to neither kq nor kqd.

@@ -12,12 +12,13 @@ use rustix::fs::{Access, access};
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 use std::fs;
-use std::io;
+use std::io::{self, Write};
 use std::net::TcpListener;
-use std::os::unix::fs::{MetadataExt, lchown};
+use std::os::unix::fs::{MetadataExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use tempfile::NamedTempFile;
 
 /// Request: create the cluster's user and directories.
 #[derive(Debug, Serialize, Deserialize)]
@@ -42,8 +43,8 @@ impl AgentRequest for Prepare {
         if let Some(left) = dropped_data_dir(&deployment) {
             let message = format!("{} contains partitions but is no longer listed in cluster.toml", left.display());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("DATA", message) }.hint(
-                "kqd would start without them: list the directory again, or stop kqd (`kq cluster stop`) and move \
-                 its contents",
+                "kqd would start without them: list the directory again, or stop kqd (`kq cluster stop`), move its \
+                 contents, and run `kq cluster apply`",
             ));
         }
         let mut missing = Vec::new();
@@ -110,7 +111,7 @@ fn is_locked_by(dir: &Path, pid: Pid) -> bool {
 }
 
 /// The data directories in the deployed configuration.
-fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
+pub(super) fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
     let entries = kqd::input::read_properties(&deployment.config()).unwrap_or_default();
     let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
     dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect()
@@ -120,16 +121,21 @@ fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
 fn dropped_data_dir(deployment: &Deployment) -> Option<PathBuf> {
     let dropped = log_dirs(deployment).into_iter().filter(|dir| !deployment.data_dirs.contains(dir));
     // Nothing can be moved off a failed disk.
-    let mut dropped = dropped.filter(|dir| access(dir, Access::WRITE_OK).is_ok());
+    let mut dropped = dropped.filter(|dir| is_usable(dir));
     let is_log = |entry: fs::DirEntry| entry.file_name().to_str().is_some_and(|name| parse_dir_name(name).is_some());
     dropped.find(|dir| fs::read_dir(dir).is_ok_and(|mut names| names.any(|entry| entry.is_ok_and(is_log))))
+}
+
+pub(super) fn is_usable(dir: &Path) -> bool {
+    access(dir, Access::WRITE_OK).is_ok()
 }
 
 fn write_failure(dir: &Path, error: &io::Error) -> Failure {
     let hint = match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem => "remount it read-write, or choose another directory in the topology",
         io::ErrorKind::PermissionDenied => {
-            "set `user` under [global] so that kq uses sudo, or choose directories that the login user can write to"
+            "in the topology, set deploy_dir, data_dirs and log_dir to directories of the login user, or set `user` \
+             under [global] so that kq uses sudo"
         }
         io::ErrorKind::StorageFull => "free some disk space on the host",
         _ => "check the path on the host",
@@ -194,6 +200,19 @@ pub fn other_user(deployment: &Deployment) -> io::Result<Option<(u32, u32)>> {
     let ids =
         ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("user {user} does not exist")))?;
     Ok(Some(ids).filter(|(uid, _)| *uid != rustix::process::getuid().as_raw()))
+}
+
+/// Replaces a file atomically. The new file has mode 0600 and belongs to kqd's user before it gets its name.
+pub(super) fn replace_private(deployment: &Deployment, path: &Path, text: &str) -> io::Result<()> {
+    let dir = path.with_file_name("");
+    let mut file = NamedTempFile::new_in(&dir)?;
+    file.write_all(text.as_bytes())?;
+    if let Some((uid, gid)) = other_user(deployment)? {
+        fchown(file.as_file(), Some(uid), Some(gid))?;
+    }
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    fs::File::open(dir)?.sync_all()
 }
 
 fn add_user(user: &str, home: &Path) -> Result<(), Failure> {

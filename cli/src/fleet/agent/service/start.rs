@@ -5,11 +5,13 @@ use super::unit::start_unit;
 use super::{Deployment, prepare};
 use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
+use kq::log::checkpoint::META_PROPERTIES;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::fchown;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -71,6 +73,7 @@ fn start(deployment: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
     if kqd(deployment).is_some() {
         return Ok(());
     }
+    require_prepared(deployment)?;
     // Keep the previous run's stderr, but move it so that it is not mistaken for this run's.
     if fs::metadata(deployment.stderr_file()).is_ok_and(|meta| meta.len() > 0) {
         let _ = fs::rename(deployment.stderr_file(), deployment.stderr_file().with_added_extension("1"));
@@ -84,6 +87,24 @@ fn start(deployment: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
         None => spawn_supervisor(deployment, flag)
             .map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error)),
     }
+}
+
+/// The topology may have changed since the host was set up.
+fn require_prepared(deployment: &Deployment) -> Result<(), Failure> {
+    let configured = prepare::log_dirs(deployment);
+    let has_data = |dir: &PathBuf| dir.join(META_PROPERTIES).exists();
+    // Without its data, kqd would start as an empty node, and a majority of them as a new cluster.
+    let moved = deployment.data_dirs.iter().find(|dir| !configured.contains(dir) && has_data(dir));
+    let (message, command) = if let Some(dir) = moved.filter(|_| !configured.iter().all(has_data)) {
+        (format!("the data is in {}, which the host's configuration does not list yet", dir.display()), "apply")
+    } else if let Err(error) = prepare::other_user(deployment) {
+        (error.to_string(), "deploy")
+    } else if !deployment.log_dir.is_dir() {
+        (format!("{} does not exist", deployment.log_dir.display()), "deploy")
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new("NOT_DEPLOYED", message).hint(format!("run `kq cluster {command}` first")))
 }
 
 /// Starts the supervisor as the cluster's user.

@@ -65,7 +65,7 @@ impl AgentRequest for InspectData {
     type Response = StoredData;
 
     fn handle(self, _: &mut Link) -> Result<StoredData, Failure> {
-        let dirs = &self.0.data_dirs;
+        let dirs = &data_dirs(&self.0);
         for dir in dirs {
             kqd::refuse_foreign(dir).map_err(|why| Failure { kind: Kind::Preflight, ..Failure::new("DATA", why) })?;
         }
@@ -186,8 +186,20 @@ fn has_partitions(dir: &Path) -> bool {
     entries.any(|entry| entry.file_name().to_str().is_some_and(is_partition) && is_data(&entry.path()))
 }
 
+/// The directories in the host's configuration, and then those that only the topology has. They differ between an edit
+/// of the topology and `kq cluster apply`, and the data may be in either.
+fn data_dirs(deployment: &Deployment) -> Vec<PathBuf> {
+    let mut dirs = super::prepare::log_dirs(deployment);
+    // The edit may give up a failed disk, or a directory of Apache Kafka.
+    dirs.retain(|dir| {
+        deployment.data_dirs.contains(dir) || (super::prepare::is_usable(dir) && kqd::refuse_foreign(dir).is_ok())
+    });
+    let added: Vec<PathBuf> = deployment.data_dirs.iter().filter(|dir| !dirs.contains(dir)).cloned().collect();
+    [dirs, added].concat()
+}
+
 fn log_dirs(deployment: &Deployment) -> Vec<String> {
-    deployment.data_dirs.iter().map(|dir| dir.to_string_lossy().into_owned()).collect()
+    data_dirs(deployment).iter().map(|dir| dir.to_string_lossy().into_owned()).collect()
 }
 
 fn unreadable(why: String) -> Failure {

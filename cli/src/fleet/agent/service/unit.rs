@@ -15,8 +15,19 @@ const UNITS: &str = "/etc/systemd/system";
 /// The drop-in for a single start. A reboot clears `/run`, and the name sorts after an administrator's drop-ins.
 const SINGLE_START: &str = "/run/systemd/system/kqd.service.d/zz-kq-single-start.conf";
 
-/// Renders the unit file.
-fn text(deployment: &Deployment) -> String {
+/// The first version of systemd with `StartLimitIntervalSec`, `ReadWritePaths` and `ProtectSystem=strict`.
+const STRICT_VERSION_MIN: u32 = 232;
+/// The first version of systemd with `StandardError=append:`.
+const APPEND_VERSION_MIN: u32 = 240;
+
+/// The version of the host's systemd. One that reports none counts as recent.
+fn systemd_version() -> u32 {
+    let output = Command::new("systemctl").arg("--version").output().map(|output| output.stdout).unwrap_or_default();
+    String::from_utf8_lossy(&output).split_whitespace().nth(1).and_then(|word| word.parse().ok()).unwrap_or(u32::MAX)
+}
+
+/// Renders the unit file for a version of systemd, which would ignore the settings that it does not know.
+fn text(deployment: &Deployment, version: u32) -> String {
     let user = deployment.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
     // kqd runs without a failed data directory, except the first, which holds the metadata. For the others the unit only
     // waits until their mounts have succeeded or failed, and a leading `-` lets their paths be missing.
@@ -30,30 +41,42 @@ fn text(deployment: &Deployment) -> String {
         .directories()
         .any(|directory| ["/home", "/root", "/run/user"].iter().any(|h| directory.starts_with(h)));
     let home = if in_home { "" } else { "ProtectHome=yes\n" };
+    let (start_limit, protection) = match version >= STRICT_VERSION_MIN {
+        true => ("StartLimitIntervalSec=0\n", "ProtectSystem=strict\nReadWritePaths"),
+        false => ("", "StartLimitInterval=0\nProtectSystem=full\nReadWriteDirectories"),
+    };
+    let stderr = match version >= APPEND_VERSION_MIN {
+        true => format!("StandardError=append:{}\n", deployment.stderr_file().display()).replace('%', "%%"),
+        false => String::new(),
+    };
     format!(
         "# {owner}\n# Made by kq: `kq cluster deploy` writes it anew.\n\n\
          [Unit]\nDescription=kqd, a Kafka-compatible broker\nAfter=network-online.target{mounts}\n\
-         Wants=network-online.target\nRequiresMountsFor={required}\nStartLimitIntervalSec=0\n\n\
+         Wants=network-online.target\nRequiresMountsFor={required}\n{start_limit}\n\
          [Service]\nExecStart={command}\n{user}WorkingDirectory={dir}\n\
-         StandardError=append:{words}\n\
+         {stderr}\
          # SIGTERM flushes, writes checkpoints and the mark that lets the next start skip recovery.\n\
          KillSignal=SIGTERM\nTimeoutStopSec=600\nRestart=on-failure\nRestartSec=2\nRestartPreventExitStatus=2\n\
-         LimitNOFILE=1000000\nNoNewPrivileges=yes\nProtectSystem=strict\nReadWritePaths={written}\n{home}\
+         LimitNOFILE=1000000\nNoNewPrivileges=yes\n{protection}={written}\n{home}\
          PrivateTmp=yes\nPrivateDevices=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n\
          [Install]\nWantedBy=multi-user.target\n",
         owner = owner(deployment),
-        command = command_line(deployment),
+        command = command_line(deployment, version),
         dir = deployment.deploy_dir.display().to_string().replace('%', "%%"),
-        words = deployment.stderr_file().display().to_string().replace('%', "%%"),
         written = written.join(" "),
         required = required.join(" "),
         mounts = String::from_iter(mounts),
     )
 }
 
-fn command_line(deployment: &Deployment) -> String {
+fn command_line(deployment: &Deployment, version: u32) -> String {
+    // kq reads the reason for a failed start from this file.
+    let redirect = match version >= APPEND_VERSION_MIN {
+        true => String::new(),
+        false => format!(r#"/bin/sh -c 'exec "$$@" 2>>"$$0"' {} "#, quote_path(&deployment.stderr_file())),
+    };
     format!(
-        "{} --config {} --quiet",
+        "{redirect}{} --config {} --quiet",
         quote_path(&deployment.current().join("bin/kqd")),
         quote_path(&deployment.config())
     )
@@ -100,7 +123,7 @@ impl AgentRequest for Install {
     fn handle(self, _: &mut Link) -> Result<bool, Failure> {
         let Install { place: deployment, dry_run } = self;
         let path = Path::new(UNITS).join(UNIT);
-        let (old, new) = (fs::read_to_string(&path).unwrap_or_default(), text(&deployment));
+        let (old, new) = (fs::read_to_string(&path).unwrap_or_default(), text(&deployment, systemd_version()));
         if old == new {
             return Ok(false);
         }
@@ -132,6 +155,21 @@ impl Install {
         let removed = fs::remove_file(&path);
         removed.map_err(|e| Failure::new("UNIT", format!("cannot remove {}", path.display())).because(e))?;
         systemctl(&["daemon-reload"])
+    }
+}
+
+/// Request: report whether the host has this cluster's unit.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct HasUnit(pub Deployment);
+
+impl AgentRequest for HasUnit {
+    const NAME: &'static str = "has-unit";
+    type Response = bool;
+
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
+        // A unit that only root can read may be this cluster's.
+        let path = Path::new(UNITS).join(UNIT);
+        Ok(is_ours(&self.0) || (path.exists() && fs::File::open(path).is_err()))
     }
 }
 
@@ -184,7 +222,8 @@ pub fn start_unit(deployment: &Deployment, flag: Option<&str>) -> Result<(), Fai
         return systemctl(&["start", "--no-block", UNIT]);
     };
     // With `Restart=no`, a crash cannot repeat the flag while the drop-in exists.
-    let text = format!("[Service]\nExecStart=\nExecStart={} {flag}\nRestart=no\n", command_line(deployment));
+    let command = command_line(deployment, systemd_version());
+    let text = format!("[Service]\nExecStart=\nExecStart={command} {flag}\nRestart=no\n");
     let started = Path::new(SINGLE_START)
         .parent()
         .map_or(Ok(()), fs::create_dir_all)
@@ -277,7 +316,11 @@ mod tests {
             user: Some("root".into()),
             systemd: true,
         };
-        let unit = text(&deployment);
+        let old = text(&deployment, 219);
+        for unknown in ["StartLimitIntervalSec", "ReadWritePaths", "=strict", "append:"] {
+            assert!(!old.contains(unknown), "systemd 219 does not know {unknown}:\n{old}");
+        }
+        let unit = text(&deployment, APPEND_VERSION_MIN);
         for line in [
             r#"ReadWritePaths=/var/lib/kq /var/log/kq "-/data 2/100%%""#,
             "RequiresMountsFor=/var/lib/kq /var/log/kq",

@@ -1,6 +1,11 @@
 //! The secrets of a secured cluster, in a directory on the operator's machine: its CA and the admin's login. Neither
 //! the CA's key nor the admin's password is ever sent to a host.
 
+mod rotation;
+mod trust;
+
+pub use trust::Trust;
+
 use crate::client::profile::write_private;
 use crate::failure::{Failure, Kind};
 use crate::password;
@@ -24,13 +29,14 @@ pub const ADMIN: &str = "admin";
 pub const ADMIN_MECHANISM: Mechanism = Mechanism::ScramSha512;
 /// All nodes have the same subject, so that adding a node changes no other node's `super.users`.
 pub const NODE_COMMON_NAME: &str = "kq-node";
-/// The CA's certificate, here and beside `server.properties` on the hosts.
+/// The certificates of the trusted CAs, here and beside `server.properties` on the hosts.
 pub const AUTHORITY_FILE: &str = "ca.pem";
 /// A host's key and certificate, beside its `server.properties`. They share a file so that they change atomically.
 pub const KEY_STORE_FILE: &str = "node.pem";
 
 const AUTHORITY_KEY_FILE: &str = "ca.key";
 const ADMIN_FILE: &str = "admin.properties";
+const TRUST_SETTING: &str = "ssl.truststore.certificates";
 const AUTHORITY_DAYS: u32 = 20 * 365;
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -40,7 +46,7 @@ pub struct Secrets(pub PathBuf);
 
 /// A CA that can issue certificates.
 pub struct Authority {
-    /// In PEM format.
+    /// The certificates of all trusted CAs, in PEM format.
     pub certificate: String,
     issuer: Issuer<'static, KeyPair>,
 }
@@ -59,15 +65,15 @@ impl Secrets {
                 .because(why)
                 .hint("check `dir` under [security], then run `kq cluster init --secure-existing`")
         };
-        let (key, certificate) = new_authority(cluster).map_err(|error| failed(&error))?;
+        let (key, certificate) = new_authority(&format!("kq CA of {cluster}")).map_err(|error| failed(&error))?;
         let password = password::generate()?;
         let admin = format!(
             "# The admin of cluster {cluster}, for --command-config.\nsecurity.protocol=SASL_SSL\nsasl.mechanism={}\n\
              sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{ADMIN}\" \
-             password=\"{}\";\nssl.truststore.type=PEM\nssl.truststore.certificates={}\n",
+             password=\"{}\";\nssl.truststore.type=PEM\n{}",
             ADMIN_MECHANISM.name(),
             password.expose(),
-            certificate.trim_end().replace('\n', " \\\n  ")
+            trust_setting(&certificate)
         );
         let files = [
             (".gitignore", "*\n"),
@@ -78,9 +84,14 @@ impl Secrets {
         create_private_dir(&self.0, &files).map(|()| true).map_err(|error| failed(&error))
     }
 
-    /// The CA's certificate, if this machine has it.
-    pub fn authority_certificate(&self) -> Option<String> {
-        kqd::input::read_config(&self.0.join(AUTHORITY_FILE)).ok()
+    /// The trusted CAs: two during a rotation, else one.
+    ///
+    /// # Errors
+    /// This machine lacks the file, or it is damaged.
+    pub fn trust(&self) -> Result<Trust, Failure> {
+        let text = self.read(AUTHORITY_FILE)?;
+        let trust = Some(Trust::parse(&text)).filter(|trust| !trust.is_empty());
+        trust.ok_or_else(|| self.unusable(AUTHORITY_FILE, &with_pasted_cause("it holds no certificate", &text)))
     }
 
     /// Loads the CA.
@@ -88,13 +99,11 @@ impl Secrets {
     /// # Errors
     /// One of its files is missing or damaged.
     pub fn authority(&self) -> Result<Authority, Failure> {
-        let read = |name: &str| kqd::input::read_config(&self.0.join(name)).map_err(|why| self.unusable(name, &why));
-        let (key, certificate) = (read(AUTHORITY_KEY_FILE)?, read(AUTHORITY_FILE)?);
-        // The parser's error is dropped, because it may quote the key.
-        let key = KeyPair::from_pem(&key)
-            .map_err(|_| self.unusable(AUTHORITY_KEY_FILE, &with_pasted_cause("it holds no PKCS#8 key", &key)))?;
-        let issuer = Issuer::from_ca_cert_pem(&certificate, key)
-            .map_err(|why| self.unusable(AUTHORITY_FILE, &with_pasted_cause(&why.to_string(), &certificate)))?;
+        let (key, trust) = (self.key(AUTHORITY_KEY_FILE)?, self.trust()?);
+        let own = trust.with_key(key.public_key_raw());
+        let issuer = Issuer::from_ca_cert_pem(&own.to_pem(), key)
+            .map_err(|_| self.unusable(AUTHORITY_KEY_FILE, &format!("it belongs to no CA in {AUTHORITY_FILE}")))?;
+        let certificate = trust.to_pem();
         Ok(Authority { certificate, issuer })
     }
 
@@ -114,6 +123,16 @@ impl Secrets {
             Some(Credentials::Password { username, password, .. }) if username == ADMIN => Ok(password),
             _ => Err(failed(&format!("it has no password for the user {ADMIN}"))),
         }
+    }
+
+    fn read(&self, name: &str) -> Result<String, Failure> {
+        kqd::input::read_config(&self.0.join(name)).map_err(|why| self.unusable(name, &why))
+    }
+
+    fn key(&self, name: &str) -> Result<KeyPair, Failure> {
+        let text = self.read(name)?;
+        // The parser's error is dropped, because it may quote the key.
+        KeyPair::from_pem(&text).map_err(|_| self.unusable(name, &with_pasted_cause("it holds no PKCS#8 key", &text)))
     }
 
     fn unusable(&self, name: &str, why: &dyn Display) -> Failure {
@@ -148,9 +167,14 @@ impl Authority {
     }
 }
 
+/// The lines of `admin.properties` that hold the trusted certificates.
+fn trust_setting(certificates: &str) -> String {
+    format!("{TRUST_SETTING}={}\n", certificates.trim_end().replace('\n', " \\\n  "))
+}
+
 /// Returns the key and the certificate in PEM format.
-fn new_authority(cluster: &str) -> Result<(String, String), rcgen::Error> {
-    let (key, mut params) = (KeyPair::generate()?, parameters(&format!("kq CA of {cluster}"), &[], AUTHORITY_DAYS)?);
+fn new_authority(name: &str) -> Result<(String, String), rcgen::Error> {
+    let (key, mut params) = (KeyPair::generate()?, parameters(name, &[], AUTHORITY_DAYS)?);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok((key.serialize_pem(), params.self_signed(&key)?.pem()))
@@ -172,9 +196,7 @@ fn create_private_dir(dir: &Path, files: &[(&str, &str)]) -> io::Result<()> {
     let parent = dir.parent().unwrap_or(Path::new("/"));
     let partial = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(parent)?;
     for (name, text) in files {
-        let path = partial.path().join(name);
-        write_private(&path, text.as_bytes())?;
-        fs::File::open(path)?.sync_all()?;
+        write_private(&partial.path().join(name), text.as_bytes())?;
     }
     fs::rename(partial.path(), &dir)?;
     fs::File::open(parent)?.sync_all()

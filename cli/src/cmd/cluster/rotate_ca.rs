@@ -1,0 +1,91 @@
+//! `kq cluster rotate-ca`.
+
+use super::fleet::{FleetArgs, WaitArgs};
+use super::rotate_certs::require_security;
+use crate::cmd::Ctx;
+use crate::failure::Failure;
+use crate::fleet::plan::print_schema;
+use crate::fleet::rotate_ca::{RotationStep, plan};
+use crate::fleet::secrets::AUTHORITY_FILE;
+use crate::fleet::survey::Survey;
+use crate::fleet::topology::{Node, Topology};
+use crate::output::Ui;
+
+/// Replace the cluster's CA in three steps, without downtime
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "After `trust`, give every client the new ca.pem, which has both CAs. Each step can be repeated \
+         or resumed, and is refused until every host has completed the one before it. Leave out a dead host with \
+         -x.\n\nExit codes: 0 success, 2 not confirmed, 3 an earlier step is missing or the CA is not the cluster's, 4 a \
+         host is unreachable, 124 a node does not reload within --wait.\n\nExamples:\n  kq cluster rotate-ca trust\n  \
+         kq cluster rotate-ca reissue\n  kq cluster rotate-ca drop"
+)]
+pub struct Args {
+    /// The step to run
+    #[arg(value_enum)]
+    step: RotationStep,
+    /// Do not ask whether the clients trust the new CA
+    #[arg(short = 'y', long)]
+    yes: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return print_schema(ui);
+    }
+    let topology = args.fleet.topology(ui)?;
+    let (nodes, security) = (args.fleet.hosts.nodes(&topology)?, require_security(&topology)?);
+    let (dir, file) = (security.secrets.0.display(), security.secrets.0.join(AUTHORITY_FILE));
+    if args.step == RotationStep::Drop && !security.secrets.is_rotating() && ctx.resumes.is_none() {
+        return Err(Failure::refusal("CA_ROTATION", format!("{dir} has only one CA, so there is none to drop"))
+            .hint("`kq cluster rotate-ca trust` begins to replace it"));
+    }
+    let plan = plan(&topology, security, &nodes, args.step, args.wait.within)?;
+    if args.step != RotationStep::Trust {
+        require_others_down(ui, args, &topology, &nodes)?;
+    }
+    if args.step == RotationStep::Reissue && !(args.yes || args.fleet.dry_run || ctx.resumes.is_some()) {
+        ui.confirm(&format!("clients without the new {} will be unable to connect: continue?", file.display()))?;
+    }
+    args.fleet.execute(ui, ctx, &plan)?;
+    let file = file.display();
+    if !args.fleet.dry_run {
+        ui.note(match args.step {
+            RotationStep::Trust => {
+                format!("give every client {file}, which has both CAs; next: kq cluster rotate-ca reissue")
+            }
+            RotationStep::Reissue => "check that the clients still connect; next: kq cluster rotate-ca drop".to_owned(),
+            RotationStep::Drop => {
+                format!("the CA is replaced: back up {dir}, share it with the other operators, and give clients {file}")
+            }
+        });
+    }
+    Ok(())
+}
+
+/// A running node that is left out could not connect to the others afterwards.
+fn require_others_down(ui: &Ui, args: &Args, topology: &Topology, nodes: &[&Node]) -> Result<(), Failure> {
+    let others: Vec<&Node> = topology.nodes.iter().filter(|node| nodes.iter().all(|own| own.id != node.id)).collect();
+    if others.is_empty() {
+        return Ok(());
+    }
+    let (responses, state) = (Survey::ask(topology, &others, &args.fleet.hosts), args.fleet.cluster_state(topology));
+    for Node { id, host, .. } in others {
+        let is_running = match &responses[id] {
+            Ok(data) => data.service.running.is_some(),
+            Err(_) => state.as_ref().is_some_and(|state| state.is_active(*id)),
+        };
+        if is_running {
+            return Err(Failure::refusal("RUNNING", format!("kqd on {host} is running, and would be cut off"))
+                .hint("include the host, or stop its kqd"));
+        }
+        ui.warn(format!(
+            "when {host} returns, run `kq cluster stop -N {host}` and `kq cluster deploy --start -N {host}`"
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,157 @@
+//! Gives a cluster's hosts everything that `kq cluster start` needs. Unlike a plan, it goes on without a host that fails.
+
+use super::{Copied, Row, with_progress};
+use crate::failure::{Failure, Kind};
+use crate::fleet::agent::service::CONFIG_MODE;
+use crate::fleet::config_change::hide_secrets;
+use crate::fleet::host::split_results;
+use crate::fleet::plan::{HostContext, Plan, Record, RunOptions, Step, with_hosts};
+use crate::fleet::release::{Home, Release};
+use crate::fleet::revision::Publisher;
+use crate::fleet::step::{CheckSecurity, IssueCertificate, Prepare, PushConfig, Service, Switch};
+use crate::fleet::sync::{Options, Outcome, Source, put_with};
+use crate::fleet::topology::{Node, Topology};
+use crate::output::Ui;
+use std::path::Path;
+use std::time::Instant;
+
+/// Step name in the journal.
+pub const STEP: &str = "Copy";
+
+/// Each host's configuration, and perhaps a release.
+pub struct ClusterFiles<'a> {
+    topology: &'a Topology,
+    release: Option<Release>,
+    /// The release was chosen explicitly, so it may replace a different running release.
+    is_explicit: bool,
+}
+
+impl<'a> ClusterFiles<'a> {
+    pub fn config_only(topology: &'a Topology) -> ClusterFiles<'a> {
+        ClusterFiles { topology, release: None, is_explicit: false }
+    }
+
+    /// Selects a release as `kq cluster deploy` does, or from the installation in `dir`.
+    ///
+    /// # Errors
+    /// The release is not installed.
+    pub fn with_release(
+        topology: &'a Topology,
+        version: Option<&str>,
+        dir: Option<&Path>,
+    ) -> Result<ClusterFiles<'a>, Failure> {
+        let (home, named) = (Home::find(dir), version.or(topology.version.as_deref()));
+        let found = if dir.is_none() { Release::find_unverified(&home, named).ok() } else { None };
+        let release = match (found, named.map(str::parse).transpose()?.or_else(|| home.current())) {
+            (Some(release), _) => release,
+            (None, Some(version)) => Release::installed(&home, &version)?,
+            (None, None) => {
+                let message = format!("no release is installed on this machine in {}", home.dir().display());
+                return Err(Failure::new("NOT_INSTALLED", message).hint(
+                    "run `kq install` with an archive from `config/release/build.sh`, or use --config-only to copy only \
+                     the configuration",
+                ));
+            }
+        };
+        Ok(ClusterFiles { topology, release: Some(release), is_explicit: named.is_some() })
+    }
+
+    pub fn title(&self) -> String {
+        let files = self.release.as_ref().map(|release| format!("release {}", release.version));
+        format!("distribute {} to cluster {}", files.as_deref().unwrap_or("the configuration"), self.topology.name)
+    }
+
+    /// Copies the files to the hosts of `nodes`.
+    ///
+    /// # Errors
+    /// A host fails a preflight check, or the topology file is outdated. Nothing has changed then.
+    pub fn copy(
+        &self,
+        ui: &Ui,
+        nodes: &[&Node],
+        run: &RunOptions<'_>,
+        options: &Options,
+        record: Option<&Record>,
+    ) -> Result<Copied, Failure> {
+        self.topology.require_secrets()?;
+        let scan = |release: &Release| release.scan(&self.topology.global.deploy_dir, options, nodes.len());
+        let sources = self.release.as_ref().map(scan).transpose()?.unwrap_or_default();
+        let plan = Plan::new(self.title(), self.topology, nodes);
+        let (rows, failures) = with_hosts(ui, &plan, run, record, |hosts, mut failures| {
+            let (_, unfit) = split_results(hosts.each(|host| self.check(host)));
+            if !unfit.is_empty() || failures.iter().any(|failure| failure.kind == Kind::Preflight) {
+                Failure::of_hosts(ui, [failures.as_slice(), &unfit].concat(), nodes.len())
+                    .map_err(|failure| failure.and_hint("nothing was changed"))?;
+            }
+            let mut publisher = Publisher::begin(self.topology, hosts, run)?;
+            let deliver = |host: &mut HostContext<'_>| {
+                let began = Instant::now();
+                let outcome = self.deliver(host, &sources, options);
+                if let Some(record) = record {
+                    let summary = outcome.as_ref().map(|outcome| format!("{} changed", outcome.changed));
+                    record.record_step(STEP, &host.node.host, summary, began.elapsed())?;
+                }
+                Ok(Row { host: host.node.host.clone(), outcome: outcome?, took: began.elapsed() })
+            };
+            let (rows, failed) = split_results(with_progress(ui, || &sources, || hosts.each(deliver)));
+            if rows.iter().any(|row| row.outcome.failed == 0) {
+                publisher.publish(ui, hosts)?;
+            }
+            failures.extend(failed);
+            Ok::<_, Failure>((rows, failures))
+        })?;
+        Ok(Copied { sources, rows, failures })
+    }
+
+    fn check(&self, host: &mut HostContext<'_>) -> Result<(), Failure> {
+        Prepare.done(host)?;
+        if let Some(security) = &self.topology.security {
+            CheckSecurity(security.clone()).done(host)?;
+        }
+        let Some(release) = &self.release else { return Ok(()) };
+        release.build_for(&host.agent)?;
+        let (version, running) = (&release.version, host.state()?.running.and_then(|running| running.release));
+        let Some(other) = running.filter(|other| other != version && !self.is_explicit) else { return Ok(()) };
+        let message = format!("the host runs kqd {other}, which would be replaced by the local release {version}");
+        Err(Failure::refusal("RUNNING", message)
+            .hint(format!("run `kq install --use {other}` first, or pass `--release {version}` to replace it")))
+    }
+
+    fn deliver(&self, host: &mut HostContext<'_>, sources: &[Source], options: &Options) -> Result<Outcome, Failure> {
+        let dry_run = options.dry_run;
+        // Only files count as entries, so the other changes are just listed.
+        let mut setup = Vec::new();
+        let mut set_up = |host: &mut HostContext<'_>, step: &dyn Step| {
+            host.ensure(step, dry_run).map(|changed| setup.extend(changed.then(|| step.title().to_lowercase())))
+        };
+        set_up(host, &Prepare)?;
+        let mut outcome = match &self.release {
+            Some(release) => sources[release.build_for(&host.agent)?].push_atomic(&mut host.agent, options)?,
+            None => Outcome::default(),
+        };
+        if !outcome.failures.is_empty() || outcome.failed > 0 {
+            return Ok(outcome);
+        }
+        if let Some(security) = self.topology.security.clone() {
+            set_up(host, &IssueCertificate { security, renew: false })?;
+        }
+        let config = host.deployment.config();
+        if options.diff {
+            let (text, options) = (self.topology.server_properties(host.node), Options { dry_run: true, ..*options });
+            let (_, diff) = put_with(&mut host.agent, &config, text.as_bytes(), CONFIG_MODE, &options)?;
+            outcome.diffs.extend(diff.as_deref().map(hide_secrets));
+        }
+        outcome.count(host.ensure(&PushConfig, dry_run)?, &format!("change {}", config.display()));
+        match set_up(host, &Service) {
+            // The operator may run the distributed files with a unit of their own.
+            Err(failure) if failure.code == "UNIT" && failure.kind == Kind::Preflight => host.report(&failure.message),
+            result => result?,
+        }
+        if let Some(Release { version, .. }) = &self.release {
+            let changed = host.ensure(&Switch { version: version.clone() }, dry_run)?;
+            outcome.count(changed, &format!("switch {} to {version}", host.deployment.current().display()));
+        }
+        outcome.paths.extend(setup);
+        Ok(outcome)
+    }
+}

@@ -1,0 +1,126 @@
+//! What the operator's machine remembers about a cluster, in `clusters/NAME.id.json`. Further clusters of the same name
+//! get `NAME+2.id.json` and so on, and are distinguished by their hosts.
+
+use super::revision::Revision;
+use super::topology::Topology;
+use crate::client::profile::{config_home, write_private};
+use crate::failure::Failure;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::{fs, io};
+
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KnownCluster {
+    /// The cluster ID, once the cluster has formed.
+    pub id: Option<String>,
+    /// The name of the profile that kq has saved for the cluster.
+    pub profile: Option<String>,
+    /// The latest revision that this machine has seen.
+    pub latest: Option<Revision>,
+    /// For each topology file, the digest of the revision that it last matched. Edits are based on that revision.
+    pub bases: BTreeMap<String, String>,
+    /// `HOST:DEPLOY_DIR` of each node.
+    locations: Vec<String>,
+    /// The nodes' addresses. Two ssh configurations may use one name for different hosts.
+    addresses: Vec<String>,
+}
+
+impl KnownCluster {
+    /// The record of a cluster. It is empty if this machine has none.
+    pub fn load(topology: &Topology) -> KnownCluster {
+        find(topology).1
+    }
+
+    /// The file that holds the record, or would hold it.
+    pub fn path(topology: &Topology) -> PathBuf {
+        find(topology).0
+    }
+
+    /// Changes the record, and stores the cluster's current hosts in it.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn update(topology: &Topology, change: impl FnOnce(&mut KnownCluster)) -> Result<(), Failure> {
+        let write = || -> io::Result<()> {
+            fs::create_dir_all(directory())?;
+            let lock = fs::File::create(directory().join(".lock"))?;
+            lock.lock()?;
+            let (path, before) = find(topology);
+            let addresses = topology.nodes.iter().map(|node| node.address.clone()).collect();
+            let mut after = KnownCluster { locations: locations(topology), addresses, ..before.clone() };
+            change(&mut after);
+            if after == before { Ok(()) } else { write_private(&path, &serde_json::to_vec(&after)?) }
+        };
+        write().map_err(|error| {
+            Failure::new("FILE", format!("cannot write {}: {error}", KnownCluster::path(topology).display()))
+        })
+    }
+
+    /// Deletes the record, so that the hosts may form a new cluster.
+    ///
+    /// # Errors
+    /// The file cannot be removed.
+    pub fn forget(topology: &Topology) -> Result<(), Failure> {
+        let path = KnownCluster::path(topology);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(Failure::new("REMOVE", format!("cannot remove {}", path.display())).because(error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that the file that `profile` names has not been overwritten with another cluster's.
+    ///
+    /// # Errors
+    /// kq saved the profile for a cluster that has none of the file's hosts.
+    pub fn check_profile(profile: &str, topology: &Topology) -> Result<(), Failure> {
+        let owners = records().map(|(.., known)| known).filter(|known| known.profile.as_deref() == Some(profile));
+        let owners: Vec<KnownCluster> = owners.collect();
+        if owners.is_empty() || owners.iter().any(|known| known.shared_hosts(topology) > 0) {
+            return Ok(());
+        }
+        let (path, hosts) = (topology.path.display(), owners[0].addresses.join(", "));
+        let message = format!("profile {profile} is the cluster on {hosts}, but its file {path} lists other hosts");
+        Err(Failure::refusal("OTHER_CLUSTER", message).hint(
+            "get that cluster's file with `kq cluster pull HOST --topology FILE`, or use --topology instead of -C",
+        ))
+    }
+
+    /// The number of the topology's hosts that belong to this cluster.
+    fn shared_hosts(&self, topology: &Topology) -> usize {
+        let has_same_addresses = self.addresses.is_empty()
+            || self.bases.contains_key(&topology.file_key())
+            || topology.nodes.iter().any(|node| self.addresses.contains(&node.address));
+        locations(topology).iter().filter(|location| has_same_addresses && self.locations.contains(location)).count()
+    }
+}
+
+fn directory() -> PathBuf {
+    config_home().join("clusters")
+}
+
+/// The cluster's name, the path and the content of each record.
+fn records() -> impl Iterator<Item = (String, PathBuf, KnownCluster)> {
+    fs::read_dir(directory()).into_iter().flatten().flatten().filter_map(|entry| {
+        let name = entry.file_name().to_str()?.strip_suffix(".id.json")?.split('+').next()?.to_owned();
+        Some((name, entry.path(), serde_json::from_slice(&fs::read(entry.path()).ok()?).ok()?))
+    })
+}
+
+fn find(topology: &Topology) -> (PathBuf, KnownCluster) {
+    let name = topology.name.as_str();
+    let records = records().filter(|(other, _, known)| other == name && known.shared_hosts(topology) > 0);
+    let records = records.map(|(_, path, known)| (path, known));
+    records.max_by_key(|(path, known)| (known.shared_hosts(topology), path.clone())).unwrap_or_else(|| {
+        let stems = [name.to_owned()].into_iter().chain((2..).map(|number| format!("{name}+{number}")));
+        let unused = stems.map(|stem| directory().join(format!("{stem}.id.json"))).find(|path| !path.exists());
+        (unused.expect("the names do not end"), KnownCluster::default())
+    })
+}
+
+fn locations(topology: &Topology) -> Vec<String> {
+    topology.nodes.iter().map(|node| format!("{}:{}", node.host, topology.global.deploy_dir.display())).collect()
+}

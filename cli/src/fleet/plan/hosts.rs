@@ -1,0 +1,69 @@
+//! The connected and locked hosts of a run.
+
+use super::host_context::{HostContext, RunParams};
+use super::interrupt::Interrupt;
+use super::progress::RunReporter;
+use super::{Plan, Record, RunOptions};
+use crate::failure::Failure;
+use crate::fleet::host::{each, split_results};
+use crate::output::Ui;
+use crate::time::now_ms;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The hosts that could be opened, in the order of the plan.
+pub struct Hosts<'a> {
+    contexts: Vec<Mutex<HostContext<'a>>>,
+    concurrency: usize,
+}
+
+/// Opens the hosts of a plan for a command that runs steps itself. `work` also gets the failure of each other host.
+pub fn with_hosts<T>(
+    ui: &Ui,
+    plan: &Plan,
+    options: &RunOptions<'_>,
+    record: Option<&Record>,
+    work: impl FnOnce(&Hosts<'_>, Vec<Failure>) -> T,
+) -> T {
+    let (reporter, interrupt) = (RunReporter::new(ui, plan), Interrupt::default());
+    let (hosts, failures) = Hosts::open(plan, options, record, &reporter, &interrupt);
+    work(&hosts, failures)
+}
+
+impl<'a> Hosts<'a> {
+    pub(super) fn open(
+        plan: &'a Plan,
+        options: &RunOptions<'_>,
+        record: Option<&Record>,
+        reporter: &'a RunReporter<'a>,
+        interrupt: &'a Interrupt,
+    ) -> (Hosts<'a>, Vec<Failure>) {
+        let begin = RunParams {
+            reach: options.hosts.connect_options(),
+            at_ms: record.map_or_else(now_ms, |record| record.journal.began_ms),
+            resumed: options.resumes.is_some(),
+            earlier: record.map(|record| record.earlier.as_slice()).unwrap_or_default(),
+        };
+        let (nodes, concurrency): (Vec<_>, _) = (plan.nodes.iter().collect(), options.hosts.concurrency());
+        let holder = record.map(|record| &record.holder);
+        let (contexts, failures) = split_results(each(&nodes, concurrency, |node| {
+            let opened = HostContext::open(&plan.cluster, node, begin, holder, reporter, interrupt);
+            opened.map(Mutex::new).map_err(|failure| failure.on(&node.host))
+        }));
+        (Hosts { contexts, concurrency }, failures)
+    }
+
+    pub fn get(&self, index: usize) -> MutexGuard<'_, HostContext<'a>> {
+        self.contexts[index].lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `work` on all hosts in parallel.
+    pub fn each<T: Send>(
+        &self,
+        work: impl Fn(&mut HostContext<'a>) -> Result<T, Failure> + Sync,
+    ) -> Vec<Result<T, Failure>> {
+        each(&self.contexts, self.concurrency, |host| {
+            let mut host = host.lock().unwrap_or_else(PoisonError::into_inner);
+            work(&mut host).map_err(|failure| failure.on(&host.node.host))
+        })
+    }
+}

@@ -1,0 +1,135 @@
+//! Writes revisions to the hosts of a run, under their locks.
+
+use super::Revision;
+use super::check::outdated;
+use crate::client::znodes::Owner;
+use crate::failure::Failure;
+use crate::fleet::agent::service::{Config, ReadRevision, WriteRevision};
+use crate::fleet::agent::zookeeper::ReadOwner;
+use crate::fleet::config_change::diff;
+use crate::fleet::known_cluster::KnownCluster;
+use crate::fleet::plan::{Hosts, RunOptions};
+use crate::fleet::topology::Topology;
+use crate::output::Ui;
+
+/// Keeps the hosts' revision up to date during a run. In a dry run, it does nothing.
+pub struct Publisher {
+    topology: Topology,
+    latest: Option<Revision>,
+    /// The hosts have the file as it is in `topology`.
+    is_published: bool,
+    dry_run: bool,
+}
+
+impl Publisher {
+    /// Must follow [`RevisionArgs::check`](super::RevisionArgs::check), which takes no locks.
+    ///
+    /// # Errors
+    /// Another operator has written a revision since that check.
+    pub fn begin(topology: &Topology, hosts: &Hosts<'_>, options: &RunOptions<'_>) -> Result<Publisher, Failure> {
+        let (mut latest, dry_run) = (KnownCluster::load(topology).latest, options.dry_run);
+        let stored = hosts.each(|host| {
+            let revision = host.agent.call(&ReadRevision(host.deployment.deploy_dir.clone()))?;
+            Ok(revision.map(|revision| (host.node.host.clone(), revision)))
+        });
+        for (host, revision) in stored.into_iter().flatten().flatten().filter(|_| !dry_run) {
+            if latest.as_ref().is_none_or(|seen| seen.series == revision.series && seen.rank() < revision.rank()) {
+                if revision.share(topology.text.expose())?.to_text() != revision.text {
+                    return Err(outdated(
+                        topology,
+                        &revision,
+                        "the cluster has changed since this command began",
+                        &host,
+                    ));
+                }
+                latest = Some(revision);
+            }
+        }
+        Ok(Publisher { topology: topology.clone(), latest, is_published: false, dry_run })
+    }
+
+    /// Makes the file the latest revision.
+    ///
+    /// # Errors
+    /// This machine cannot record it.
+    pub fn publish(&mut self, ui: &Ui, hosts: &Hosts<'_>) -> Result<(), Failure> {
+        if self.dry_run || self.is_published {
+            return Ok(());
+        }
+        self.latest = Some(Revision::of(self.topology.text.expose(), self.latest.as_ref())?);
+        self.is_published = true;
+        self.write(ui, hosts)
+    }
+
+    /// Like [`Publisher::publish`], after the run has edited the file.
+    ///
+    /// # Errors
+    /// The file cannot be read, or this machine cannot record the revision.
+    pub fn publish_saved(&mut self, ui: &Ui, hosts: &Hosts<'_>) -> Result<(), Failure> {
+        if self.latest.is_none() && !self.dry_run {
+            // The first revision of a cluster from release 0.3.0 still has the nodes that leave now.
+            let first = Revision::of(self.topology.text.expose(), None)?;
+            self.latest = Some(Revision { cluster_id: self.cluster_id(hosts), ..first });
+        }
+        (self.topology, self.is_published) = (Topology::load(Some(&self.topology.path), None)?, false);
+        self.publish(ui, hosts)
+    }
+
+    /// Ends a successful run: updates the hosts that have missed a revision. A run that `starts_kqd` has verified the
+    /// cluster's ID, and adds it.
+    ///
+    /// # Errors
+    /// This machine cannot record the revision.
+    pub fn finish(mut self, ui: &Ui, hosts: &Hosts<'_>, starts_kqd: bool) -> Result<(), Failure> {
+        if self.dry_run {
+            return Ok(());
+        }
+        if self.latest.is_none() && self.is_deployed(hosts) {
+            self.publish(ui, hosts)?;
+        }
+        let id = if starts_kqd { self.cluster_id(hosts) } else { None };
+        if let (Some(latest), Some(id)) = (&mut self.latest, id) {
+            latest.cluster_id = Some(id);
+        }
+        self.write(ui, hosts)
+    }
+
+    /// Whether every host has the configuration of the file. Release 0.3.0 deployed files without a revision.
+    fn is_deployed(&self, hosts: &Hosts<'_>) -> bool {
+        let matches = hosts.each(|host| {
+            let config = host.agent.call(&Config(host.deployment.clone()))?;
+            Ok(config.is_some_and(|config| diff(&config, &host.cluster.server_properties(host.node)).is_empty()))
+        });
+        matches.into_iter().flatten().filter(|matches| *matches).count() == self.topology.nodes.len()
+    }
+
+    fn cluster_id(&self, hosts: &Hosts<'_>) -> Option<String> {
+        let Some(connect) = self.topology.zookeeper() else { return KnownCluster::load(&self.topology).id };
+        let mut host = hosts.get(0);
+        let request = ReadOwner(connect.to_owned(), host.cluster.settings(host.node));
+        if let Ok(Owner::Cluster(id)) = host.agent.call(&request) { Some(id) } else { None }
+    }
+
+    /// A host that cannot store the revision does not fail the run, which may be the remedy for its full disk.
+    fn write(&self, ui: &Ui, hosts: &Hosts<'_>) -> Result<(), Failure> {
+        let Some(revision) = &self.latest else { return Ok(()) };
+        KnownCluster::update(&self.topology, |known| {
+            known.latest = Some(revision.clone());
+            if self.is_published {
+                known.bases.insert(self.topology.file_key(), revision.digest());
+            }
+        })?;
+        let results = hosts.each(|host| {
+            host.check_lock()?;
+            host.agent.call(&WriteRevision { deployment: host.deployment.clone(), revision: revision.clone() })
+        });
+        for failure in results.into_iter().filter_map(Result::err) {
+            ui.warn(format!(
+                "revision {} of the topology is not stored: {}",
+                revision.number,
+                failure.message_with_host()
+            ));
+        }
+        Ok(())
+    }
+}

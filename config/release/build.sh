@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# config/release/build.sh [ARCH…]: builds signed release archives that run on glibc 2.17 and later, for this machine's
+# architecture and for each ARCH (x86_64, aarch64). It writes them to target/dist, with this machine's kq.
+#
+# It needs Rust and Python with venv. It installs zig, which has the symbols of old versions of glibc, into target/zig.
+# KQ_BUILD_PROFILE   Cargo's profile (default: release)
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+GLIBC=2.17
+profile=${KQ_BUILD_PROFILE:-release}
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+own=$(uname -m)
+fail() { echo "build.sh: $1" >&2; exit "${2:-1}"; }
+
+# This machine's architecture comes first, because its kq packs all archives.
+architectures=("$own")
+for arch in "$@"; do
+  case $arch in
+    -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' config/release/build.sh; exit 0 ;;
+    x86_64 | amd64) arch=x86_64 ;;
+    aarch64 | arm64) arch=aarch64 ;;
+    *) fail "unknown architecture $arch (hint: use x86_64 or aarch64)" 2 ;;
+  esac
+  [ "$arch" = "$own" ] || architectures+=("$arch")
+done
+
+for arch in "${architectures[@]}"; do
+  triple=$arch-unknown-linux-gnu
+  [ -d "$(rustc --print target-libdir --target "$triple")" ] || rustup target add "$triple" ||
+    fail "Rust's standard library for $triple is missing (hint: rustup target add $triple)"
+done
+if ! cmp -s config/release/requirements.txt "$target/zig/requirements.txt"; then
+  python3 -m venv --clear "$target/zig" || fail "cannot create a Python environment (hint: install python3-venv)"
+  "$target/zig/bin/pip" install --quiet -r config/release/requirements.txt
+  cp config/release/requirements.txt "$target/zig"
+fi
+
+kq=$target/$own-unknown-linux-gnu/$profile/kq
+for arch in "${architectures[@]}"; do
+  triple=$arch-unknown-linux-gnu
+  PATH=$target/zig/bin:$PATH cargo-zigbuild zigbuild --locked --profile "$profile" --target "$triple.$GLIBC" \
+    --package kq-cli --features kqd --bins
+  "$kq" release pack --binaries "$target/$triple/$profile" --to "$target/dist"
+done
+install "$kq" "$target/dist/kq"
+echo "next: $target/dist/kq install --mirror $target/dist --use" >&2

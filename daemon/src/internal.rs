@@ -1,0 +1,8 @@
+//! Items for kq's own crates. They are no interface, and may change in any release.
+
+/// The warning of a build without optimization.
+pub fn unoptimized_warning() -> Option<&'static str> {
+    (env!("KQD_OPT_LEVEL") == "0").then_some(
+        "this build is not optimized, and not for benchmarks or deployment; config/release/build.sh builds a release",
+    )
+}
