@@ -21,10 +21,6 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-          micromamba-binary-path: /usr/local/bin/micromamba
       - run: rustup component add clippy rustfmt
       - run: .ci/run
 
@@ -44,23 +40,21 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: Compile
-        run: |
-          docker build -f config/container/Containerfile --target binaries --output "$RUNNER_TEMP/bin" .
-          version=$("$RUNNER_TEMP/bin/kqd" --version)
-          [ "$version" = "kqd ${GITHUB_REF_NAME#v}" ] || { echo "::error::The tag does not match $version"; exit 1; }
-      - name: Pack the archive
+      - name: Build the archive
         env:
           KQ_RELEASE_KEY: ${{ secrets.KQ_RELEASE_KEY }}
           KQ_CONFIG_HOME: ${{ runner.temp }}/keys
         run: |
           [ -n "$KQ_RELEASE_KEY" ] || { echo "::error::Set the secret KQ_RELEASE_KEY to the content of release.key"; exit 1; }
           (umask 077 && mkdir "$KQ_CONFIG_HOME" && echo "$KQ_RELEASE_KEY" >"$KQ_CONFIG_HOME/release.key")
-          "$RUNNER_TEMP/bin/kq" release pack --to "$RUNNER_TEMP/release"
+          config/release/build.sh
+          install -Dt "$RUNNER_TEMP/bin" target/*-linux-gnu/release/{kq,kqd}
+          version=$("$RUNNER_TEMP/bin/kqd" --version)
+          [ "$version" = "kqd ${GITHUB_REF_NAME#v}" ] || { echo "::error::The tag does not match $version"; exit 1; }
       - uses: actions/upload-artifact@v4
         with:
           name: release-${{ matrix.arch }}
-          path: ${{ runner.temp }}/release/*.tar.gz
+          path: target/dist/*.tar.gz
           if-no-files-found: error
       - name: Build, try and push the image
         env:
