@@ -1,0 +1,65 @@
+"""check.py COMMIT CARGO-SEMVER-CHECKS ARTIFACTS: checks that code written against a release's crates still compiles.
+
+On its own, the tool would compile all dependencies twice more for each crate. It gets finished descriptions instead,
+which rustdoc makes with the libraries of the tests' build. ARTIFACTS is a file with cargo's messages about that build.
+"""
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+PACKAGES = ("kq", "kq-registry", "kqd")
+
+
+def libraries(artifacts):
+    """The library of each package. One that build scripts use too may exist twice, and the fuller one counts."""
+    messages = [json.loads(line) for line in artifacts.read_text().splitlines() if line.startswith("{")]
+    return {message["package_id"]: file
+            for message in sorted(messages, key=lambda message: len(message.get("features", ())))
+            for file in message.get("filenames", ())
+            if file.endswith(".so" if "proc-macro" in message["target"]["kind"] else ".rlib")}
+
+
+def describe(package, node, built, tree, out):
+    """Describes a package as it is in `tree`, and returns the file."""
+    target = next(target for target in package["targets"] if "lib" in target["kind"])
+    externs = {dep["name"]: built[dep["pkg"]] for dep in node["deps"]
+               if dep["pkg"] in built and dep["pkg"] != package["id"]}
+    subprocess.run(
+        ["rustdoc", Path(target["src_path"]).relative_to(ROOT), f"--crate-name={target['name']}", "--crate-type=lib",
+         f"--edition={target['edition']}", "-Zunstable-options", "--output-format=json", "--document-private-items",
+         "--document-hidden-items", "--cap-lints=allow", "-o", out, f"-Ldependency={os.environ['KQ_BIN']}/deps",
+         *(f"--extern={name}={file}" for name, file in externs.items())],
+        cwd=tree, check=True,
+        env=os.environ | {"RUSTC_BOOTSTRAP": "1", "KQD_OPT_LEVEL": "3", "CARGO_PKG_VERSION": package["version"]})
+    return out / f"{target['name']}.json"
+
+
+def main(commit, checker, artifacts):
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=False)
+    if archive.returncode:
+        sys.exit(f"commit {commit} is not in this clone (hint: git fetch --unshallow)")
+    metadata = json.loads(subprocess.check_output(
+        ["cargo", "metadata", "--locked", "--format-version=1", "--filter-platform=host-tuple"], cwd=ROOT))
+    nodes, built = {node["id"]: node for node in metadata["resolve"]["nodes"]}, libraries(Path(artifacts))
+    packages = {package["name"]: package for package in metadata["packages"]}
+    status = 0
+    with tempfile.TemporaryDirectory() as released, ThreadPoolExecutor() as pool:
+        subprocess.run(["tar", "-xC", released], input=archive.stdout, check=True)
+        for name in PACKAGES:
+            print(f"-- {name}", flush=True)
+            package = packages[name]
+            old, new = [pool.submit(describe, package, nodes[package["id"]], built, tree, Path(released, out))
+                        for tree, out in ((released, "old"), (ROOT, "new"))]
+            # By their versions alone, 0.4.0 would be allowed to break 0.3.0.
+            status |= subprocess.call([checker, "semver-checks", "--release-type=minor", "--baseline-rustdoc",
+                                       old.result(), "--current-rustdoc", new.result()])
+    sys.exit(status != 0)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
