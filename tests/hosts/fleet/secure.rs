@@ -148,7 +148,9 @@ fn new_authority(stage: &mut Stage) {
     stage.run("cluster stop -N kq3").exits_with(0);
     stage.write("old.toml", &stage.read("cluster.toml").replace("[security]\n", "[security]\ndir = \"old\"\n"));
     stage.run("cluster deploy -N kq3 --topology old.toml").exits_with(3).prints("the host has a newer CA");
-    stage.run("cluster start").exits_with(0);
+    stage.run("xcall -N kq3 rm /opt/kq/config/ca.pem").exits_with(0);
+    stage.run("cluster deploy -N kq3 --topology old.toml").exits_with(3).prints("the host has a newer CA");
+    stage.run("cluster deploy --start").exits_with(0);
 }
 
 fn migrate_raft(stage: &mut Stage) {

@@ -6,6 +6,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::release::Release;
+use crate::fleet::step::certificate::check_other_hosts;
 use crate::fleet::step::{Check, CheckSecurity, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Switch};
 use crate::output::Ui;
 
@@ -33,6 +34,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     let nodes = args.fleet.hosts.nodes(&topology)?;
+    check_other_hosts(ui, &topology, &nodes, &args.fleet.hosts)?;
     let named = args.version.as_deref().or(topology.version.as_deref());
     // A node that joins a running cluster gets the release that the other nodes run.
     let of_others = if named.is_none() { args.fleet.release_of_others(&topology, &nodes) } else { None };

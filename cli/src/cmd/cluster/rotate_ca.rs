@@ -42,7 +42,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (dir, file) = (security.secrets.0.display(), security.secrets.0.join(AUTHORITY_FILE));
     if args.step == RotationStep::Drop && !security.secrets.is_rotating() && ctx.resumes.is_none() {
         return Err(Failure::refusal("CA_ROTATION", format!("{dir} has only one CA, so there is none to drop"))
-            .hint("`kq cluster rotate-ca trust` begins to replace it"));
+            .hint("a finished rotation needs nothing more; `kq cluster rotate-ca trust` begins another"));
     }
     let plan = plan(&topology, security, &nodes, args.step, args.wait.within)?;
     if args.step != RotationStep::Trust {
@@ -55,6 +55,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let file = file.display();
     if !args.fleet.dry_run {
         ui.note(match args.step {
+            RotationStep::Trust if nodes.len() < topology.nodes.len() => {
+                "next: run this step on the other hosts too, unless they are down".to_owned()
+            }
             RotationStep::Trust => {
                 format!("give every client {file}, which has both CAs; next: kq cluster rotate-ca reissue")
             }

@@ -245,7 +245,8 @@ fn node_hint(rows: &[Row], is_partial: bool) -> &'static str {
     } else if is_partial {
         "the selected nodes are running; leave out -N, -R and -x to see the others"
     } else {
-        "every node is running and may still be starting or catching up; if this lasts, see `kq logs`"
+        "every node is running and may still be starting or catching up; if this lasts, see `kq logs`, and `kq \
+         cluster apply --dry-run` for a node that has missed a setting or a new CA"
     }
 }
 

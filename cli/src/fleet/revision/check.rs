@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::fleet::agent::service::ReadRevision;
 use crate::fleet::host::each;
 use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::plan::start_agent_read_only;
+use crate::fleet::plan::{operator, start_agent_read_only};
 use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::Ui;
 
@@ -101,9 +101,10 @@ fn judge(topology: &Topology, latest: &Revision, known: &KnownCluster) -> Result
     }
     let deployed = latest.topology()?.members();
     let (is_earlier, has_same_members) = (latest.history.contains(&own), members == deployed);
+    // An operator may undo their own change of settings. Another's is more likely undone by an old copy of the file.
+    let may_undo = (has_same_members && latest.author == operator()) || latest.cluster_id.is_none();
     let reason = match known.bases.get(&topology.file_key()) {
-        // An operator may undo a change of settings, but nodes leave by `scale-in`.
-        Some(base) if *base == current && (!is_earlier || has_same_members || latest.cluster_id.is_none()) => None,
+        Some(base) if *base == current && (!is_earlier || may_undo) => None,
         _ if is_earlier => Some("it is an earlier revision"),
         Some(_) => Some("its changes are based on an earlier revision"),
         // An edited copy of a file that is up to date.
@@ -176,6 +177,15 @@ mod tests {
             let state = judge(&Topology::read(Path::new("own"), &file(code)).unwrap(), &all[3], &known).unwrap();
             assert!(format!("{state:?}").contains(expected), "{code} {base:?}: {state:?}");
         }
+    }
+
+    #[test]
+    fn an_old_copy_does_not_undo_the_change_of_another_operator() {
+        let latest = Revision { author: "other@laptop".into(), ..revisions().remove(3) };
+        let mut known = KnownCluster::default();
+        known.bases.insert("own".to_owned(), latest.digest());
+        let state = judge(&Topology::read(Path::new("own"), &file("abde1")).unwrap(), &latest, &known).unwrap();
+        assert_eq!(state, FileState::Outdated("it is an earlier revision".to_owned()));
     }
 
     #[test]
