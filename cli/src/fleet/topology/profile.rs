@@ -56,7 +56,7 @@ impl Topology {
     }
 
     /// The URLs of the brokers that serve the schema registry, comma-separated.
-    fn registry_urls(&self) -> String {
+    pub(super) fn registry_urls(&self) -> String {
         let url = |node: &Node| {
             let settings = self.settings(node).load().ok()?;
             let registry = settings.schema_registry()?;
