@@ -37,6 +37,7 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "txn" -d 'List, describe and a
 complete -c kq -n "__fish_kq_needs_command" -f -a "cluster" -d 'Deploy, start, stop, restart and monitor a cluster'
 complete -c kq -n "__fish_kq_needs_command" -f -a "broker" -d 'List, describe and decommission brokers'
 complete -c kq -n "__fish_kq_needs_command" -f -a "mirror" -d 'Copy topics from another cluster with the same offsets, to migrate or to keep a standby'
+complete -c kq -n "__fish_kq_needs_command" -f -a "backup" -d 'Show, update and check the backup in the remote store'
 complete -c kq -n "__fish_kq_needs_command" -f -a "quorum" -d 'Show the metadata quorum and change its voters'
 complete -c kq -n "__fish_kq_needs_command" -f -a "feature" -d 'Show and change cluster-wide feature levels'
 complete -c kq -n "__fish_kq_needs_command" -f -a "config" -d 'Get, set, unset and compare settings'
@@ -1832,6 +1833,83 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from delete" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand backup; and not __fish_seen_subcommand_from status now verify reset" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand backup; and not __fish_seen_subcommand_from status now verify reset" -f -a "status" -d 'Show what a restore would lose right now'
+complete -c kq -n "__fish_kq_using_subcommand backup; and not __fish_seen_subcommand_from status now verify reset" -f -a "now" -d 'Upload everything, and wait for the restore point'
+complete -c kq -n "__fish_kq_using_subcommand backup; and not __fish_seen_subcommand_from status now verify reset" -f -a "verify" -d 'Check the bucket for missing and damaged objects, without changing it'
+complete -c kq -n "__fish_kq_using_subcommand backup; and not __fish_seen_subcommand_from status now verify reset" -f -a "reset" -d 'Use a store that lacks this cluster\'s backup, because the former one is lost'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from now" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -l from -d 'Check this backup, by its id or its cluster\'s id [default: this cluster\'s]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -l deep -d 'Read every record and compare its checksum, instead of only listing the objects'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from verify" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand quorum; and not __fish_seen_subcommand_from status add remove transfer" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand quorum; and not __fish_seen_subcommand_from status add remove transfer" -f -a "status" -d 'Show the metadata quorum\'s leader and the replication progress of its members'
 complete -c kq -n "__fish_kq_using_subcommand quorum; and not __fish_seen_subcommand_from status add remove transfer" -f -a "add" -d 'Promote a running observer controller to a voter'
@@ -2717,6 +2795,9 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand restore" -l list -d 'Show the backups in the bucket and their topics'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l all -d 'Restore another cluster\'s topics, group offsets, settings, ACLs, users and quotas'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l copy -d 'Copy the records, and leave the objects to the cluster that wrote them'
+complete -c kq -n "__fish_kq_using_subcommand restore" -l latest -d 'Keep the transactions that were committed after the restore point. They may be incomplete, and are processed again'
+complete -c kq -n "__fish_kq_using_subcommand restore" -l accept-gaps -d 'Finish although some records are missing or damaged in the bucket'
+complete -c kq -n "__fish_kq_using_subcommand restore" -l abandon -d 'Give up the unfinished restores. What they have restored stays'
 complete -c kq -n "__fish_kq_using_subcommand restore" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand restore" -s v -d 'Print progress details; repeat (-vv) to print every request'

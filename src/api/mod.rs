@@ -15,6 +15,8 @@ pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
 pub mod add_raft_voter;
 pub mod allocate_producer_ids;
+#[doc(hidden)]
+pub mod alter_backup;
 pub mod alter_client_quotas;
 pub mod alter_configs;
 pub mod alter_mirror;
@@ -44,6 +46,8 @@ pub mod delete_share_group_state;
 pub mod delete_topics;
 mod deprecated;
 pub mod describe_acls;
+#[doc(hidden)]
+pub mod describe_backup;
 pub mod describe_client_quotas;
 pub mod describe_cluster;
 pub mod describe_configs;
@@ -94,6 +98,8 @@ pub mod read_share_group_state;
 pub mod read_share_group_state_summary;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
+#[doc(hidden)]
+pub mod report_backup;
 pub mod report_mirrors;
 pub mod restore_backup;
 pub mod sasl_authenticate;
@@ -117,6 +123,8 @@ mod txn_partitions;
 pub mod unregister_broker;
 pub mod unregister_controller;
 pub mod update_features;
+#[doc(hidden)]
+pub mod verify_backup;
 pub mod write_share_group_state;
 pub mod write_txn_markers;
 
@@ -415,6 +423,10 @@ table! {
     list_backups::ListBackups,
     fetch_backup_offsets::FetchBackupOffsets,
     restore_backup::RestoreBackup,
+    report_backup::ReportBackup,
+    describe_backup::DescribeBackup,
+    alter_backup::AlterBackup,
+    verify_backup::VerifyBackup,
     describe_remote_logs::DescribeRemoteLogs,
 }
 

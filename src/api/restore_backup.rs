@@ -37,7 +37,8 @@ message! {
         security: bool [0..],
         // Leave the topics' objects to the cluster that owns them. A new name or `until` implies this.
         copy: bool [0..],
-        // Each partition ends before its first record with a later timestamp. -1 restores all records.
+        // Each partition ends before its first record with a later timestamp. -1 restores all records, and -2 also keeps
+        // the transactions that were committed after the restore point.
         until: i64 [0.., default -1],
         topics: Vec<RestorableTopic<'a>> [0..],
     }
@@ -59,6 +60,7 @@ message! {
     }
     struct RestorableTopicResult<'a> {
         error_code: i16 [0..],
+        // Without an error: warnings, one per line.
         error_message: Option<Str<'a>> [0.., null 0..],
         // An earlier request created the topic.
         was_restored: bool [0..],
@@ -106,6 +108,7 @@ pub(super) fn handle(
         security: request.security,
         copy: request.copy,
         until: (request.until >= 0).then_some(request.until),
+        latest: request.until == -2,
         topics: request.topics.into_iter().map(topic).collect(),
     };
     let response = match broker.backups.restore(cx!(broker, out), request.request_id, (!is_poll).then_some(restore)) {
@@ -121,6 +124,7 @@ pub(super) fn handle(
 
 fn topic_result(plan: TopicPlan) -> RestorableTopicResult<'static> {
     let (error_code, error_message) = error_fields(plan.refusal.as_ref());
+    let error_message = error_message.or((!plan.warnings.is_empty()).then(|| plan.warnings.join("\n").into()));
     let partition = |plan: PartitionPlan| RestorablePartition {
         start_offset: plan.offsets.start,
         end_offset: plan.offsets.end,

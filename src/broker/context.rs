@@ -164,6 +164,8 @@ pub(crate) enum Event {
     PartitionsCompleted(Callback<Vec<PartitionStatus>>, Vec<PartitionStatus>),
     /// A command for the active controller, local or remote, with its deadline.
     ControllerCommand(Box<(Millis, Command, ControllerCall)>),
+    /// A report for a remote controller, with its deadline.
+    BackupReport(Box<(Millis, super::backup::Report)>, Callback<Option<crate::meta::Reply>>),
 
     /// All logs found at startup are open.
     LogsLoaded,

@@ -26,6 +26,15 @@ impl Broker {
                 let (deadline, command, call) = *call;
                 self.send_to_controller(deadline, command, Box::new(call), out);
             }
+            Event::BackupReport(report, operation) => {
+                let (deadline, body) = *report;
+                self.cluster.channel.send_body(
+                    cx!(self, out),
+                    deadline,
+                    super::RequestBody::BackupReport(body),
+                    operation,
+                );
+            }
             Event::LogsLoaded => {
                 self.metadata.enter_controller_election();
                 let node = NodeView { replicas: &self.replicas, metadata: &self.metadata };

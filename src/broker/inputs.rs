@@ -64,7 +64,8 @@ timers! {
         broker.persister.deadline() => broker.persister.tick(cx, &mut broker.share_coordinator, &mut broker.replicas);
         broker.backups.deadline(broker.state.now) => {
             let logs = (&mut broker.replicas, &mut broker.remote);
-            broker.backups.tick(cx, logs, &mut broker.metadata, (&broker.groups, &broker.share_coordinator));
+            let coordinators = (&broker.groups, &broker.share_coordinator, &mut broker.txns);
+            broker.backups.tick(cx, logs, &mut broker.metadata, coordinators);
         };
         broker.cluster.lifecycle.deadline(broker.state.settings.cluster.roles.broker) => {
             let view = NodeView { replicas: &broker.replicas, metadata: &broker.metadata };

@@ -2,27 +2,27 @@
 //!
 //! | Table | Key | Fields |
 //! |---|---|---|
-//! | `RemoteTopics` | `cluster` | `backup.id`, and `writes`, which counts the controller's leadership checks |
+//! | `RemoteTopics` | `cluster` | See [`backup_state`](super::backup_state) |
 //! | `RemoteTopics` | Topic id | A [`TopicBackup`]. The metadata log has only deleted topics, and a backup has all |
 //! | `RestoredTopics` | Topic id | A [`RestoredTopic`]. The row lasts as long as its topic |
 
+use super::backup_state::{self, COPIED_FROM, HELD};
 use super::image::{Image, Overrides, ResourceType, TopicImage};
 use super::record::Record;
 use super::security::SecurityChange;
 use super::tables::{Row, Table};
 use crate::config::remote::{TopicRemoteSettings, check_disabling};
 use crate::config::{BrokerSettings, ConfigError, TopicSettings};
+use crate::record::transactions::Cut;
 use crate::types::{Millis, Offset, Partition, TopicId, Uuid};
 use std::ops::Range;
 use std::str::FromStr;
 
-pub(super) const CLUSTER_ROW: &str = "cluster";
-pub(super) const BACKUP_ID: &str = "backup.id";
-pub(super) const WRITES: &str = "writes";
 pub(super) const PURGING: &str = "purging";
 pub(super) const COPYING: &str = "copying";
+const CUT_PREFIX: &str = "cut:";
 const CONFIG_PREFIX: &str = "config:";
-const DEFAULT_PREFIX: &str = "default:";
+pub(crate) const DEFAULT_PREFIX: &str = "default:";
 
 /// The coordinators' topics. Their state is backed up as offsets, or does not outlive the cluster.
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
@@ -41,7 +41,7 @@ pub(crate) fn check_tiering(topic: &str, before: &Overrides, after: &Overrides) 
 }
 
 /// The settings that decide which records a topic keeps, and where.
-pub(super) fn retention_configs(settings: &TopicSettings) -> Overrides {
+pub(crate) fn retention_configs(settings: &TopicSettings) -> Overrides {
     let policies = [(settings.compact, "compact"), (settings.delete, "delete")];
     let policies: Vec<&str> = policies.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)).collect();
     Overrides::from([
@@ -67,6 +67,8 @@ pub(crate) struct TopicBackup {
     pub is_replaced: bool,
     /// Its objects are being deleted, so it cannot be restored.
     pub is_purging: bool,
+    /// It was lost with the quorum, or restored with gaps, so its objects stay.
+    pub is_lost: bool,
 }
 
 impl TopicBackup {
@@ -79,7 +81,7 @@ impl TopicBackup {
         let settings = TopicSettings::in_force(broker, &configs);
         // These name brokers, which another cluster does not have.
         configs.retain(|name, _| !name.ends_with(".replication.throttled.replicas"));
-        let mut defaults = retention_configs(&settings);
+        let mut defaults = image.retention_defaults(broker);
         defaults.retain(|name, _| !configs.contains_key(name));
         Some(TopicBackup {
             id: topic.id,
@@ -118,6 +120,7 @@ impl TopicBackup {
             deleted_at: field(row, "deleted.at"),
             is_replaced: row.contains_key("replaced"),
             is_purging: row.contains_key(PURGING),
+            is_lost: row.contains_key("lost"),
         })
     }
 
@@ -128,7 +131,12 @@ impl TopicBackup {
             ("replication.factor".to_owned(), self.replication_factor.to_string()),
         ]);
         row.extend(self.deleted_at.map(|at| ("deleted.at".to_owned(), at.to_string())));
-        let flags = [("tiered", self.is_tiered), ("replaced", self.is_replaced), (PURGING, self.is_purging)];
+        let flags = [
+            ("tiered", self.is_tiered),
+            ("replaced", self.is_replaced),
+            (PURGING, self.is_purging),
+            ("lost", self.is_lost),
+        ];
         row.extend(flags.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| (name.to_owned(), String::new())));
         for (prefix, configs) in [(CONFIG_PREFIX, &self.configs), (DEFAULT_PREFIX, &self.defaults)] {
             row.extend(configs.iter().map(|(name, value)| (format!("{prefix}{name}"), value.clone())));
@@ -150,6 +158,8 @@ pub(crate) struct RestoredTopic {
     pub restored_at: Millis,
     /// The restored offsets of each partition.
     pub offsets: Vec<Range<Offset>>,
+    /// The restore point that has its group offsets. 0 if the backup has restore points, but none that fits.
+    pub point: Option<i64>,
 }
 
 impl RestoredTopic {
@@ -186,18 +196,28 @@ impl RestoredTopic {
             is_in_place: source == id,
             is_copying: row.contains_key(COPYING),
             until: field(row, "until"),
+            point: field(row, "point"),
             restored_at: field(row, "restored.at")?,
             offsets: (0..).map_while(|partition| offsets_of(row, partition)).collect(),
         })
     }
 
-    pub(super) fn row(&self) -> Row {
+    /// Where the copy of a partition begins to abort transactions.
+    pub fn cut(image: &Image, id: TopicId, partition: Partition) -> Option<Cut> {
+        Cut::parse(image.tables().row(Table::RestoredTopics, &id.to_text())?.get(&format!("{CUT_PREFIX}{partition}"))?)
+    }
+
+    pub(super) fn row(&self, cuts: &[Cut]) -> Row {
         let mut row = Row::from([
+            (HELD.to_owned(), String::new()),
             ("source".to_owned(), self.source.to_text()),
             ("restored.at".to_owned(), self.restored_at.to_string()),
         ]);
         row.extend(self.until.map(|until| ("until".to_owned(), until.to_string())));
         row.extend(self.is_copying.then(|| (COPYING.to_owned(), String::new())));
+        row.extend(self.point.map(|point| ("point".to_owned(), point.to_string())));
+        let cuts = cuts.iter().zip(&self.offsets).enumerate().filter(|(_, (cut, offsets))| cut.end < offsets.end);
+        row.extend(cuts.map(|(index, (cut, _))| (format!("{CUT_PREFIX}{index}"), cut.to_text())));
         let offsets = self.offsets.iter().enumerate();
         row.extend(offsets.map(|(index, range)| (index.to_string(), format!("{} {}", range.start, range.end))));
         row
@@ -214,12 +234,6 @@ fn offsets_of(row: &Row, partition: Partition) -> Option<Range<Offset>> {
 }
 
 impl Image {
-    /// Names this cluster's backup in the bucket. Unlike the cluster id, it cannot be chosen, so a cluster that is
-    /// deployed again never overwrites the backup of its predecessor.
-    pub(crate) fn backup_id(&self) -> Option<Uuid> {
-        Uuid::from_text(self.tables().row(Table::RemoteTopics, CLUSTER_ROW)?.get(BACKUP_ID)?)
-    }
-
     /// The configs of groups and client metrics, and the brokers' cluster-wide defaults. Those of single brokers, which
     /// include all passwords, are left out.
     pub(crate) fn portable_configs(&self) -> impl Iterator<Item = (ResourceType, &str, &Overrides)> {
@@ -240,6 +254,9 @@ impl Image {
     /// The records of a metadata backup. They name no broker, so any cluster can restore them.
     pub(crate) fn backup_records(&self, broker: &BrokerSettings) -> Vec<Record> {
         let mut records = vec![Record::producer_ids(-1, self.next_producer_id())];
+        records.extend(self.backup_field(COPIED_FROM).map(|id| backup_state::set(COPIED_FROM, Some(id.to_owned()))));
+        let unfinished = self.unfinished_restores().map(|command| format!("{}{command}", backup_state::RESTORE_PREFIX));
+        records.extend(unfinished.map(|field| backup_state::set(&field, Some(String::new()))));
         let mut add_row = |table: Table, key: &str, row: &Row| {
             records.extend(row.iter().map(|(name, value)| table.record(key, name, Some(value.clone()))));
         };

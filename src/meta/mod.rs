@@ -3,6 +3,7 @@
 
 mod backend;
 pub(crate) mod backup;
+pub(crate) mod backup_state;
 mod cluster_id;
 pub(crate) mod controller;
 pub(crate) mod delegation_token;

@@ -4,6 +4,7 @@
 //! their metadata and fetch it from that node. The lost voters may have committed changes that no survivor has, so the
 //! recovered metadata trusts no leader and no ISR, and skips every number that those changes may have used.
 
+use super::backup_state::{self, RECOVERED, WRITES};
 use super::quorum::{StoredJournal, epoch_of, formation_of};
 use super::record::{PartitionRecord, Record, decode_log, encode_batch};
 use super::{Image, NO_LEADER, directory, local_log};
@@ -157,6 +158,10 @@ fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<Re
     }
     records.push(Record::unregister(-1, skip_ids(image.last_broker_epoch())));
     records.push(Record::producer_ids(-1, skip_ids(image.next_producer_id())));
+    if let Some(writes) = image.backup_writes() {
+        records.push(backup_state::set(WRITES, Some(skip_ids(writes).to_string())));
+        records.extend((!image.awaits_backup_merge()).then(|| backup_state::set(RECOVERED, Some(writes.to_string()))));
+    }
     records
 }
 

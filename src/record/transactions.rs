@@ -50,6 +50,32 @@ impl AbortedTxn {
     }
 }
 
+/// A position in a partition. Each transaction has its marker below it, is open at it, or begins after it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Cut {
+    pub end: Offset,
+    /// The producer and first offset of each open transaction.
+    pub open: Vec<(ProducerId, Offset)>,
+}
+
+impl Cut {
+    pub(crate) fn at(end: Offset) -> Cut {
+        Cut { end, open: Vec::new() }
+    }
+
+    /// `END PRODUCER:FIRST…`
+    pub(crate) fn to_text(&self) -> String {
+        let open = self.open.iter().map(|(producer, first)| format!(" {producer}:{first}"));
+        std::iter::once(self.end.to_string()).chain(open).collect()
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Cut> {
+        let mut words = text.split(' ');
+        let pair = |word: &str| word.split_once(':').and_then(|(id, first)| id.parse().ok().zip(first.parse().ok()));
+        Some(Cut { end: words.next()?.parse().ok()?, open: words.map(pair).collect::<Option<_>>()? })
+    }
+}
+
 /// A transaction that holds the last stable offset until its marker is below the high watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct EndedTxn {

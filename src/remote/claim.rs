@@ -2,13 +2,13 @@
 
 use super::cache::Cache;
 use super::format::damaged;
-use super::manifest::{Manifest, TopicInfo, epoch_at, manifest_key, partition_prefix};
+use super::manifest::{Manifest, TopicInfo, cluster_of, epoch_at, manifest_key, partition_prefix};
 use super::read::RemoteLog;
 use super::store::{ObjectVersion, PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use crate::flaw::RemoteFlaw;
 use crate::log::LogSeed;
 use crate::record::producer::Producers;
-use crate::record::transactions::AbortedTxn;
+use crate::record::transactions::{AbortedTxn, Cut};
 use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -64,6 +64,14 @@ pub(crate) struct OpenTransaction {
 }
 
 impl Claim {
+    /// Writes a leader's manifest again if it is not among the partition's listed `keys`.
+    pub async fn recreate(store: &Store, known: &Manifest, keys: &[String]) -> StoreResult<Option<Claim>> {
+        if known.segments.is_empty() || keys.contains(&manifest_key(known.topic_id, known.partition)) {
+            return Ok(None);
+        }
+        write(store, known.clone(), PutMode::Create).await.map(Some)
+    }
+
     /// Replaces the manifest with `next`.
     pub(super) async fn commit(self, store: &Store, next: Manifest) -> StoreResult<Claim> {
         let is_unconditional = RemoteFlaw::ManifestOverwritten.is_planted();
@@ -135,7 +143,7 @@ impl ClaimRequest {
         match stored {
             None if self.must_exist => fenced("has disappeared from the remote store".to_owned()),
             None => Ok(Manifest {
-                cluster_id: self.cluster_id.clone(),
+                cluster_id: cluster_of(&self.cluster_id).to_owned(),
                 is_tiered: self.is_tiered,
                 topic: self.topic.clone(),
                 start: self.local_start,
@@ -143,7 +151,7 @@ impl ClaimRequest {
                 complete_at: self.now,
                 ..empty(self.topic_id, self.partition)
             }),
-            Some(stored) if stored.cluster_id != self.cluster_id => {
+            Some(stored) if !stored.is_owned_by(&self.cluster_id) => {
                 fenced(format!("belongs to the cluster {}, which may have restored the topic", stored.cluster_id))
             }
             Some(stored) if stored.is_deleted => fenced("belongs to a deleted topic".to_owned()),
@@ -180,7 +188,9 @@ pub(crate) async fn load_manifest(
 }
 
 /// Makes a cluster the owner of a partition for a restore, in a new leader epoch, and aborts the transactions that are
-/// open at its end. Returns the new manifest, or `None` if there is none. It is a conflict unless the manifest still
+/// open at its end or end after `cut`.
+///
+/// Returns the new manifest, or `None` if there is none. It is a conflict unless the manifest still
 /// has `seen_epoch`, so that a late attempt cannot fence the restored leader.
 pub(crate) async fn adopt(
     store: &Store,
@@ -189,6 +199,7 @@ pub(crate) async fn adopt(
     cluster_id: &str,
     nonce: i64,
     seen_epoch: Epoch,
+    cut: Option<&Cut>,
 ) -> StoreResult<Option<Manifest>> {
     let fenced = update(store, topic_id, partition, nonce, |stored| match stored {
         Some(stored) if stored.is_deleted => {
@@ -215,6 +226,9 @@ pub(crate) async fn adopt(
         let OpenTransaction { producer_id, first_offset, .. } = txn;
         next.aborted.push(AbortedTxn { producer_id, first_offset, marker_offset, last_stable_offset: first_offset });
     }
+    if let Some(cut) = cut {
+        next.roll_back(cut);
+    }
     if next == *claim.manifest {
         return Ok(Some(next));
     }
@@ -232,7 +246,7 @@ pub(crate) async fn mark_deleted(
 ) -> StoreResult<bool> {
     let marked = update(store, topic_id, partition, nonce, |stored| {
         let manifest = stored.unwrap_or(Manifest { cluster_id: cluster_id.to_owned(), ..empty(topic_id, partition) });
-        Ok((manifest.cluster_id == cluster_id).then_some(Manifest { is_deleted: true, ..manifest }))
+        Ok(manifest.is_owned_by(cluster_id).then_some(Manifest { is_deleted: true, ..manifest }))
     });
     Ok(marked.await?.is_some())
 }
@@ -243,7 +257,7 @@ pub(super) fn object_name(manifest: &Manifest, offset: Offset, extension: &str) 
 }
 
 /// The version in the key of a segment or a page. `None` for any other object.
-fn version_in(name: &str) -> Option<i64> {
+pub(super) fn version_in(name: &str) -> Option<i64> {
     let stem = name.strip_suffix(".segment").or_else(|| name.strip_suffix(".page"))?;
     match stem.split('-').collect::<Vec<_>>()[..] {
         [offset, version, writer] if offset.len() == 20 && writer.len() == 16 => version.parse().ok(),
@@ -280,7 +294,7 @@ pub(super) async fn discard(store: &Store, attempted: &Manifest, keys: Vec<Strin
     }
 }
 
-fn empty(topic_id: TopicId, partition: Partition) -> Manifest {
+pub(super) fn empty(topic_id: TopicId, partition: Partition) -> Manifest {
     Manifest { topic_id, partition, max_producer_id: -1, ..Manifest::default() }
 }
 

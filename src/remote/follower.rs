@@ -63,6 +63,6 @@ impl FollowerTask {
     /// The manifest, if this cluster's leaders rely on it for records.
     async fn load(&self, store: &Store) -> StoreResult<Option<Manifest>> {
         let manifest = load_manifest(store, self.topic_id, self.partition).await?.map(|(manifest, _)| manifest);
-        Ok(manifest.filter(|m| m.cluster_id == self.cluster_id && m.is_tiered && !m.is_deleted && m.diverged_at == 0))
+        Ok(manifest.filter(|m| m.is_owned_by(&self.cluster_id) && m.is_tiered && !m.is_deleted && m.diverged_at == 0))
     }
 }

@@ -5,6 +5,7 @@ use crate::record::crc::crc32c;
 use crate::wire::{Reader, WireError, Writer};
 
 const FORMAT_VERSION: i16 = 0;
+pub(super) const NEWER_FORMAT: &str = "was written by a newer kqd (hint: upgrade this broker)";
 const CRC_AT: usize = 4;
 const CRC_FROM: usize = 8;
 
@@ -34,10 +35,22 @@ pub(crate) fn unseal<'a, T>(
         return Err(damaged(key, "the checksum does not match"));
     }
     if r.i16().ok() != Some(FORMAT_VERSION) {
-        let message = format!("the remote object {key} was written by a newer kqd (hint: upgrade this broker)");
+        let message = format!("the remote object {key} {NEWER_FORMAT}");
         return Err(StoreError::new(StoreErrorKind::Damaged, message));
     }
     body(&mut r).and_then(|value| r.finish().map(|()| value)).map_err(|error| damaged(key, &error.to_string()))
+}
+
+/// Repeats a read that finds damage, which may have happened on the way.
+pub(crate) async fn confirmed<T>(read: impl AsyncFn() -> StoreResult<T>) -> StoreResult<T> {
+    const RETRIES_MAX: usize = 4;
+    for _ in 0..RETRIES_MAX {
+        match read().await {
+            Err(error) if error.kind == StoreErrorKind::Damaged => {}
+            result => return result,
+        }
+    }
+    read().await
 }
 
 pub(crate) fn damaged(key: &str, why: &str) -> StoreError {

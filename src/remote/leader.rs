@@ -2,6 +2,7 @@
 
 use super::cache::Cache;
 use super::claim::{Claim, delete_orphans, discard, object_name};
+use super::damage::Gap;
 use super::manifest::{Manifest, TopicInfo, encode_page};
 use super::read::RemoteLog;
 use super::retention::{Dropped, Retention, advance_start, summarize};
@@ -60,6 +61,22 @@ pub(crate) struct LeaderTask {
     pub checks_orphans: bool,
     /// Earlier tasks have failed, so uploads continue without the producer state of a damaged segment.
     pub skips_damage: bool,
+    pub safeguards: Safeguards,
+}
+
+/// What keeps the bucket restorable.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Safeguards {
+    /// Retention and the check for orphans wait, after a restore or a recovery.
+    pub keeps_objects: bool,
+    /// The objects are listed, and lost ones are uploaded again.
+    pub audits: bool,
+    /// An audit also reads at this offset.
+    pub suspect: Option<Offset>,
+    /// A compacted log replaces its backup if it is smaller at all, so that deleted values leave the bucket.
+    pub is_rewrite_due: bool,
+    /// A log that is compacted beyond this offset may lack values of the last restore point.
+    pub rewrite_limit: Option<Offset>,
 }
 
 /// The size of a local log, and of its closed segments that are not uploaded.
@@ -81,6 +98,9 @@ pub(crate) struct Progress {
     /// The number and size of the segments that were dropped and could not be deleted.
     pub undeleted: (u64, u64),
     pub has_checked_orphans: bool,
+    /// The result of an audit: the first loss that this replica cannot repair.
+    pub audit: Option<Result<(), StoreError>>,
+    pub has_replaced: bool,
     /// Local retention may delete the records below this offset.
     pub local_start: Offset,
     /// A failure that did not stop the task.
@@ -119,6 +139,7 @@ impl LeaderTask {
         local: &mut dyn LocalLog,
         progress: &mut Progress,
     ) -> StoreResult<Claim> {
+        let claim = if self.safeguards.audits { self.audit(store, claim, local, progress).await? } else { claim };
         let stored = Arc::clone(&claim.manifest);
         let remote = RemoteLog::new(Store::clone(store), Arc::clone(&stored), self.cache.clone());
         let replaces = self.replaces(&stored, local)?;
@@ -151,6 +172,7 @@ impl LeaderTask {
             next.pages.push(page);
         }
         let claim = if next == *stored { claim } else { self.commit(store, claim, next, added).await? };
+        progress.has_replaced = replaces;
         if let Err(error) = self.delete(store, &claim.manifest, dropped, progress).await {
             progress.warning = Some(error);
         }
@@ -162,6 +184,47 @@ impl LeaderTask {
                 Err(error) => progress.warning = Some(error),
             }
         }
+        Ok(claim)
+    }
+
+    /// Looks for vanished objects, and uploads the log again from the first of them that the disk still has.
+    async fn audit(
+        &self,
+        store: &Store,
+        mut claim: Claim,
+        local: &mut dyn LocalLog,
+        progress: &mut Progress,
+    ) -> StoreResult<Claim> {
+        let mut keys = store.list(&claim.manifest.key_of("")).await?;
+        claim = Claim::recreate(store, &claim.manifest, &keys).await?.unwrap_or(claim);
+        let stored = Arc::clone(&claim.manifest);
+        let remote = RemoteLog::new(Store::clone(store), Arc::clone(&stored), Cache::default());
+        if let Some(offset) = self.safeguards.suspect
+            && remote.read_or_gap(offset.max(stored.start), 1).await?.is_err()
+            && let Ok(Some(damaged)) = remote.segment_at(offset).await
+        {
+            keys.retain(|key| *key != stored.key_of(&damaged.name));
+        }
+        let (present, mut gaps) = remote.compare(&keys).await?;
+        let local_start = local.start();
+        gaps.retain(|gap| stored.is_tiered || gap.offsets.end > local_start);
+        let may_upload =
+            self.may_upload && self.stable >= stored.end && stored.diverged_at == 0 && self.mode != Mode::Purge;
+        if let Some(gap) =
+            gaps.first().filter(|gap| may_upload && (!stored.is_tiered || gap.offsets.start >= local_start))
+        {
+            // Compaction may have removed the tombstone of a value in an earlier segment.
+            let keeps_earlier = !self.topic.compact && gap.offsets.start >= local_start;
+            let (start, end) =
+                if keeps_earlier { (stored.start, gap.offsets.start) } else { (local_start, local_start) };
+            let segments = present.into_iter().filter(|segment| keeps_earlier && segment.end <= end).collect();
+            let mut next = Manifest { start, end, segments, pages: Vec::new(), ..Manifest::clone(&stored) };
+            let ends = self.plan_uploads(local, end, true, progress)?;
+            let added = self.upload(store, &remote, &mut next, local, &ends, progress).await?;
+            claim = self.commit(store, claim, next, added).await?;
+            gaps.clear();
+        }
+        progress.audit = Some(gaps.first().map(Gap::to_error).map_or(Ok(()), Err));
         Ok(claim)
     }
 
@@ -181,7 +244,9 @@ impl LeaderTask {
                 let is_stale = self.stable > stored.end
                     && self.now.saturating_sub(stored.complete_at) > self.topic.delete_retention_ms
                     && local.cleaned_to() > stored.end;
-                is_stale || stored.bytes() > REWRITE_RATIO * covered
+                let Safeguards { is_rewrite_due, rewrite_limit, .. } = self.safeguards;
+                let is_wasteful = stored.bytes() > covered * if is_rewrite_due { 1 } else { REWRITE_RATIO };
+                is_stale || (is_wasteful && rewrite_limit.is_none_or(|limit| local.cleaned_to() <= limit))
             }
             Mode::Tiered | Mode::Backup => false,
         })
@@ -215,7 +280,7 @@ impl LeaderTask {
         if self.mode != Mode::Tiered || !stored.is_tiered {
             start = start.max(local.start());
         }
-        if self.mode == Mode::Tiered && self.topic.delete {
+        if self.mode == Mode::Tiered && self.topic.delete && !self.safeguards.keeps_objects {
             let total = Retention { ms: self.topic.retention_ms, bytes: self.topic.retention_bytes };
             start = total.log_start((remote, stored), local, self.now, (start, self.high_watermark)).await?;
         }

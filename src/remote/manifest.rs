@@ -78,7 +78,7 @@ pub struct Manifest {
     pub partition: Partition,
     /// Counts the writes, so that no two have the same ETag.
     pub version: i64,
-    /// The cluster that may write the partition.
+    /// The cluster that may write the partition. After a takeover, a slash and its backup id follow.
     pub cluster_id: String,
     /// Leaders of lower epochs are fenced.
     pub leader_epoch: Epoch,
@@ -112,6 +112,11 @@ impl Manifest {
     /// The key of one of the partition's objects.
     pub fn key_of(&self, name: &str) -> String {
         format!("{}{name}", partition_prefix(self.topic_id, self.partition))
+    }
+
+    /// Whether the cluster `owner`, which is `CLUSTER_ID/BACKUP_ID`, may write the partition.
+    pub(crate) fn is_owned_by(&self, owner: &str) -> bool {
+        self.cluster_id == owner || self.cluster_id == cluster_of(owner)
     }
 
     /// The size of all segments' batches.
@@ -227,6 +232,10 @@ impl Manifest {
         }
         Ok(manifest)
     }
+}
+
+pub(super) fn cluster_of(owner: &str) -> &str {
+    owner.rsplit_once('/').map_or(owner, |(cluster, _)| cluster)
 }
 
 /// The leader epoch of the record at `offset`, if `epochs` reach back to it.

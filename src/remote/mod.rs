@@ -15,12 +15,14 @@
 
 mod cache;
 mod claim;
+mod damage;
 mod follower;
 pub(crate) mod format;
 mod leader;
 mod manifest;
 mod read;
 mod retention;
+mod rollback;
 mod segment;
 mod store;
 #[cfg(test)]
@@ -35,6 +37,7 @@ pub use store::{
 
 pub(crate) use cache::Cache;
 pub(crate) use claim::{Claim, ClaimRequest, Claimed, OpenTransaction, adopt, load_manifest, mark_deleted};
+pub(crate) use damage::{Gap, add_lost_end, lacks_manifest, load_or_rebuild};
 pub(crate) use follower::FollowerTask;
-pub(crate) use leader::{Backlog, LeaderTask, Mode, Progress};
+pub(crate) use leader::{Backlog, LeaderTask, Mode, Progress, Safeguards};
 pub(crate) use read::{RemoteLog, RemoteRead};

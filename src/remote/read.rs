@@ -29,7 +29,7 @@ pub(crate) struct RemoteRead {
 /// A partition's records in the bucket, as of one version of its manifest.
 pub(crate) struct RemoteLog {
     store: Store,
-    manifest: Arc<Manifest>,
+    pub(super) manifest: Arc<Manifest>,
     cache: Cache,
     read_ahead_bytes: u64,
 }
@@ -80,7 +80,7 @@ impl RemoteLog {
             }
             batches.truncate(kept.end);
             batches.drain(..kept.start);
-            return Ok(RemoteRead { batches, aborted: self.aborted(&index, offset..next) });
+            return Ok(RemoteRead { batches, aborted: self.aborted(&index, offset..next) }.rolled_back(&self.manifest));
         }
         Ok(RemoteRead::default())
     }

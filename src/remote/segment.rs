@@ -15,7 +15,7 @@ use crate::record::transactions::AbortedTxn;
 use crate::types::{Millis, Offset, PROMOTED_EPOCH};
 use std::ops::Range;
 
-const INDEX_MAGIC: &[u8; 4] = b"KQRI";
+pub(super) const INDEX_MAGIC: &[u8; 4] = b"KQRI";
 /// A block ends with the batch that takes it to this size.
 const BLOCK_BYTES: usize = 64 << 10;
 

@@ -46,8 +46,9 @@ impl StoreError {
     }
 
     /// Whether an object is missing or damaged, so that a retry is unlikely to help.
-    pub(super) fn is_lost_object(&self) -> bool {
+    pub(crate) fn is_lost_object(&self) -> bool {
         matches!(self.kind, StoreErrorKind::NotFound | StoreErrorKind::Damaged)
+            && !self.message.ends_with(super::format::NEWER_FORMAT)
     }
 }
 
@@ -84,6 +85,11 @@ pub enum PutMode {
 pub trait ObjectStore {
     /// A whole object, never from a cache.
     fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, (Vec<u8>, ObjectVersion)>;
+
+    /// The size of an object. By default, this downloads it.
+    fn size<'a>(&'a self, key: &'a str) -> StoreFuture<'a, u64> {
+        Box::pin(async move { Ok(self.get(key).await?.0.len() as u64) })
+    }
 
     /// Writes an object durably.
     fn put<'a>(&'a self, key: &'a str, bytes: Vec<u8>, mode: PutMode) -> StoreFuture<'a, ObjectVersion>;

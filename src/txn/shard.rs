@@ -101,6 +101,11 @@ impl Shard {
         })
     }
 
+    /// Whether a committed transaction still lacks a marker.
+    pub(crate) fn is_committing(&self) -> bool {
+        self.entries.values().any(|entry| entry.metadata.state == State::PrepareCommit)
+    }
+
     /// Ends the replay: starts the timeouts, and returns the markers of every decided transaction.
     pub fn loaded(&mut self, cx: &mut Cx<'_>) -> Outcome {
         let mut outcome = Outcome::default();

@@ -169,6 +169,10 @@ def rows(topic_id):
         ("ListBackups", None, {}, CLOSED, CLOSED),
         ("FetchBackupOffsets", None, {}, CLOSED, CLOSED),
         ("RestoreBackup", None, {}, CLOSED, CLOSED),
+        ("ReportBackup", None, {}, CLOSED, CLOSED),
+        ("DescribeBackup", None, {}, CLOSED, CLOSED),
+        ("AlterBackup", None, {}, CLOSED, CLOSED),
+        ("VerifyBackup", None, {}, CLOSED, CLOSED),
         ("DescribeRemoteLogs", None, {"Topics": None}, CLOSED, CLOSED),
     ]]
 
@@ -192,6 +196,11 @@ KQD_ANSWERS = {
     ("FetchBackupOffsets", False): [31],
     ("RestoreBackup", False): [31],
     ("RestoreBackup", True): [31],
+    ("ReportBackup", True): [31],
+    ("DescribeBackup", False): [31],
+    ("AlterBackup", False): [31],
+    ("AlterBackup", True): [31],
+    ("VerifyBackup", False): [31],
     # Like Metadata, it leaves out what the principal may not describe.
     ("DescribeRemoteLogs", False): [0],
 }

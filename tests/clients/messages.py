@@ -42,6 +42,15 @@ OWN_APIS = {
     "RestoreBackup": (16012, _fields(RequestId="int64", BackupId="uuid", ValidateOnly="bool", Configs="bool",
                                      Security="bool", Copy="bool", Until="int64", Topics="[]Topic"),
                       ERROR + _fields(IsDone="bool", Topics="[]Topic")),
+    "ReportBackup": (16013, _fields(BrokerId="int32", Point="int64", CompletedPhase="int8", Leaders="int64",
+                                    HasFailed="bool", Problem="string", Defaults="[]string"),
+                     [ERROR_CODE, *_fields(Point="int64", Phase="int8", LastPoint="int64", AgeMs="int64", Problem="string")]),
+    "DescribeBackup": (16014, [], [ERROR_CODE, *_fields(
+        IsActive="bool", LastPoint="int64", AgeMs="int64", MaxAgeMs="int64", Problem="string", Restores="[]string")]),
+    "AlterBackup": (16015, _fields(BegunRestores="[]string", EndedRestores="[]string", ResetStore="bool"),
+                    ERROR + _fields(Point="int64")),
+    "VerifyBackup": (16016, _fields(BackupId="uuid", TopicId="uuid", PartitionIndex="int32", Offset="int64"),
+                     ERROR + _fields(PointAt="int64", CopiedFrom="uuid", NextOffset="int64", Gaps="[]Gap")),
     "DescribeRemoteLogs": (16019, _fields(Topics="[]string"), [ERROR_CODE, *_fields(
         StoreUrl="string", StoreError="string", BackupAgeMs="int64", BackupMaxAgeMs="int64", Partitions="[]Partition")]),
 }

@@ -1,13 +1,28 @@
 """`kq restore`: a lost cluster, a deleted topic and a point in time, with a directory as the remote store."""
 import contextlib
-import itertools
-import json
 import shutil
 import time
 
-import clients
+import backups
 import pytest
 import raw
+from backups import (
+    COMPACTED,
+    EARLIEST,
+    LATEST,
+    TIERED,
+    await_backup,
+    await_text,
+    committed,
+    consume,
+    create,
+    data,
+    kq,
+    offset,
+    produce,
+    store,
+    until,
+)
 from cluster import Cluster
 from conftest import KIND, SOAK
 from zookeeper import launch
@@ -16,92 +31,8 @@ from broker import Broker, free_port
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka has no restore")
 
-TIERED = {"remote.storage.enable": "true", "local.retention.ms": "100", "internal.segment.bytes": "4096"}
-COMPACTED = {"cleanup.policy": "compact", "internal.segment.bytes": "1024", "min.cleanable.dirty.ratio": "0.01"}
-EARLIEST, LATEST = -2, -1
+bucket, start = backups.bucket, backups.start
 NOT_ENOUGH_REPLICAS = 19
-
-
-def store(bucket, **more):
-    return {
-        "remote.log.storage.url": f"file://{bucket}",
-        "remote.log.backup.max.age.ms": "200",
-        "remote.log.manager.task.interval.ms": "50",
-        "log.cleaner.backoff.ms": "100",
-        "offsets.topic.num.partitions": "2",
-        "transaction.state.log.num.partitions": "1",
-        "share.coordinator.state.topic.num.partitions": "1",
-    } | {name.replace("_", "."): value for name, value in more.items()}
-
-
-@pytest.fixture
-def bucket(tmp_path):
-    (tmp_path / "bucket").mkdir()
-    return tmp_path / "bucket"
-
-
-@pytest.fixture
-def start(tmp_path):
-    """start(settings) starts a cluster of one broker."""
-    with contextlib.ExitStack() as stack:
-        numbers = itertools.count()
-        yield lambda settings: stack.enter_context(
-            contextlib.closing(Broker("kqd", tmp_path / f"cluster-{next(numbers)}", settings))).start()
-
-
-def kq(target, line, stdin="", code=0):
-    result = clients.kq(target, *line.split(), stdin=stdin.encode())
-    assert result.returncode == code, result
-    return result.stdout.decode() + (result.stderr.decode() if code else "")
-
-
-def data(target, line):
-    return json.loads(kq(target, f"{line} -o json"))["data"]
-
-
-def until(holds, what):
-    deadline = time.monotonic() + 30
-    while not holds():
-        assert time.monotonic() < deadline, f"not within 30 s: {what}"
-        time.sleep(0.05)
-
-
-def create(target, topic, configs, layout=""):
-    kq(target, f"topic create {topic} --wait {layout} " + " ".join(f"-c {k}={v}" for k, v in configs.items()))
-
-
-def produce(target, topic, lines, flags=""):
-    kq(target, f"produce {topic} -f %k:%v --batch-size 400 {flags}", "".join(f"{line}\n" for line in lines))
-
-
-def consume(target, topic, isolation="read_committed"):
-    line = rf"consume {topic} --from-beginning -e --isolation-level {isolation} -f %p,%o,%T,%k:%v\n"
-    return sorted(kq(target, line).split())
-
-
-def offset(broker, topic, which):
-    with raw.Conn(broker) as c:
-        return raw.list_offsets(c, topic, which)[2]
-
-
-def await_backup(target, **offsets):
-    """Waits until the bucket has this many offsets of each topic that is not deleted."""
-    def holds():
-        listed = data(target, "restore --list")
-        own = {backup["backup"] for backup in listed["backups"] if backup["own"]}
-        found = {row["topic"]: row["offsets"] for row in listed["topics"]
-                 if row["backup"] in own and not row["deleted"]}
-        return all(found.get(name) == count for name, count in offsets.items())
-    until(holds, f"the bucket has {offsets}")
-
-
-def await_text(bucket, pattern, text):
-    until(lambda: any(text.encode() in file.read_bytes() for file in bucket.glob(f"backups/*/{pattern}")), text)
-
-
-def committed(target, group):
-    rows = data(target, f"group lag {group} --by partition")
-    return {(row["topic"], row["partition"]): row["current_offset"] for row in rows}
 
 
 @pytest.fixture
@@ -127,9 +58,7 @@ def test_a_lost_cluster_is_restored_into_a_smaller_one_on_zookeeper(bucket, zook
         kq(old, "config set cluster log.flush.interval.ms=12345")
         kq(old, "quota set --user alice producer_byte_rate=4096")
         kq(old, "user create alice --generate")
-        await_backup(old, tiered=402, compacted=402, plain=402)
-        for pattern, text in ("metadata", "SCRAM-SHA"), ("offsets/*", "billing"), ("share-offsets/*", "workers"):
-            await_text(bucket, pattern, text)
+        kq(old, "backup now")
         records = {topic: consume(old, topic) for topic in topics}
 
     new = Broker("kqd", tmp_path / "new")
@@ -186,12 +115,21 @@ def test_a_cluster_with_the_same_id_keeps_the_backup_and_survives_damage(bucket,
         until(lambda: len(list(bucket.glob("backups/*/metadata"))) == 2, "the new cluster has its own backup")
         with raw.Conn(new) as c:
             assert abs(raw.init_producer_id(c)[1] - old_producer) > 1 << 31
-        output = kq(new, "restore --all -y --timeout 1s", code=1)
-        assert "'taken' already exists" in output and "topic bad, partition 0 stays at offset 0 of 2" in output
+        output = kq(new, "restore --all -y", code=1)
+        assert "'taken' already exists" in output and "not restored: bad-0, offsets 0 to 1" in output
         assert len(consume(new, "good")) == 2 and "alice" in kq(new, "acl list")
+        kq(new, "topic delete bad -y")
+        # A store that fails is no gap: the copy waits for it, also across a restart.
+        segments = list((bucket / "topics" / bad / "0").glob("*.segment"))
+        for segment in segments:
+            segment.unlink()
+            segment.symlink_to(segment.name)
+        assert "topic bad, partition 0 stays at offset 0 of 2" in kq(new, "restore --all -y --timeout 2s", code=1)
         with raw.Conn(new) as c:
             assert raw.produce(c, "bad", raw.batch([(b"k", b"early")]))["error"] == NOT_ENOUGH_REPLICAS
         new.kill()
+        for segment in segments:
+            segment.unlink()
         for segment in (tmp_path / "intact" / "0").iterdir():
             if not segment.name.startswith((".", "manifest")):
                 shutil.copy(segment, bucket / "topics" / bad / "0")
@@ -201,7 +139,7 @@ def test_a_cluster_with_the_same_id_keeps_the_backup_and_survives_damage(bucket,
         assert [len(consume(new, topic)) for topic in ("bad", "taken")] == [2, 2]
 
 
-@pytest.mark.parametrize("configs", [COMPACTED, TIERED] if SOAK else [COMPACTED])
+@pytest.mark.parametrize("configs", [COMPACTED, TIERED])
 def test_a_deletion_is_undone_until_its_grace_period_ends(start, bucket, configs):
     broker = start(store(bucket))
     create(broker, "orders", configs)
@@ -268,6 +206,9 @@ def test_a_copy_leaves_a_running_cluster_alone(start, bucket):
     assert "is still running" in output and "--copy" in output
     kq(drill, "restore --all --copy -y")
     assert consume(drill, "orders") == consume(live, "orders")
+    kq(drill, "backup now")
+    listed = {row["own"]: row for row in data(live, "restore --list")["backups"]}
+    assert (listed[False]["copy_of"], listed[True]["copy_of"]) == (listed[True]["backup"], None)
     kq(drill, "topic delete orders -y")
     until(lambda: len(data(drill, "restore --list")["topics"]) == 1, "the copy is deleted")
     produce(live, "orders", ["k:last"])
@@ -283,7 +224,7 @@ def test_an_offset_beyond_the_backup_becomes_its_end(start, bucket):
     kq(old, "config set topic orders remote.backup.enable=false")
     produce(old, "orders", ["c:3"])
     kq(old, "group seek billing --to latest --topic orders -y")
-    await_text(bucket, "offsets/*", "billing")
+    kq(old, "backup now")
     old.kill()
     new = start(store(bucket))
     kq(new, "restore orders -y")

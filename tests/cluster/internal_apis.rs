@@ -10,7 +10,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
-const INTERNAL_APIS: [&str; 7] = [
+const INTERNAL_APIS: [&str; 8] = [
     "AlterPartition",
     "Envelope",
     "BrokerRegistration",
@@ -18,6 +18,7 @@ const INTERNAL_APIS: [&str; 7] = [
     "AllocateProducerIds",
     "AssignReplicasToDirs",
     "ReportMirrors",
+    "ReportBackup",
 ];
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// The settings that decide the rights of the test's connections, which are anonymous.

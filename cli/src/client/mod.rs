@@ -3,6 +3,7 @@
 pub mod acls;
 pub mod activity;
 pub mod api_keys;
+pub mod backup;
 pub mod brokers;
 pub mod configs;
 pub mod console;

@@ -86,26 +86,39 @@ impl Kafka {
         Ok((found, failures))
     }
 
-    /// Returns one line for each broker that has a problem with the remote store.
+    /// Returns one line for each broker that has a problem with the remote store, and for each of the backup.
     ///
     /// # Errors
     /// If no broker is reachable.
     pub fn remote_problems(&mut self) -> Result<Vec<String>, Failure> {
         let mut problems = Vec::new();
-        if !self.has_remote_store()? {
+        if self.link(To::Any)?.connection().version_of::<DescribeRemoteLogs>().is_err() {
             return Ok(problems);
         }
+        let (mut is_used, mut without) = (false, Vec::new());
         for id in self.cluster.brokers.keys().copied().collect::<Vec<_>>() {
             match self.with_timeout(BROKER_TIMEOUT, |kafka| kafka.remote_status(To::Broker(id), None)) {
-                Ok(status) => problems.extend(status.problem(id)),
+                Ok(status) if !status.has_store => without.push(format!("broker {id} has no remote store")),
+                Ok(status) => {
+                    is_used = true;
+                    problems.extend(status.problem(id));
+                }
                 // A broker that is down is fenced soon, and is then reported as such.
                 Err(failure) => tracing::debug!("cannot read the remote storage status of broker {id}: {failure}"),
+            }
+        }
+        if is_used {
+            problems.extend(without);
+            match self.with_timeout(BROKER_TIMEOUT, Kafka::backup_status) {
+                Ok(status) => problems.extend(status.iter().flat_map(|status| status.problems())),
+                Err(failure) if failure.code == ErrorCode::ClusterAuthorizationFailed.name() => {}
+                Err(failure) => problems.push(failure.message),
             }
         }
         Ok(problems)
     }
 
-    fn has_remote_store(&mut self) -> Result<bool, Failure> {
+    pub(super) fn has_remote_store(&mut self) -> Result<bool, Failure> {
         let is_served = self.link(To::Any)?.connection().version_of::<DescribeRemoteLogs>().is_ok();
         Ok(is_served && self.remote_status(To::Any, Some(&[]))?.has_store)
     }

@@ -6,6 +6,7 @@
 
 mod acl;
 mod audit;
+mod backup;
 mod bench;
 mod broker;
 mod cluster;
@@ -77,6 +78,7 @@ Cluster
   quorum            status, add, remove, transfer: voters and leader of the metadata quorum
   feature           list, upgrade, downgrade: cluster-wide feature levels
   config            get, set, unset, diff: dynamic settings of topics, brokers and groups
+  backup            status, now, verify, reset: the backup in the remote store
   restore           restore topics or a whole cluster from the remote store: `kq restore --list`
   doctor            check connectivity from this machine to the cluster
   dump-log          print the contents of log segments, indexes and snapshots
@@ -177,6 +179,12 @@ enum Command {
     Mirror {
         #[command(subcommand)]
         verb: mirror::Verb,
+    },
+    /// Show, update and check the backup in the remote store
+    #[command(subcommand_required = true, arg_required_else_help = true)]
+    Backup {
+        #[command(subcommand)]
+        verb: backup::Verb,
     },
     /// Show the metadata quorum and change its voters
     #[command(subcommand_required = true, arg_required_else_help = true)]
@@ -297,6 +305,7 @@ impl Cli {
             Command::Cluster { verb } => verb.run(ctx),
             Command::Broker { verb } => verb.run(ctx),
             Command::Mirror { verb } => verb.run(ctx),
+            Command::Backup { verb } => verb.run(ctx),
             Command::Quorum { verb } => verb.run(ctx),
             Command::Feature { verb } => verb.run(ctx),
             Command::Config { verb } => verb.run(ctx),

@@ -12,7 +12,7 @@ use serde_json::json;
 /// Restore topics, or a whole cluster, from the remote store
 #[derive(clap::Args, Debug)]
 #[command(
-    group = clap::ArgGroup::new("what").required(true).args(["list", "all", "topics"]),
+    group = clap::ArgGroup::new("what").required(true).args(["list", "all", "topics", "abandon"]),
     after_help = "Restores into a running cluster whose brokers use the same bucket. Nothing that exists is \
         overwritten, so running the same command again continues an interrupted restore. Start clients after it has \
         finished.\n\n\
@@ -43,6 +43,15 @@ pub struct Args {
     /// Copy the records, and leave the objects to the cluster that wrote them
     #[arg(long)]
     copy: bool,
+    /// Keep the transactions that were committed after the restore point. They may be incomplete, and are processed again
+    #[arg(long, conflicts_with_all = ["until", "list"])]
+    latest: bool,
+    /// Finish although some records are missing or damaged in the bucket
+    #[arg(long, conflicts_with = "list")]
+    accept_gaps: bool,
+    /// Give up the unfinished restores. What they have restored stays
+    #[arg(long, conflicts_with_all = ["until", "new_name", "copy", "from", "latest"])]
+    abandon: bool,
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
@@ -59,6 +68,12 @@ const BACKUP_COLUMNS: &[Column<Backup>] = &[
     Column::new("acls", "number: ACLs", |b| json!(b.acls)),
     Column::new("credentials", "number: SCRAM credentials", |b| json!(b.credentials)),
     Column::new("quotas", "number: quotas", |b| json!(b.quotas)),
+    Column::new("restore_point", "string or null: time of its newest restore point", |b| {
+        json!(b.point_at.map(format_time))
+    }),
+    Column::new("copy_of", "string or null: the backup that its cluster has copied, as in a drill", |b| {
+        json!(b.copied_from.map(|id| id.to_text()))
+    }),
 ];
 
 const LIST_COLUMNS: &[Column<Outcome>] = &[
@@ -118,9 +133,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let until = args.until.as_deref().map(|text| parse_time(text, now_ms())).transpose();
     let until = until.map_err(|message| Failure::usage(format!("--until: {message}")))?;
-    let options = Options { new_name: args.new_name.clone(), until, copy: args.copy };
+    let options = Options { new_name: args.new_name.clone(), until, copy: args.copy, latest: args.latest };
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let all = restore::list(&mut kafka)?;
+    if args.abandon {
+        return abandon(ui, &mut kafka, args);
+    }
+    let all = restore::list_with_points(&mut kafka)?;
     let backups = select::backups(&all, args.from.as_deref())?;
     for (id, error) in backups.iter().filter_map(|backup| Some((backup.id, backup.error.as_ref()?))) {
         ui.warn(format!("backup {} cannot be read: {error}", id.to_text()));
@@ -138,22 +156,93 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let plan = restore::restore_topics(&mut kafka, &topics, &options, true, &*ui)?;
     restore::check_owners_stopped(&mut kafka, &plan, &*ui)?;
+    for backup in
+        backups.iter().filter(|backup| !backup.is_own && topics.iter().any(|topic| topic.backup_id == backup.id))
+    {
+        describe_source(ui, backup, &options);
+        let continues = |other: &&Backup| other.topics.iter().any(|topic| topics.iter().any(|own| own.id == topic.id));
+        for newer in all.iter().filter(|other| !other.is_own && other.written_at > backup.written_at).filter(continues)
+        {
+            ui.warn(format!("backup {} continues these topics, and may have newer records", newer.id.to_text()));
+        }
+    }
     describe_plan(ui, &plan, cluster, &options);
     if args.change.dry_run || (cluster.is_none() && plan.iter().all(|outcome| outcome.failure.is_some())) {
         return finish(ui, plan, Vec::new());
     }
     args.change.confirm(ui, "restore?")?;
+    let command = [command(cluster, &topics, &options)];
+    restore::track(&mut kafka, &command, &[])?;
+    let again = format!("run `{}` to continue", command[0]);
+    ui.note(format!("if this is interrupted, {again}"));
     if let Some(cluster) = cluster {
         restore::restore_configs(&mut kafka, cluster.id)?;
     }
     let mut outcomes = restore::restore_topics(&mut kafka, &topics, &options, false, &*ui)?;
     restore::await_records(&mut kafka, &mut outcomes, &*ui)?;
     let groups = restore::restore_offsets(&mut kafka, &outcomes, &*ui)?;
+    let gaps = restore::gaps(&mut kafka, &outcomes)?;
+    gaps.iter().for_each(|gap| ui.warn(format!("not restored: {gap}")));
     // These come last, because the restored ACLs may deny this client the steps above.
     if let Some(cluster) = cluster {
         restore::restore_security(&mut kafka, cluster.id)?;
     }
-    finish(ui, outcomes, groups)
+    finish(ui, outcomes, groups).map_err(|failure| failure.and_hint(&format!("{again}, or `kq restore --abandon`")))?;
+    if !gaps.is_empty() && !args.accept_gaps {
+        let message = format!("the restored topics have {} gap(s); everything else is restored", gaps.len());
+        return Err(Failure::new("RESTORE_GAPS", message).hint(
+            "to accept them, run this command again with --accept-gaps; or put good copies of the objects back, delete \
+             those topics and run it again",
+        ));
+    }
+    if let Err(failure) = restore::track(&mut kafka, &[], &command) {
+        ui.warn(format!("everything is restored, but an admin must run `kq restore --abandon`: {}", failure.message));
+    }
+    Ok(())
+}
+
+/// The command that continues a restore, whatever has been added to the bucket meanwhile.
+fn command(cluster: Option<&Backup>, topics: &[Topic], options: &Options) -> String {
+    let mut words = vec!["kq restore".to_owned()];
+    match cluster {
+        Some(cluster) => words.push(format!("--all --from {}", cluster.id.to_text())),
+        None => words.extend(topics.iter().map(|topic| topic.id.to_text())),
+    }
+    words.extend(options.new_name.as_ref().map(|name| format!("--as={name}")));
+    words.extend(options.until.map(|until| format!("--until {until}")));
+    words.extend(options.copy.then(|| "--copy".to_owned()));
+    words.extend(options.latest.then(|| "--latest".to_owned()));
+    words.join(" ")
+}
+
+fn abandon(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
+    let commands = kafka.backup_status()?.map(|status| status.unfinished_restores).unwrap_or_default();
+    commands.iter().for_each(|command| ui.note(format!("give up `{command}`")));
+    if commands.is_empty() {
+        ui.note("no restore is unfinished");
+    } else if !args.change.dry_run {
+        args.change.confirm(ui, "continue?")?;
+        restore::track(kafka, &[], &commands)?;
+    }
+    print_result(ui, &[], &[])
+}
+
+fn describe_source(ui: &Ui, backup: &Backup, options: &Options) {
+    let id = backup.id.to_text();
+    if let Some(source) = backup.copied_from {
+        ui.warn(format!("backup {id} is from a drill or other copy of backup {}", source.to_text()));
+    }
+    backup.damage.iter().for_each(|reason| ui.warn(format!("backup {id}: {reason}")));
+    match backup.point_at {
+        _ if options.new_name.is_some() => {}
+        Some(_) if options.until.is_some() => {
+            ui.note("transactions and group offsets return to the last restore point before that time")
+        }
+        Some(at) => ui.note(format!("the newest restore point is from {}", format_time(at))),
+        None => ui.warn(format!(
+            "backup {id} has no restore point: a transaction may come back in part, and a group may skip input"
+        )),
+    }
 }
 
 fn list(ui: &mut Ui, kafka: &mut Kafka, backups: &[&Backup]) -> Result<(), Failure> {
@@ -189,6 +278,13 @@ fn describe_plan(ui: &Ui, plan: &[Outcome], cluster: Option<&Backup>, options: &
              {credentials} credential(s) and {quotas} quota(s)",
             id.to_text()
         ));
+        ui.note(
+            "a backup has no mirrors, delegation tokens, per-broker settings, replica assignments, feature levels, group \
+             members, transactional ids, or share acknowledgements above the start offset",
+        );
+    }
+    for topic in cluster.iter().flat_map(|all| &all.topics).filter(|one| one.deleted_at.is_some() && !one.is_replaced) {
+        ui.note(format!("skip the deleted topic {}, whose id is {}", topic.name, topic.id.to_text()));
     }
     for outcome in plan {
         let Outcome { name, topic, replication_factor, .. } = outcome;
@@ -206,6 +302,7 @@ fn describe_plan(ui: &Ui, plan: &[Outcome], cluster: Option<&Backup>, options: &
         };
         let (partitions, method) = (topic.partitions, method(outcome));
         ui.note(format!("restore topic {name} ({method}): {partitions} partition(s), {records}"));
+        outcome.warnings.iter().for_each(|warning| ui.warn(format!("topic {name}: {warning}")));
         if outcome.offsets() == 0 {
             ui.warn(format!("topic {name} will be empty: the bucket has no records for it"));
         }

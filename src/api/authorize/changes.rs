@@ -3,6 +3,7 @@
 
 use crate::api::Api;
 use crate::api::add_raft_voter::AddRaftVoter;
+use crate::api::alter_backup::AlterBackup;
 use crate::api::alter_client_quotas::AlterClientQuotas;
 use crate::api::alter_configs::AlterConfigs;
 use crate::api::alter_mirror::{AlterMirror, MirrorAction};
@@ -153,6 +154,10 @@ changes! {
         let topics = names("topics", request.topics.iter().map(|topic| &**topic));
         let topics = topics.map(|topics| format!(" {topics}")).unwrap_or_default();
         action.map(|action| format!("mirror={} action={action:?}{topics}", Quoted(&request.name)))
+    },
+    AlterBackup: request => {
+        let ended = names("ended_restores", request.ended_restores.iter().map(|command| &**command));
+        join([ended, request.reset_store.then(|| "reset_store=true".to_owned())])
     },
     RestoreBackup: request => {
         let parts = format!("configs={} security={}", request.configs, request.security);

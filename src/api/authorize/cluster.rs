@@ -4,6 +4,7 @@ use super::denied::{message, owned};
 use super::{Authorize, Verdict, amend};
 use crate::api::add_raft_voter::{AddRaftVoter, AddRaftVoterResponse};
 use crate::api::allocate_producer_ids::{AllocateProducerIds, AllocateProducerIdsResponse};
+use crate::api::alter_backup::{AlterBackup, AlterBackupResponse};
 use crate::api::alter_client_quotas::{AlterClientQuotas, AlterClientQuotasResponse, EntryResult};
 use crate::api::alter_mirror::{AlterMirror, AlterMirrorResponse};
 use crate::api::alter_partition::{AlterPartition, AlterPartitionResponse};
@@ -24,6 +25,7 @@ use crate::api::broker_registration::{BrokerRegistration, BrokerRegistrationResp
 use crate::api::create_acls::{AclCreationResult, CreateAcls, CreateAclsResponse};
 use crate::api::delete_acls::{DeleteAcls, DeleteAclsFilterResult, DeleteAclsResponse};
 use crate::api::describe_acls::{DescribeAcls, DescribeAclsResponse};
+use crate::api::describe_backup::{DescribeBackup, DescribeBackupResponse};
 use crate::api::describe_client_quotas::{DescribeClientQuotas, DescribeClientQuotasResponse};
 use crate::api::describe_cluster::{DescribeCluster, DescribeClusterResponse};
 use crate::api::describe_delegation_token::DescribeDelegationToken;
@@ -44,6 +46,7 @@ use crate::api::list_partition_reassignments::{ListPartitionReassignments, ListP
 use crate::api::push_telemetry::PushTelemetry;
 use crate::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterResponse};
 use crate::api::renew_delegation_token::RenewDelegationToken;
+use crate::api::report_backup::{ReportBackup, ReportBackupResponse};
 use crate::api::report_mirrors::{ReportMirrors, ReportMirrorsResponse};
 use crate::api::restore_backup::{RestoreBackup, RestoreBackupResponse};
 use crate::api::sasl_authenticate::SaslAuthenticate;
@@ -52,6 +55,7 @@ use crate::api::transfer_quorum_leader::{TransferQuorumLeader, TransferQuorumLea
 use crate::api::unregister_broker::{UnregisterBroker, UnregisterBrokerResponse};
 use crate::api::unregister_controller::{UnregisterController, UnregisterControllerResponse};
 use crate::api::update_features::{UpdateFeatures, UpdateFeaturesResponse};
+use crate::api::verify_backup::{VerifyBackup, VerifyBackupResponse};
 use crate::api::write_txn_markers::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult, WriteTxnMarkers,
     WriteTxnMarkersResponse,
@@ -221,6 +225,12 @@ requires! {
     ListBackups: Alter, _ => ListBackupsResponse { error_code: DENIED, error_message: denial(), ..Default::default() };
     FetchBackupOffsets: Alter, _ => {
         FetchBackupOffsetsResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
+    };
+    ReportBackup: ClusterAction, _ => ReportBackupResponse { error_code: DENIED, ..Default::default() };
+    DescribeBackup: Describe, _ => DescribeBackupResponse { error_code: DENIED, ..Default::default() };
+    AlterBackup: Alter, _ => AlterBackupResponse { error_code: DENIED, error_message: denial(), point: 0 };
+    VerifyBackup: Alter, _ => {
+        VerifyBackupResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };
     RestoreBackup: Alter, _ => {
         RestoreBackupResponse { error_code: DENIED, error_message: denial(), ..Default::default() }

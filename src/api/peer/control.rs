@@ -8,6 +8,7 @@ use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatRequest, LogE
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
 use crate::api::envelope::{self, Envelope, EnvelopeResponse};
+use crate::api::report_backup::{self, ReportBackup};
 use crate::api::report_mirrors::ReportMirrorsRequest;
 use crate::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use crate::broker::{Broker, ControllerRequest, MirrorInput, NodeState, RequestBody, ResponseMatch, cx};
@@ -41,7 +42,7 @@ fn is_enveloped(state: &NodeState, pending: &ControllerRequest) -> bool {
         RequestBody::Command(Command::CreateTopics { .. } | Command::UpdateFeatures { .. }) => {
             state.settings.security.authorizer.is_some()
         }
-        RequestBody::Command(_) | RequestBody::MirrorReport(_) => false,
+        RequestBody::Command(_) | RequestBody::MirrorReport(_) | RequestBody::BackupReport(_) => false,
     }
 }
 
@@ -52,6 +53,9 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         let mut frame = match &pending.body {
             RequestBody::Forwarded(frame) => frame.bytes.clone(),
             RequestBody::Command(command) => encode(command, &broker.state.cluster_id, pending.correlation_id),
+            RequestBody::BackupReport(report) => {
+                request::<ReportBackup>(pending.correlation_id, &report_backup::request(report))
+            }
             RequestBody::MirrorReport(body) => {
                 [header::<ReportMirrorsRequest<'_>>(pending.correlation_id, 0).as_bytes(), body].concat()
             }
@@ -121,6 +125,10 @@ fn on_response(
             Err("the correlation id does not match the forwarded request".to_owned())
         }
         RequestBody::Command(command) => decode(command, pending.correlation_id, bytes),
+        RequestBody::BackupReport(_) => response::<ReportBackup>(pending.correlation_id, bytes).map(|response| {
+            broker.backups.on_order(now, report_backup::order(response));
+            DecodedReply::Reply(Reply::Done)
+        }),
         RequestBody::MirrorReport(_) => {
             broker.mirror_inbox.push(MirrorInput::ReportResponse(bytes.to_vec()));
             Ok(DecodedReply::Reply(Reply::Done))

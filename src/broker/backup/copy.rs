@@ -4,6 +4,7 @@
 //! batches as usual, and producers are refused until the log has reached the restored end offset.
 
 use super::tasks::Io;
+use super::verify::{has_dropped_segments, record_gap};
 use super::{Parts, refusal_of};
 use crate::broker::{Cx, HostedPartition, PartitionStatus, Pool, ReplicaManager, WaitFor};
 use crate::error::ErrorCode;
@@ -13,10 +14,13 @@ use crate::meta::backup::RestoredTopic;
 use crate::meta::{Image, Refusal};
 use crate::record::batch::{self, UNPACKED_BYTES_MAX};
 use crate::record::compact::filler;
+use crate::record::transactions::Cut;
 use crate::record::{BatchHeader, Builder, Marker, RecordError, TimestampType, decode};
 use crate::remote::format::damaged;
-use crate::remote::{Cache, Manifest, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, load_manifest};
-use crate::types::{LogId, Millis, Offset, Partition, ProducerId, TopicId};
+use crate::remote::{
+    Cache, Manifest, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, load_or_rebuild,
+};
+use crate::types::{LogId, Millis, Offset, Partition, ProducerId, TopicId, Uuid};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -38,13 +42,27 @@ pub(super) struct Source {
     offsets: Range<Offset>,
     /// The name of the restored partition.
     name: String,
+    /// The ids of the restored topic and of this cluster's backup.
+    target: (TopicId, Uuid),
+    cut: Option<Cut>,
+    /// An abort marker for each transaction that is open in the restored log.
+    open: Vec<Marker>,
 }
 
 /// The source of a partition that this broker leads, unless its copy is known to be complete.
 pub(super) fn source_of(image: &Image, replicas: &ReplicaManager, log: LogId) -> Option<Source> {
     let name = &replicas.hosted(log).filter(|hosted| hosted.leader().is_ok())?.name;
     let (topic, offsets) = RestoredTopic::copying(image, name.topic_id, name.partition)?;
-    Some(Source { topic, partition: name.partition, offsets, name: name.dir_name() })
+    let (target, cut) = ((name.topic_id, image.backup_id()?), RestoredTopic::cut(image, name.topic_id, name.partition));
+    Some(Source {
+        topic,
+        partition: name.partition,
+        offsets,
+        name: name.dir_name(),
+        target,
+        cut,
+        open: open_transactions(replicas, log),
+    })
 }
 
 /// Whether a partition must refuse producers and markers, because its restored records are not all appended.
@@ -102,19 +120,21 @@ fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Step {
 
 /// No coordinator knows the copied producers, so nothing else would end their transactions.
 fn abort_open_transactions(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
-    let Ok(leader) = replicas.leader_at(log, -1) else { return };
-    let open = leader.producers().iter().filter(|one| one.id >= COPIED_PRODUCER && one.txn_first_offset.is_some());
-    let markers: Vec<Marker> = open
-        .map(|one| Marker {
-            producer_id: one.id,
-            producer_epoch: one.epoch,
-            coordinator_epoch: one.coordinator_epoch.max(0),
-            commit: false,
-        })
-        .collect();
-    for marker in markers {
+    for marker in open_transactions(replicas, log) {
         replicas.append_internal(cx, log, marker.encode(cx.state.clocks().1)).expect("this node leads the log");
     }
+}
+
+fn open_transactions(replicas: &ReplicaManager, log: LogId) -> Vec<Marker> {
+    let Ok(leader) = replicas.leader_at(log, -1) else { return Vec::new() };
+    let open = leader.producers().iter().filter(|one| one.id >= COPIED_PRODUCER && one.txn_first_offset.is_some());
+    open.map(|one| Marker {
+        producer_id: one.id,
+        producer_epoch: one.epoch,
+        coordinator_epoch: one.coordinator_epoch.max(0),
+        commit: false,
+    })
+    .collect()
 }
 
 /// Waits until the log is committed up to its `end`, and appends the next batches. Returns the manifest.
@@ -136,6 +156,9 @@ async fn copy_some(
         // Only the log start offset is left to move.
         io.sleep(TRIM_WAIT_MS).await;
         return Ok(manifest);
+    }
+    if !io.with(|_, parts| parts.remote.is_store_known()).await {
+        return Err(Refusal::new(ErrorCode::KafkaStorageError, "the remote store is not known to be this cluster's"));
     }
     let (name, wanted) = (source.name.clone(), end.max(source.offsets.start));
     let read = io.job(Pool::Copy, "read restored records", move |store| read(store, source, end, manifest, cache));
@@ -168,7 +191,14 @@ async fn read(
 ) -> StoreResult<(Arc<Manifest>, Vec<Vec<u8>>)> {
     let manifest = match manifest {
         Some(manifest) => Some(manifest),
-        None => load_manifest(&store, source.topic, source.partition).await?.map(|(manifest, _)| Arc::new(manifest)),
+        None => {
+            let mut found = load_or_rebuild(&store, source.topic, source.partition).await?;
+            add_lost_end(&mut found, (source.topic, source.partition), Some(&source.offsets));
+            found.map(|(mut manifest, _)| {
+                source.cut.iter().for_each(|cut| manifest.roll_back(cut));
+                Arc::new(manifest)
+            })
+        }
     };
     let Some(manifest) = manifest.filter(|manifest| !manifest.is_deleted && manifest.end >= source.offsets.end) else {
         let message = format!(
@@ -180,12 +210,43 @@ async fn read(
     let wanted = end.max(source.offsets.start).max(manifest.start)..source.offsets.end;
     let mut bytes = Vec::new();
     if !wanted.is_empty() {
-        let log = RemoteLog::new(store, manifest.clone(), cache);
+        let log = RemoteLog::new(store.clone(), manifest.clone(), cache);
         // The batch that contains the last wanted record may reach beyond it.
-        bytes = log.read(wanted.start, manifest.end, READ_BYTES, true).await?.batches;
+        bytes = match log.read_or_gap(wanted.start, READ_BYTES).await? {
+            Ok(read) => read.batches,
+            Err(gap) if has_dropped_segments(&store, &manifest).await? => {
+                return Err(StoreError::new(StoreErrorKind::NotFound, gap.reason));
+            }
+            Err(mut gap) => {
+                gap.offsets.end = gap.offsets.end.min(wanted.end);
+                record_gap(&store, source.target.1, source.target.0, source.partition, &gap).await?;
+                let batches = skip(&log, &manifest, &source.open, end..gap.offsets.end).await?;
+                return Ok((manifest, batches));
+            }
+        };
     }
     let batches = prepare(&bytes, end, wanted).map_err(|error| damaged(&manifest.key_of(""), &error.to_string()))?;
     Ok((manifest, batches))
+}
+
+/// The batches that stand in for lost `offsets`. They end the `open` transactions, whose markers may be lost too.
+async fn skip(
+    log: &RemoteLog,
+    manifest: &Manifest,
+    open: &[Marker],
+    offsets: Range<Offset>,
+) -> StoreResult<Vec<Vec<u8>>> {
+    let (mut batches, last) = (Vec::new(), offsets.start - 1);
+    let before =
+        if open.is_empty() || manifest.is_rolled_back(last) { None } else { log.read_or_gap(last, 1).await?.ok() };
+    for (marker, _) in open.iter().zip(offsets.clone()) {
+        let is_other = |(id, _): &(ProducerId, Offset)| id | COPIED_PRODUCER != marker.producer_id;
+        let commit = before.as_ref().is_some_and(|read| read.aborted.iter().all(is_other));
+        batches.push(Marker { commit, ..*marker }.encode(manifest.max_timestamp()));
+    }
+    let rest = offsets.start + batches.len() as Offset..offsets.end;
+    fill(&mut batches, rest);
+    Ok(batches)
 }
 
 /// Turns the source's batches into ones that follow `end`, with only the `wanted` records. Empty batches fill the gaps,

@@ -23,7 +23,12 @@ pub(super) async fn run(io: Io) {
     loop {
         let interval_ms = (io.settings().await.backup_max_age_ms / 4).clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
         io.sleep(interval_ms).await;
-        let state = io.with(|cx, _| (cx.image.backup_id().filter(|_| cx.status.is_controller), cx.state.clocks().1));
+        let state = io.with(|cx, parts| {
+            (
+                cx.image.backup_id().filter(|_| cx.status.is_controller && parts.remote.is_store_known()),
+                cx.state.clocks().1,
+            )
+        });
         let (Some(id), now) = state.await else { continue };
         let bytes = seal(MAGIC, |w| w.i64(now + VALID_INTERVALS * interval_ms));
         let write = io.job(Pool::Metadata, "write the heartbeat", move |store| async move {

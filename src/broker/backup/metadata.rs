@@ -8,9 +8,11 @@ use super::{BACKUPS_PREFIX, REQUESTS_MAX, backup_prefix, heartbeat, refusal_of};
 use crate::broker::Pool;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
+use crate::event::Level;
+use crate::meta::backup_state::{RECOVERED, STORED, WRITES, set};
 use crate::meta::record::{Record, decode_log, encode_batch};
-use crate::meta::{Controller, Image, Refusal};
-use crate::remote::format::{damaged, read_bytes, read_text, seal, unseal, write_bytes};
+use crate::meta::{Controller, Image, Refusal, Reply};
+use crate::remote::format::{confirmed, damaged, read_bytes, read_text, seal, unseal, write_bytes};
 use crate::remote::{PutMode, Store, StoreErrorKind, StoreResult};
 use crate::types::{Millis, Offset, Uuid};
 use std::sync::Arc;
@@ -19,10 +21,14 @@ const MAGIC: &[u8; 4] = b"KQBM";
 const NAME: &str = "metadata";
 /// No topic can be restored without the metadata, so it is stored twice.
 const SPARE_NAME: &str = "metadata.spare";
+/// The number of earlier versions that are kept.
+const VERSIONS_MAX: usize = 20;
+/// Only a recovery raises `writes` by this much.
+const RECOVERY_LEAD: i64 = 1 << 31;
 /// The range of the time between checks for changes.
 const INTERVAL_MS_MIN: Millis = 50;
 const INTERVAL_MS_MAX: Millis = 10_000;
-/// The longest such time while the cluster has no backup id.
+/// The longest such time until a controller has uploaded the metadata.
 const FIRST_INTERVAL_MS: Millis = 500;
 
 /// The metadata of one cluster.
@@ -57,50 +63,70 @@ struct Written {
 pub(super) async fn upload(io: Io) {
     let mut written = Written::default();
     loop {
-        let (is_controller, id, began_at) = io
+        let (is_controller, began_at, waiting) = io
             .with(|cx, parts| {
                 let synced_at = &mut parts.progress.metadata_synced_at;
                 *synced_at = cx.status.is_controller.then(|| synced_at.unwrap_or(cx.now));
-                (cx.status.is_controller, cx.image.backup_id(), cx.now)
+                (cx.status.is_controller, cx.now, parts.progress.metadata_waiter.take())
             })
             .await;
-        let last = std::mem::take(&mut written);
-        if is_controller {
-            match upload_changes(&io, last).await {
-                Ok(current) => {
-                    written = current;
-                    io.with(move |_, parts| parts.progress.metadata_synced_at = Some(began_at)).await;
-                }
-                Err(refusal) => io.warn("cannot back up the metadata", NAME.to_owned(), refusal).await,
-            }
+        let mut last = std::mem::take(&mut written);
+        // The object may have vanished since it was written.
+        last.mode.take_if(|_| waiting.is_some());
+        let result = match is_controller {
+            true => upload_changes(&io, last).await.map(|current| written = current),
+            false => Err(Refusal::new(ErrorCode::NotController, "The controller is not available.")),
+        };
+        if let Err(refusal) = &result {
+            io.warn("cannot back up the metadata", NAME.to_owned(), refusal.clone()).await;
         }
-        let longest = if id.is_some() { INTERVAL_MS_MAX } else { FIRST_INTERVAL_MS };
+        let is_waiting = result.as_ref().is_err_and(|refusal| refusal.code == ErrorCode::NotController);
+        io.with(move |cx, parts| {
+            let progress = &mut *parts.progress;
+            progress.is_metadata_stored = result.is_ok();
+            progress.metadata_error =
+                result.as_ref().err().map(|refusal| format!("cannot back up the metadata: {}", refusal.message));
+            progress.metadata_synced_at =
+                progress.metadata_synced_at.map(|at| if result.is_ok() { began_at } else { at });
+            if let Some(operation) = waiting {
+                cx.complete(operation, result);
+            }
+        })
+        .await;
+        let longest = if is_waiting { FIRST_INTERVAL_MS } else { INTERVAL_MS_MAX };
         let max_age_ms = io.settings().await.backup_max_age_ms;
-        io.sleep((max_age_ms / 4).clamp(INTERVAL_MS_MIN, longest)).await;
+        io.sleep_until((max_age_ms / 4).clamp(INTERVAL_MS_MIN, longest), |progress| &mut progress.metadata_due).await;
     }
 }
 
-async fn upload_changes(io: &Io, last: Written) -> Result<Written, Refusal> {
-    let mut id = io.with(|cx, _| cx.image.backup_id()).await;
-    if id.is_none() {
+/// Waits until the bucket has the current metadata.
+pub(super) async fn flush(io: &Io) -> Result<(), Refusal> {
+    io.call(|_, parts, resolver| {
+        parts.progress.metadata_waiter = Some(resolver.callback());
+        parts.progress.metadata_due.wake();
+    })
+    .await
+}
+
+async fn upload_changes(io: &Io, mut last: Written) -> Result<Written, Refusal> {
+    if !io.with(|cx, _| cx.image.takes_backup_reports(cx.node) || cx.image.backup_field(STORED).is_some()).await {
         io.decide(Controller::decide_backup_write).await?;
-        id = io.with(|cx, _| cx.image.backup_id()).await;
     }
-    let prefix = backup_prefix(id.expect("the committed decision has set the backup id"));
-    let (key, spare_key) = (format!("{prefix}{NAME}"), format!("{prefix}{SPARE_NAME}"));
-    let mode = match last.mode {
+    let id = io.with(|cx, parts| cx.image.backup_id().filter(|_| parts.remote.is_store_known())).await;
+    // The health check logs why.
+    let id = id.ok_or_else(|| {
+        Refusal::new(ErrorCode::NotController, "the controller's store is not this cluster's, or is down")
+    })?;
+    if io.with(|cx, _| cx.image.backup_field(STORED).is_none()).await {
+        last = Written::default();
+    }
+    let mode = match last.mode.take() {
         Some(mode) => mode,
         None => {
-            let key = key.clone();
-            let found = io.job(Pool::Metadata, "read the metadata backup", move |store| async move {
-                match store.get(&key).await {
-                    Ok((_, version)) => Ok(PutMode::Update(version)),
-                    Err(error) if error.kind == StoreErrorKind::NotFound => Ok(PutMode::Create),
-                    Err(error) => Err(refusal_of(error)),
-                }
-            });
-            let mode = found.await?;
-            io.decide(Controller::decide_backup_write).await?;
+            let (mode, is_intact) = take_over(io, id).await?;
+            if !is_intact {
+                last = Written::default();
+            }
             mode
         }
     };
@@ -113,28 +139,123 @@ async fn upload_changes(io: &Io, last: Written) -> Result<Written, Refusal> {
             (Some((end, cx.settings.clone())), records, cx.state.cluster_id.clone(), cx.state.clocks().1)
         })
         .await;
-    let records = match records {
+    let mut records = match records {
         Some(records) if records != last.records => records,
         _ => return Ok(Written { mode: Some(mode), records: last.records, source }),
     };
+    // A node whose log has this number has all that the backup has.
+    io.decide(Controller::decide_backup_write).await?;
+    let (writes, is_first) =
+        io.with(|cx, _| (cx.image.backup_writes().unwrap_or(0), cx.image.backup_field(STORED).is_none())).await;
     let write = io.job(Pool::Metadata, "write the metadata backup", move |store| async move {
+        records.push(set(WRITES, Some(writes.to_string())));
         let bytes = seal(MAGIC, |w| {
             write_bytes(w, cluster_id.as_bytes());
             w.i64(now);
             write_bytes(w, &encode_batch(now, &records));
         });
-        let version = store.put(&key, bytes.clone(), mode).await.map_err(refusal_of)?;
-        store.put(&spare_key, bytes, PutMode::Overwrite).await.map_err(refusal_of)?;
-        Ok::<_, Refusal>(Written { mode: Some(PutMode::Update(version)), records, source })
+        records.pop();
+        let version = store.put(&key_of(id, NAME), bytes.clone(), mode).await?;
+        store.put(&key_of(id, SPARE_NAME), bytes.clone(), PutMode::Overwrite).await?;
+        store.put(&key_of(id, &format!("versions/{writes:020}")), bytes, PutMode::Overwrite).await?;
+        if let Some(oldest) = versions(&store, id).await?.get(VERSIONS_MAX..).filter(|keys| !keys.is_empty()) {
+            // The next upload tries again.
+            let _ = store.delete(oldest).await;
+        }
+        StoreResult::Ok(Written { mode: Some(PutMode::Update(version)), records, source })
     });
-    write.await
+    let written = write.await.map_err(refusal_of)?;
+    io.commit(Vec::from_iter(is_first.then(|| set(STORED, Some(String::new()))))).await?;
+    Ok(written)
 }
 
-async fn read_object(store: &Store, key: String) -> StoreResult<Backup> {
-    let (bytes, _) = store.get(&key).await?;
-    let (cluster_id, written_at, batch) =
-        unseal(&key, MAGIC, &bytes, |r| Ok((read_text(r)?, r.i64()?, read_bytes(r)?)))?;
-    let records = decode_log(batch).map_err(|error| damaged(&key, &error.to_string()))?;
+/// Reads the backup, and merges it into metadata that is older. Returns the condition of the next write, and whether
+/// the object is intact.
+async fn take_over(io: &Io, id: Uuid) -> Result<(PutMode, bool), Refusal> {
+    let found = io.job(Pool::Metadata, "read the metadata backup", move |store| async move {
+        let key = key_of(id, NAME);
+        let (mode, stored) = match store.get(&key).await {
+            Ok((bytes, version)) => (PutMode::Update(version), decode(&key, &bytes).ok()),
+            Err(error) if error.kind == StoreErrorKind::NotFound => (PutMode::Create, None),
+            Err(error) => return Err(error),
+        };
+        if stored.is_some() {
+            return Ok((mode, true, stored));
+        }
+        match read_newest(&store, id).await {
+            Err(error) if !error.is_lost_object() => Err(error),
+            older => Ok((mode, false, older.ok())),
+        }
+    });
+    let (mode, is_intact, stored) = found.await.map_err(refusal_of)?;
+    let (own, survived) = io
+        .with(|cx, _| {
+            (
+                cx.image.backup_writes().unwrap_or(0),
+                cx.image.backup_field(RECOVERED).and_then(|writes| writes.parse::<i64>().ok()),
+            )
+        })
+        .await;
+    io.decide(Controller::decide_backup_write).await?;
+    let writes = stored.as_ref().and_then(|stored| stored.image.backup_writes());
+    if survived.is_none() && writes.is_some_and(|writes| writes - own > RECOVERY_LEAD) {
+        let message = "a recovered quorum has taken over this cluster's backup (hint: stop this node, and run `kq cluster recover`)";
+        return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
+    }
+    let newer = stored.filter(|_| writes.map_or(survived.is_some(), |writes| writes > survived.unwrap_or(own)));
+    if let Some(newer) = &newer {
+        super::restore::add_security(io, newer).await?;
+        let message = "the bucket has newer metadata than the cluster, which takes its settings; `kq restore --list` shows the \
+                       topics that only the bucket has";
+        io.with(|cx, _| cx.log(Level::Warn, message.to_owned())).await;
+    }
+    if newer.is_some() || survived.is_some() {
+        io.decide(move |controller| {
+            Ok((controller.merge_backup(newer.as_ref().map(|newer| &newer.image)), Reply::Done))
+        })
+        .await?;
+    }
+    Ok((mode, is_intact))
+}
+
+fn key_of(id: Uuid, name: &str) -> String {
+    format!("{}{name}", backup_prefix(id))
+}
+
+/// The keys of the metadata's versions, newest first.
+async fn versions(store: &Store, id: Uuid) -> StoreResult<Vec<String>> {
+    let mut keys = store.list(&key_of(id, "versions/")).await?;
+    keys.sort_unstable_by(|a, b| b.cmp(a));
+    Ok(keys)
+}
+
+/// Whether the store has any copy of a backup's metadata.
+pub(crate) async fn has_metadata(store: &Store, id: Uuid) -> StoreResult<bool> {
+    match store.size(&key_of(id, NAME)).await {
+        Err(error) if error.kind == StoreErrorKind::NotFound => Ok(!versions(store, id).await?.is_empty()),
+        size => size.map(|_| true),
+    }
+}
+
+/// Reads the newest intact copy of the metadata.
+pub(super) async fn read_newest(store: &Store, id: Uuid) -> StoreResult<Backup> {
+    let read = async |key: String| confirmed(async || decode(&key, &store.get(&key).await?.0)).await;
+    let error = match read(key_of(id, NAME)).await {
+        Err(error) if error.is_lost_object() => error,
+        result => return result,
+    };
+    for key in std::iter::once(key_of(id, SPARE_NAME)).chain(versions(store, id).await?) {
+        match read(key).await {
+            Err(error) if error.is_lost_object() => {}
+            result => return result,
+        }
+    }
+    Err(error)
+}
+
+fn decode(key: &str, bytes: &[u8]) -> StoreResult<Backup> {
+    let (cluster_id, written_at, batch) = unseal(key, MAGIC, bytes, |r| Ok((read_text(r)?, r.i64()?, read_bytes(r)?)))?;
+    let records = decode_log(batch).map_err(|error| damaged(key, &error.to_string()))?;
     Ok(Backup { cluster_id, is_own: false, written_at, heartbeat_expires_at: 0, image: image_of(&records) })
 }
 
@@ -153,13 +274,7 @@ pub(super) async fn load(io: Io, id: Uuid) -> Result<Backup, Refusal> {
         return Ok(own);
     }
     let read = io.job(Pool::Metadata, "read a metadata backup", move |store| async move {
-        let prefix = backup_prefix(id);
-        let backup = match read_object(&store, format!("{prefix}{NAME}")).await {
-            Err(error) if error.kind != StoreErrorKind::Unavailable => {
-                read_object(&store, format!("{prefix}{SPARE_NAME}")).await.map_err(|_| error)
-            }
-            result => result,
-        }?;
+        let backup = read_newest(&store, id).await?;
         StoreResult::Ok(Backup { heartbeat_expires_at: heartbeat::expiry(&store, id).await?, ..backup })
     });
     read.await.map_err(|error| match error.kind {

@@ -6,27 +6,35 @@
 //! | Upload the metadata | The controller | `metadata` |
 //! | Show that the cluster is running | The controller | `heartbeat` |
 //! | Upload group offsets | Each coordinator | `offsets` |
+//! | Take restore points | The controller and each broker | `points` |
 //! | Create restored topics and settings | The controller | `restore` |
 //! | Copy the records of a restored topic | Each leader | `copy` |
 //! | Delete objects after the grace period | The controller | `purge` |
 
 mod copy;
+mod grace;
 mod heartbeat;
 mod metadata;
 mod offsets;
+mod plan;
+mod points;
 mod purge;
 mod restore;
 mod tasks;
+mod verify;
 
 pub(crate) use copy::is_being_restored;
-pub(crate) use metadata::{Backup, list};
+pub(crate) use metadata::{Backup, has_metadata, list};
 pub(crate) use offsets::{GroupOffset, StoredOffsets, read_offsets};
-pub(crate) use restore::{PartitionPlan, RestoreRequest, TopicPlan, TopicRequest};
+pub(crate) use plan::PartitionPlan;
+pub(crate) use points::{Order, Phase, Report};
+pub(crate) use restore::{RestoreRequest, TopicPlan, TopicRequest};
 pub(crate) use tasks::Io;
+pub(crate) use verify::{Findings, Subject, verify};
 
 use super::metadata_log::MetadataLog;
 use super::remote::RemoteLogManager;
-use super::{Callback, Cx, GroupCoordinator, ReplicaManager, ShareCoordinator};
+use super::{Callback, Cx, GroupCoordinator, ReplicaManager, ShareCoordinator, TxnCoordinator};
 use crate::change_log::Change;
 use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
@@ -36,7 +44,7 @@ use crate::metrics::{self, Sink};
 use crate::remote::{StoreError, StoreErrorKind};
 use crate::types::{LogId, Millis, Uuid};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use tasks::Tasks;
+use tasks::{Tasks, Wakeup};
 
 const BACKUPS_PREFIX: &str = "backups/";
 /// The number of tasks at which further requests are refused.
@@ -63,6 +71,18 @@ struct Progress {
     /// When the bucket was last known to have this node's metadata and offsets. `None` while it uploads none.
     metadata_synced_at: Option<Millis>,
     offsets_synced_at: Option<Millis>,
+    /// This controller's last upload of the metadata has succeeded, or why it has not.
+    is_metadata_stored: bool,
+    metadata_error: Option<String>,
+    /// A restore point that waits for the next upload.
+    metadata_waiter: Option<Callback<Result<(), Refusal>>>,
+    metadata_due: Wakeup,
+    offsets_waiter: Option<Callback<()>>,
+    offsets_due: Wakeup,
+    board: points::controller::Board,
+    part: points::participant::Part,
+    /// The controller's last response, and its time.
+    order: Option<(Millis, Order)>,
     /// Restores by request id, with the result and its time once they have ended.
     restores: BTreeMap<i64, Option<(Millis, RestoreResult)>>,
     /// The logs whose records are being copied, and those of them that wait for a task.
@@ -79,6 +99,7 @@ struct Parts<'p> {
     metadata: &'p mut MetadataLog,
     groups: &'p GroupCoordinator,
     share_coordinator: &'p ShareCoordinator,
+    txns: &'p mut TxnCoordinator,
     progress: &'p mut Progress,
 }
 
@@ -92,7 +113,7 @@ impl Backups {
         cx: &mut Cx<'_, '_>,
         (replicas, remote): (&mut ReplicaManager, &mut RemoteLogManager),
         metadata: &mut MetadataLog,
-        (groups, share_coordinator): (&GroupCoordinator, &ShareCoordinator),
+        (groups, share_coordinator, txns): (&GroupCoordinator, &ShareCoordinator, &mut TxnCoordinator),
     ) {
         if !self.is_started && cx.status.logs_loaded() {
             self.is_started = true;
@@ -101,6 +122,11 @@ impl Backups {
                 self.tasks.spawn(offsets::upload);
                 self.tasks.spawn(purge::run);
                 self.tasks.spawn(heartbeat::run);
+                self.tasks.spawn(points::controller::run);
+                self.progress.order = Some((cx.now, Order::default()));
+                if cx.settings.cluster.roles.broker {
+                    self.tasks.spawn(points::participant::run);
+                }
             }
         }
         while self.can_start_copy()
@@ -110,7 +136,7 @@ impl Backups {
         }
         if self.tasks.deadline(cx.now).is_some_and(|at| at <= cx.now) {
             let progress = &mut self.progress;
-            self.tasks.run(cx, &mut Parts { replicas, remote, metadata, groups, share_coordinator, progress });
+            self.tasks.run(cx, &mut Parts { replicas, remote, metadata, groups, share_coordinator, txns, progress });
         }
     }
 
@@ -129,10 +155,37 @@ impl Backups {
         }
     }
 
+    /// Takes a broker's report on the controller.
+    pub fn on_report(&mut self, cx: &Cx<'_, '_>, report: Report) -> Option<Order> {
+        cx.status.is_controller.then(|| self.progress.board.on_report(cx.now, cx.image, report))
+    }
+
+    pub fn on_order(&mut self, now: Millis, order: Option<Order>) {
+        if let Some(order) = order {
+            self.progress.order = Some((now, order));
+        }
+    }
+
+    /// What this node knows about the restore points.
+    pub fn status(&self, cx: &Cx<'_, '_>) -> Order {
+        match self.progress.order.clone().filter(|_| !cx.status.is_controller) {
+            Some((at, order)) => Order { age_ms: order.age_ms + (cx.now - at), ..order },
+            None => self.progress.board.order(cx.now),
+        }
+    }
+
+    /// Has the controller take a restore point at once.
+    pub fn request_point(&mut self) {
+        self.progress.board.request_point();
+        self.progress.metadata_due.wake();
+    }
+
     /// Reports the age of the bucket's copy of the metadata and of the group offsets, if this node uploads them.
     pub fn collect_metrics(&self, now: Millis, sink: &mut dyn Sink) {
         let Progress { metadata_synced_at, offsets_synced_at, .. } = self.progress;
-        for (kind, synced_at) in [("metadata", metadata_synced_at), ("offsets", offsets_synced_at)] {
+        let point_at = self.progress.board.age_ms(now).map(|age_ms| now - age_ms);
+        for (kind, synced_at) in [("metadata", metadata_synced_at), ("offsets", offsets_synced_at), ("point", point_at)]
+        {
             if let Some(at) = synced_at {
                 sink.sample(&metrics::REMOTE_BACKUP_AGE, &[("kind", kind)], (now - at) as f64 / 1000.0);
             }
@@ -218,13 +271,13 @@ impl Io {
         self.with(|_, parts| parts.remote.settings().cloned().expect("the store does not change while kqd runs")).await
     }
 
-    /// The cluster id and a nonce, which together identify a write of a manifest.
+    /// The owner and a nonce, which together identify a write of a manifest.
     async fn writer(&self) -> (String, i64) {
         self.with(|cx, parts| {
             let [.., a, b, c, d, e, f, g, h] = cx.state.incarnation.0;
             parts.progress.writers += 1;
             (
-                cx.state.cluster_id.clone(),
+                cx.image.manifest_owner(&cx.state.cluster_id),
                 i64::from_be_bytes([a, b, c, d, e, f, g, h]).wrapping_add(parts.progress.writers),
             )
         })

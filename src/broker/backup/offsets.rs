@@ -1,6 +1,7 @@
 //! The backup of group offsets: one object for each partition of `__consumer_offsets` and `__share_group_state`, which
 //! its leader rewrites when the offsets change. The object has the leader epoch, which fences a deposed leader.
 
+use super::points::stored;
 use super::tasks::{Io, join_all};
 use super::{Parts, REQUESTS_MAX, backup_prefix, refusal_of};
 use crate::broker::{Cx, Pool};
@@ -12,6 +13,7 @@ use crate::remote::format::{read_list, read_text, seal, unseal, write_bytes, wri
 use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use crate::share::SHARE_STATE_TOPIC;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId, Uuid};
+use crate::wire::{Reader, WireError, Writer};
 use std::collections::{BTreeMap, BTreeSet};
 
 const MAGIC: &[u8; 4] = b"KQBO";
@@ -63,41 +65,51 @@ struct Round {
     began_at: Millis,
 }
 
+pub(super) fn write_list_of_offsets(w: &mut Writer, offsets: &[GroupOffset]) {
+    write_list(w, offsets.iter(), |w, stored| {
+        write_bytes(w, stored.group.as_bytes());
+        w.put(&stored.topic_id.0);
+        w.i32(stored.partition);
+        w.i64(stored.offset);
+        write_bytes(w, stored.metadata.as_bytes());
+    });
+}
+
+pub(super) fn read_list_of_offsets(r: &mut Reader<'_>) -> Result<Vec<GroupOffset>, WireError> {
+    read_list(r, |r| {
+        Ok(GroupOffset {
+            group: read_text(r)?,
+            topic_id: Uuid(r.take(16)?.try_into().unwrap_or_default()),
+            partition: r.i32()?,
+            offset: r.i64()?,
+            metadata: read_text(r)?,
+        })
+    })
+}
+
 fn encode(epoch: Epoch, offsets: &[GroupOffset]) -> Vec<u8> {
     seal(MAGIC, |w| {
         w.i32(epoch);
-        write_list(w, offsets.iter(), |w, stored| {
-            write_bytes(w, stored.group.as_bytes());
-            w.put(&stored.topic_id.0);
-            w.i32(stored.partition);
-            w.i64(stored.offset);
-            write_bytes(w, stored.metadata.as_bytes());
-        });
+        write_list_of_offsets(w, offsets);
     })
 }
 
 fn decode(key: &str, bytes: &[u8]) -> StoreResult<(Epoch, Vec<GroupOffset>)> {
-    unseal(key, MAGIC, bytes, |r| {
-        let epoch = r.i32()?;
-        let offsets = read_list(r, |r| {
-            Ok(GroupOffset {
-                group: read_text(r)?,
-                topic_id: Uuid(r.take(16)?.try_into().unwrap_or_default()),
-                partition: r.i32()?,
-                offset: r.i64()?,
-                metadata: read_text(r)?,
-            })
-        })?;
-        Ok((epoch, offsets))
-    })
+    unseal(key, MAGIC, bytes, |r| Ok((r.i32()?, read_list_of_offsets(r)?)))
 }
 
 pub(super) async fn upload(io: Io) {
     // The checksum of each shard's last upload.
     let mut uploaded: BTreeMap<Shard, u32> = BTreeMap::new();
+    let mut waiting = None;
     loop {
+        if let Some(operation) = waiting {
+            io.with(move |cx, _| cx.complete(operation, ())).await;
+        }
         let settings = io.settings().await;
-        io.sleep((settings.backup_max_age_ms / 2).clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX)).await;
+        let interval_ms = (settings.backup_max_age_ms / 2).clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
+        io.sleep_until(interval_ms, |progress| &mut progress.offsets_due).await;
+        waiting = io.with(|_, parts| parts.progress.offsets_waiter.take()).await;
         let grace_ms = settings.delete_grace_ms;
         let Some(round) = io.with(|cx, parts| begin_round(cx, parts)).await else { continue };
         let upload =
@@ -120,6 +132,15 @@ pub(super) async fn upload(io: Io) {
     }
 }
 
+/// Waits for a round of uploads. A topic that is deleted after a restore point gets these offsets back.
+pub(super) async fn flush(io: &Io) {
+    io.call(|_, parts, resolver| {
+        parts.progress.offsets_waiter = Some(resolver.callback());
+        parts.progress.offsets_due.wake();
+    })
+    .await;
+}
+
 fn begin_round(cx: &Cx<'_, '_>, parts: &mut Parts<'_>) -> Option<Round> {
     let committed = parts.groups.loaded_shards(0).map(|(partition, _)| (Kind::Committed, partition));
     let share = parts.share_coordinator.loaded_shards(0).map(|(partition, _)| (Kind::Share, partition));
@@ -127,7 +148,7 @@ fn begin_round(cx: &Cx<'_, '_>, parts: &mut Parts<'_>) -> Option<Round> {
     let synced_at = &mut parts.progress.offsets_synced_at;
     *synced_at = (!shards.is_empty()).then(|| synced_at.unwrap_or(cx.now));
     // Until the broker is ready, its image may lack the latest deletions.
-    if shards.is_empty() || !cx.status.is_ready() {
+    if shards.is_empty() || !cx.status.is_ready() || !parts.remote.is_store_known() || cx.image.awaits_backup_merge() {
         return None;
     }
     Some(Round { backup: cx.image.backup_id()?, shards, began_at: cx.now })
@@ -167,6 +188,20 @@ fn read_shard(cx: &Cx<'_, '_>, parts: &Parts<'_>, (kind, index): Shard) -> Optio
         }
     }
     Some((epoch, offsets))
+}
+
+/// The committed offsets and the share groups' start offsets of this broker, unless a shard is loading.
+pub(super) fn read_all(cx: &Cx<'_, '_>, parts: &Parts<'_>) -> Option<(Vec<GroupOffset>, Vec<GroupOffset>)> {
+    let (mut committed, mut share) = (Vec::new(), Vec::new());
+    for (_, hosted) in parts.replicas.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok()) {
+        let (kind, all) = match hosted.name.topic.as_str() {
+            OFFSETS_TOPIC => (Kind::Committed, &mut committed),
+            SHARE_STATE_TOPIC => (Kind::Share, &mut share),
+            _ => continue,
+        };
+        all.extend(read_shard(cx, parts, (kind, hosted.name.partition))?.1);
+    }
+    Some((committed, share))
 }
 
 /// Uploads a shard unless its checksum is `last`. Returns the checksum of what the bucket has.
@@ -214,9 +249,53 @@ async fn write(
     store.put(&key, encode(epoch, &offsets), mode).await.map(drop)
 }
 
-/// Reads the offsets that a backup has for `topics`.
+/// Reads the offsets that a backup has for `topics`: those of the restore point with which each was restored, if any.
 pub(crate) async fn read_offsets(io: Io, backup: Uuid, topics: Vec<TopicId>) -> Result<StoredOffsets, Refusal> {
-    io.job(Pool::Metadata, "read group offsets", move |store| read(store, backup, topics)).await.map_err(refusal_of)
+    let mut origins: Vec<RestoredTopic> =
+        io.with(|cx, _| RestoredTopic::all(cx.image).map(|(_, origin)| origin).collect()).await;
+    let wanted: BTreeSet<TopicId> = topics.iter().copied().collect();
+    let is_own = io.with(move |cx, _| cx.image.backup_id() == Some(backup)).await;
+    origins.retain(|origin| !is_own && origin.point.is_some() && wanted.contains(&origin.source));
+    origins.sort_by_key(|origin| origin.restored_at);
+    let origins = origins.into_iter().map(|origin| (origin.source, origin)).collect();
+    let work = move |store: Store| async move {
+        at_points(&store, backup, read(store.clone(), backup, topics).await?, origins).await
+    };
+    io.job(Pool::Metadata, "read group offsets", work).await.map_err(refusal_of)
+}
+
+async fn at_points(
+    store: &Store,
+    backup: Uuid,
+    mut all: StoredOffsets,
+    origins: BTreeMap<TopicId, RestoredTopic>,
+) -> StoreResult<StoredOffsets> {
+    // A group that is newer than the point begins at the first record, whatever its `auto.offset.reset` is.
+    for one in all.committed.iter_mut().chain(&mut all.share) {
+        if let Some(restored) = origins.get(&one.topic_id).and_then(|origin| origin.offsets.get(one.partition as usize))
+        {
+            (one.offset, one.metadata) = (restored.start, String::new());
+        }
+    }
+    let numbers: BTreeSet<i64> =
+        origins.values().filter_map(|origin| origin.point).filter(|number| *number > 0).collect();
+    for number in numbers {
+        let contents = match stored::read(store, backup, number, None).await {
+            Err(error) if error.is_lost_object() => {
+                all.damaged.push(error.message);
+                continue;
+            }
+            point => point?.map(|point| point.contents).unwrap_or_default(),
+        };
+        let applies = |one: &GroupOffset| origins.get(&one.topic_id).is_some_and(|origin| origin.point == Some(number));
+        for (known, at_point) in [(&mut all.committed, contents.committed), (&mut all.share, contents.share)] {
+            let both = known.drain(..).chain(at_point.into_iter().filter(applies));
+            let by_key: BTreeMap<_, _> =
+                both.map(|one| ((one.group.clone(), one.topic_id, one.partition), one)).collect();
+            known.extend(by_key.into_values());
+        }
+    }
+    Ok(all)
 }
 
 async fn read(store: Store, backup: Uuid, topics: Vec<TopicId>) -> StoreResult<StoredOffsets> {

@@ -3,6 +3,7 @@
 //! Only prefixes that the metadata log names are emptied, and only partitions that this cluster owns. A topic's row is
 //! removed when a later pass finds nothing to delete, so an upload that was in flight does not leak.
 
+use super::grace::GracePeriods;
 use super::refusal_of;
 use super::tasks::Io;
 use crate::broker::Pool;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 pub(super) async fn run(io: Io) {
+    let mut periods = GracePeriods::default();
     loop {
         let settings = io.settings().await;
         io.sleep(settings.task_interval_ms.max(1)).await;
@@ -26,15 +28,11 @@ pub(super) async fn run(io: Io) {
                 io.warn("cannot check the backup of a restored topic", id.to_text(), refusal).await;
             }
         }
-        let grace_ms = settings.delete_grace_ms;
+        let mut due =
+            periods.advance(&io, settings.task_interval_ms, settings.delete_grace_ms).await.unwrap_or_default();
         let due = io.with(move |cx, _| {
-            // A clock that is ahead must not end the grace period early.
-            let now = cx.state.clocks().0;
-            let is_due = |topic: &TopicBackup| {
-                let has_expired = topic.is_purging || topic.deleted_at.is_some_and(|at| now - at >= grace_ms);
-                cx.status.is_controller && has_expired && !RestoredTopic::is_copying_from(cx.image, topic.id)
-            };
-            TopicBackup::all(cx.image).filter(is_due).collect::<Vec<_>>()
+            due.retain(|topic| !RestoredTopic::is_copying_from(cx.image, topic.id));
+            due
         });
         for topic in due.await {
             let name = topic.name.clone();
@@ -49,14 +47,18 @@ pub(super) async fn run(io: Io) {
 async fn check_copy(io: &Io, id: TopicId, offsets: Vec<Range<Offset>>) -> Result<(), Refusal> {
     let is_complete = io.job(Pool::Metadata, "check a restored topic", move |store| is_uploaded(store, id, offsets));
     if is_complete.await.map_err(refusal_of)? {
-        io.decide(move |controller| Ok(controller.decide_copied(id))).await?;
+        let has_gaps =
+            super::verify::gap_keys(io).await.map_err(refusal_of)?.iter().any(|key| key.contains(&id.to_text()));
+        io.decide(move |controller| Ok(controller.decide_copied(id, has_gaps))).await?;
     }
     Ok(())
 }
 
 async fn is_uploaded(store: Store, id: TopicId, offsets: Vec<Range<Offset>>) -> StoreResult<bool> {
     for (partition, restored) in (0..).zip(offsets) {
-        if load_manifest(&store, id, partition).await?.map_or(0, |(manifest, _)| manifest.end) < restored.end {
+        let uploaded =
+            load_manifest(&store, id, partition).await?.map_or(0..0, |(manifest, _)| manifest.start..manifest.end);
+        if uploaded.start < restored.start || uploaded.end < restored.end {
             return Ok(false);
         }
     }

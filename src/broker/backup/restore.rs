@@ -6,20 +6,19 @@
 
 use super::copy::COPIED_PRODUCER;
 use super::metadata::{self, Backup};
+use super::plan::{Found, PartitionPlan, read_topic, warnings};
+use super::points::stored;
 use super::tasks::{Io, join_all};
 use super::{REQUESTS_MAX, refusal_of};
 use crate::broker::Pool;
 use crate::error::ErrorCode;
 use crate::meta::backup::{RestoredTopic, TopicBackup};
+use crate::meta::backup_state::{COPIED_FROM, RESTORE_POINT, keep_longer, set};
 use crate::meta::controller::restore::{Restore, RestoreMethod};
 use crate::meta::{DryRun, Refusal, Reply, SECURITY_CHANGES_MAX, TOPIC_PARTITIONS_MAX};
-use crate::remote::{
-    Cache, Manifest, ObjectVersion, PutMode, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, adopt,
-    load_manifest, manifest_key,
-};
-use crate::types::{Millis, Offset, Partition, TopicId, Uuid};
-use std::ops::Range;
-use std::sync::Arc;
+use crate::record::transactions::Cut;
+use crate::remote::{Manifest, PutMode, Store, StoreError, StoreErrorKind, StoreResult, adopt, manifest_key};
+use crate::types::{Millis, Partition, TopicId, Uuid};
 
 /// The number of topics that are restored at a time.
 const TOPICS_MAX: usize = 4;
@@ -34,6 +33,8 @@ pub(crate) struct RestoreRequest {
     pub security: bool,
     pub copy: bool,
     pub until: Option<Millis>,
+    /// Keep the transactions that were committed after the restore point.
+    pub latest: bool,
     pub topics: Vec<TopicRequest>,
 }
 
@@ -52,17 +53,9 @@ pub(crate) struct TopicPlan {
     pub takes_over: bool,
     pub replication_factor: i16,
     pub partitions: Vec<PartitionPlan>,
+    /// What the operator should know before the restore.
+    pub warnings: Vec<String>,
 }
-
-#[derive(Debug)]
-pub(crate) struct PartitionPlan {
-    pub offsets: Range<Offset>,
-    pub size_bytes: u64,
-    pub max_timestamp: Millis,
-}
-
-/// A partition's manifest, if it has one.
-type Found = Option<(Manifest, ObjectVersion)>;
 
 pub(super) async fn run(io: &Io, request: RestoreRequest) -> Result<Vec<TopicPlan>, Refusal> {
     let backup = metadata::load(io.clone(), request.backup_id).await?;
@@ -71,25 +64,87 @@ pub(super) async fn run(io: &Io, request: RestoreRequest) -> Result<Vec<TopicPla
         let configs: Vec<_> = configs.map(|(kind, name, values)| (kind, name.to_owned(), values.clone())).collect();
         io.decide(move |controller| Ok(controller.decide_restore_configs(configs))).await?;
     }
+    let point = choose_point(io, &backup, &request).await?;
     let mut restores = Vec::new();
     for topic in &request.topics {
-        restores.push(restore_topic(io, &backup, &request, topic));
+        restores.push(restore_topic(io, (&backup, &point), &request, topic));
     }
     let plans = join_all(restores, TOPICS_MAX).await;
     let is_deposed = |refusal: &Refusal| refusal.code == ErrorCode::NotController;
     if let Some(refusal) = plans.iter().find_map(|plan| plan.refusal.clone().filter(is_deposed)) {
         return Err(refusal);
     }
-    let mut changes = if request.security && !request.validate_only { backup.image.security_changes() } else { vec![] };
+    if request.security && !request.validate_only {
+        add_security(io, &backup).await?;
+    }
+    Ok(plans)
+}
+
+/// Finds the restore point. An unfinished restore keeps its own, although a running cluster may have added others.
+async fn choose_point(io: &Io, backup: &Backup, request: &RestoreRequest) -> Result<stored::Found, Refusal> {
+    // After a rollback to release 0.3.0, the points are outdated.
+    if backup.is_own || request.topics.is_empty() || backup.image.backup_writes().is_none() {
+        return Ok(stored::Found::default());
+    }
+    let (id, until) = (request.backup_id, request.until);
+    let pinned = io
+        .with(move |cx, _| cx.image.backup_field(RESTORE_POINT)?.strip_prefix(&id.to_text())?.trim().parse().ok())
+        .await;
+    let found = io.job(Pool::Metadata, "read a restore point", move |store| {
+        stored::newest(store, id, pinned.unwrap_or(i64::MAX), until)
+    });
+    let found = found.await.map_err(refusal_of)?;
+    if !request.validate_only {
+        let (is_tracked, is_empty) = io
+            .with(|cx, _| {
+                (
+                    cx.image.unfinished_restores().next().is_some(),
+                    cx.image.topics().all(|topic| topic.name.starts_with('_')),
+                )
+            })
+            .await;
+        let point = found.point.as_ref().filter(|_| is_tracked && until.is_none());
+        let pin = point.map(|point| set(RESTORE_POINT, Some(format!("{} {}", id.to_text(), point.number))));
+        let label = (request.copy && is_empty).then(|| set(COPIED_FROM, Some(id.to_text())));
+        io.commit(pin.into_iter().chain(label).collect()).await?;
+    }
+    Ok(found)
+}
+
+/// Where each partition of a topic was at a point.
+fn cuts_at(point: &stored::Point, backup: &Backup, topic: &TopicBackup) -> Vec<Cut> {
+    // What the former cluster had itself restored stays, even if the point is from before that.
+    let restored = RestoredTopic::find(&backup.image, topic.id).unwrap_or_default().offsets;
+    let cut = |partition: Partition| {
+        let end_min = restored.get(partition as usize).map_or(0, |offsets| offsets.end);
+        point
+            .contents
+            .cuts
+            .get(&(topic.id, partition))
+            .filter(|cut| cut.end >= end_min)
+            .cloned()
+            .unwrap_or(Cut::at(end_min))
+    };
+    (0..topic.partitions).map(cut).collect()
+}
+
+/// Adds the ACLs, quotas and credentials of a backup that do not exist.
+pub(super) async fn add_security(io: &Io, backup: &Backup) -> Result<(), Refusal> {
+    let mut changes = backup.image.security_changes();
     while !changes.is_empty() {
         let rest = changes.split_off(changes.len().min(SECURITY_CHANGES_MAX));
         let chunk = std::mem::replace(&mut changes, rest);
         io.decide(move |controller| controller.decide_restore_security(chunk)).await?;
     }
-    Ok(plans)
+    Ok(())
 }
 
-async fn restore_topic(io: &Io, backup: &Backup, request: &RestoreRequest, topic: &TopicRequest) -> TopicPlan {
+async fn restore_topic(
+    io: &Io,
+    backup: (&Backup, &stored::Found),
+    request: &RestoreRequest,
+    topic: &TopicRequest,
+) -> TopicPlan {
     let mut plan = TopicPlan::default();
     for _ in 0..ATTEMPTS_MAX {
         plan = TopicPlan::default();
@@ -105,7 +160,7 @@ async fn restore_topic(io: &Io, backup: &Backup, request: &RestoreRequest, topic
 
 async fn try_restore(
     io: &Io,
-    backup: &Backup,
+    (backup, point): (&Backup, &stored::Found),
     request: &RestoreRequest,
     topic: &TopicRequest,
     plan: &mut TopicPlan,
@@ -113,10 +168,19 @@ async fn try_restore(
     let (id, until) = (topic.id, request.until);
     let source =
         TopicBackup::find(&backup.image, id).filter(|source| (1..=TOPIC_PARTITIONS_MAX).contains(&source.partitions));
-    let source = source.ok_or_else(|| Refusal::new(ErrorCode::UnknownTopicId, "The backup has no such topic."))?;
+    let mut source = source.ok_or_else(|| Refusal::new(ErrorCode::UnknownTopicId, "The backup has no such topic."))?;
     let name = topic.new_name.clone().unwrap_or_else(|| source.name.clone());
-    let count = source.partitions;
-    let read = io.job(Pool::Metadata, "read manifests", move |store| read_topic(store, id, count, until));
+    let (now, own_defaults) = io.with(|cx, _| (cx.state.wall_time(), cx.image.retention_defaults(cx.settings))).await;
+    if !backup.is_own && backup.image.backup_writes().is_none() {
+        // Release 0.3.0 recorded the defaults of the controller, which may be shorter than the brokers' were.
+        keep_longer(
+            &mut source.defaults,
+            &own_defaults.into_iter().filter(|(name, _)| name != "cleanup.policy").collect(),
+        );
+    }
+    let (read_source, backup_id) = (source.clone(), request.backup_id);
+    let read =
+        io.job(Pool::Metadata, "read manifests", move |store| read_topic(store, backup_id, read_source, until, now));
     let found: Vec<Found>;
     (found, plan.partitions) = read.await.map_err(refusal_of)?.into_iter().unzip();
 
@@ -129,19 +193,32 @@ async fn try_restore(
         return Ok(());
     }
     check_complete(backup, id, &found)?;
+    // A deleted or renamed topic stands alone.
+    let uses_point = point.has_any && source.deleted_at.is_none() && name == source.name;
+    let cuts = point
+        .point
+        .as_ref()
+        .filter(|_| uses_point && !request.latest)
+        .map(|point| cuts_at(point, backup, &source))
+        .unwrap_or_default();
+    plan.warnings = warnings(&source, &plan.partitions, &cuts);
 
-    let (cluster_id, nonce) = io.writer().await;
+    let (cluster_id, _) = io.writer().await;
     let is_copy = request.copy || until.is_some() || name != source.name;
-    let is_foreign = !backup.is_own || found.iter().flatten().any(|(manifest, _)| manifest.cluster_id != cluster_id);
-    let is_in_place = !is_copy && source.is_tiered && found.iter().flatten().all(|(manifest, _)| manifest.is_tiered);
+    let is_foreign = !backup.is_own || found.iter().flatten().any(|(manifest, _)| !manifest.is_owned_by(&cluster_id));
+    // Only a copy can leave out what is lost.
+    let is_intact = plan.partitions.iter().all(|part| part.gaps.is_empty());
+    let is_in_place =
+        !is_copy && is_intact && source.is_tiered && found.iter().flatten().all(|(manifest, _)| manifest.is_tiered);
     (plan.is_in_place, plan.takes_over) = (is_in_place, is_foreign && !is_copy);
     let method = match (is_in_place, is_copy) {
         (true, _) => RestoreMethod::InPlace(vec![0; found.len()]),
         (false, true) => RestoreMethod::Copy,
         (false, false) => RestoreMethod::Replace,
     };
-    let origin = RestoredTopic { source: id, until, ..RestoredTopic::default() };
-    let mut restore = Restore { source, name, origin, method, next_producer_id: backup.image.next_producer_id() };
+    let point = uses_point.then(|| point.point.as_ref().map_or(0, |point| point.number));
+    let origin = RestoredTopic { source: id, until, point, ..RestoredTopic::default() };
+    let mut restore = Restore { source, name, origin, method, cuts, next_producer_id: backup.image.next_producer_id() };
     let (checked, validate_only) = (restore.clone(), request.validate_only);
     let check = io.decide(move |controller| {
         let (_, reply) = controller.decide_restore(checked, DryRun::Yes)?;
@@ -157,7 +234,9 @@ async fn try_restore(
     }
 
     if is_in_place || plan.takes_over {
-        let writer = Writer { cluster_id, nonce, is_in_place };
+        // The check may have created the backup id.
+        let (cluster_id, nonce) = io.writer().await;
+        let writer = Writer { cluster_id, nonce, is_in_place, is_foreign, cuts: restore.cuts.clone() };
         let taken = io.job(Pool::Metadata, "take over manifests", move |store| take_over(store, id, found, writer));
         let manifests = taken.await.map_err(refusal_of)?;
         for (part, manifest) in plan.partitions.iter_mut().zip(&manifests) {
@@ -201,44 +280,13 @@ fn check_complete(backup: &Backup, id: TopicId, found: &[Found]) -> Result<(), R
     Err(Refusal::new(ErrorCode::InvalidRequest, message))
 }
 
-async fn read_topic(
-    store: Store,
-    id: TopicId,
-    partitions: i32,
-    until: Option<Millis>,
-) -> StoreResult<Vec<(Found, PartitionPlan)>> {
-    let reads = (0..partitions).map(|partition| read_partition(&store, id, partition, until)).collect();
-    join_all(reads, REQUESTS_MAX).await.into_iter().collect()
-}
-
-async fn read_partition(
-    store: &Store,
-    id: TopicId,
-    partition: Partition,
-    until: Option<Millis>,
-) -> StoreResult<(Found, PartitionPlan)> {
-    let Some((manifest, version)) = load_manifest(store, id, partition).await? else {
-        return Ok((None, PartitionPlan { offsets: 0..0, size_bytes: 0, max_timestamp: -1 }));
-    };
-    if manifest.is_deleted {
-        let message = format!("cluster {} is deleting the records of partition {partition}", manifest.cluster_id);
-        return Err(StoreError::new(StoreErrorKind::Fenced, message));
-    }
-    let mut end = manifest.end;
-    if let Some(until) = until.filter(|until| *until < manifest.max_timestamp()) {
-        let log = RemoteLog::new(store.clone(), Arc::new(manifest.clone()), Cache::default());
-        end = log.find_time(until + 1, end).await?.map_or(end, |(offset, _)| offset.max(manifest.start));
-    }
-    let (size_bytes, max_timestamp) = (manifest.bytes(), manifest.max_timestamp());
-    let plan = PartitionPlan { offsets: manifest.start..end, size_bytes, max_timestamp };
-    Ok((Some((manifest, version)), plan))
-}
-
 /// The new owner of a topic's manifests.
 struct Writer {
     cluster_id: String,
     nonce: i64,
     is_in_place: bool,
+    is_foreign: bool,
+    cuts: Vec<Cut>,
 }
 
 async fn take_over(store: Store, id: TopicId, found: Vec<Found>, writer: Writer) -> StoreResult<Vec<Manifest>> {
@@ -256,11 +304,20 @@ async fn take_over_partition(
     let key = manifest_key(topic_id, partition);
     let (mut manifest, mode) = match found {
         Some((seen, _)) if writer.is_in_place => {
-            let adopted =
-                adopt(store, topic_id, partition, &writer.cluster_id, writer.nonce, seen.leader_epoch).await?;
+            let owner = if writer.is_foreign { &writer.cluster_id } else { &seen.cluster_id };
+            let adopted = adopt(
+                store,
+                topic_id,
+                partition,
+                owner,
+                writer.nonce,
+                seen.leader_epoch,
+                writer.cuts.get(partition as usize),
+            )
+            .await?;
             return adopted.ok_or_else(|| StoreError::new(StoreErrorKind::NotFound, format!("{key} has been deleted")));
         }
-        Some((manifest, version)) => (manifest, PutMode::Update(version)),
+        Some(found) => found,
         // An empty manifest keeps the former leader from writing its first.
         None => {
             let empty = Manifest { topic_id, partition, max_producer_id: -1, ..Manifest::default() };

@@ -110,6 +110,26 @@ impl<T: Send + 'static> Resolver<T> {
     }
 }
 
+/// Ends a task's pause early.
+#[derive(Default)]
+pub(super) struct Wakeup {
+    is_set: bool,
+    sleeper: Option<Resolver<()>>,
+}
+
+impl Wakeup {
+    pub fn wake(&mut self) {
+        self.is_set = true;
+        self.sleeper.take().into_iter().for_each(|sleeper| sleeper.resolve(()));
+    }
+}
+
+impl fmt::Debug for Wakeup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Wakeup({})", self.is_set)
+    }
+}
+
 /// A task's access to the broker.
 #[derive(Clone)]
 pub(crate) struct Io {
@@ -143,6 +163,26 @@ impl Io {
             let queues = resolver.io.queues.clone();
             lock(&queues).timers.entry(cx.now.saturating_add(ms)).or_default().push(resolver);
         })
+    }
+
+    /// Sleeps until a [`Wakeup`] is set, for at most `ms`. Returns whether it was.
+    pub(super) async fn sleep_until(&self, ms: Millis, wakeup: fn(&mut super::Progress) -> &mut Wakeup) -> bool {
+        self.call(move |cx, parts, resolver: Resolver<()>| {
+            let wakeup = wakeup(parts.progress);
+            if wakeup.is_set {
+                return resolver.resolve(());
+            }
+            let timer = Resolver { io: resolver.io.clone(), result: resolver.result.clone() };
+            lock(&resolver.io.queues).timers.entry(cx.now.saturating_add(ms)).or_default().push(timer);
+            wakeup.sleeper = Some(resolver);
+        })
+        .await;
+        self.with(move |_, parts| std::mem::take(wakeup(parts.progress)).is_set).await
+    }
+
+    /// Has the local controller commit `records`, if there are any.
+    pub(crate) async fn commit(&self, records: Vec<Record>) -> Result<(), Refusal> {
+        if records.is_empty() { Ok(()) } else { self.decide(|_| Ok((records, Reply::Done))).await.map(drop) }
     }
 
     /// Runs a job on the remote store, off the event loop.

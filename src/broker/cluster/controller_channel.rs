@@ -38,6 +38,8 @@ pub enum RequestBody {
     Forwarded(DeferredRequest),
     /// The body of a ReportMirrors request.
     MirrorReport(Vec<u8>),
+    /// This broker's part in a restore point.
+    BackupReport(crate::broker::backup::Report),
 }
 
 /// A queued or in-flight request to the controller.
@@ -113,7 +115,7 @@ impl ControllerChannel {
         let sent = self.in_flight.values().flat_map(|queue| queue.sent.iter().flatten());
         let size = |request: &ControllerRequest| match &request.body {
             RequestBody::Forwarded(frame) => frame.bytes.len(),
-            RequestBody::Command(_) | RequestBody::MirrorReport(_) => 0,
+            RequestBody::Command(_) | RequestBody::MirrorReport(_) | RequestBody::BackupReport(_) => 0,
         };
         self.outbox.iter().chain(sent).map(size).sum()
     }
@@ -359,7 +361,7 @@ impl ControllerChannel {
                 _ if !cx.purgatory.holds(request.token) => {}
                 RequestBody::Command(command) => return Some((command.clone(), request)),
                 // The next report is delivered directly.
-                RequestBody::MirrorReport(_) => cx.complete_command(request.token, None),
+                RequestBody::MirrorReport(_) | RequestBody::BackupReport(_) => cx.complete_command(request.token, None),
                 RequestBody::Forwarded(frame) => {
                     cx.out.push(frame.clone().redispatch());
                     cx.purgatory.take(request.token);

@@ -35,7 +35,7 @@ impl RemoteLogManager {
         let task = FollowerTask {
             topic_id: hosted.name.topic_id,
             partition: hosted.name.partition,
-            cluster_id: cx.state.cluster_id.clone(),
+            cluster_id: cx.image.manifest_owner(&cx.state.cluster_id),
             remote: hosted.remote.settings,
             now: cx.state.clocks().0,
             leader_epoch: follower.epoch,

@@ -2,11 +2,13 @@
 
 use super::RemoteLogManager;
 use super::jobs::Pool;
+use crate::broker::backup::has_metadata;
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
 use crate::change_log::Change;
 use crate::config::RemoteSettings;
 use crate::event::{Level, LogName};
+use crate::meta::backup_state::STORED;
 use crate::remote::{Store, StoreError, StoreErrorKind};
 use crate::types::{LogId, Millis};
 use std::collections::BTreeMap;
@@ -22,12 +24,23 @@ const DAMAGE_REPORTED_MS: Millis = 300_000;
 #[derive(Debug, Default)]
 pub(super) struct Health {
     probe: Probe,
+    identity: Identity,
     /// The result of the last probe.
     store_error: Option<String>,
     /// The partitions whose tasks fail.
     failing: BTreeMap<LogId, String>,
     /// A failed read, and until when it is reported.
     damage: Option<(Millis, String)>,
+}
+
+/// Whether the store is the one that the cluster has written to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Identity {
+    #[default]
+    Doubtful,
+    /// The cluster has not written to any yet.
+    Assumed,
+    Confirmed,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -100,6 +113,11 @@ impl RemoteLogManager {
         store_error.as_ref().or(damage).or_else(|| failing.values().next()).map(String::as_str)
     }
 
+    /// Whether anything may be written to the store, or concluded from a missing object.
+    pub fn is_store_known(&self) -> bool {
+        self.health.identity != Identity::Doubtful
+    }
+
     pub(super) fn check_health(&mut self, cx: &mut Cx<'_, '_>, settings: &RemoteSettings) {
         let (health, interval_ms) = (&mut self.health, settings.task_interval_ms);
         let slow_ms = interval_ms.clamp(SLOW_MS_MIN, SLOW_MS_MAX);
@@ -113,15 +131,39 @@ impl RemoteLogManager {
             }
             _ => return,
         }
-        let work = |store: Store| async move {
-            let error = store.get(PROBE_KEY).await.err();
-            error.filter(|error| error.kind != StoreErrorKind::NotFound)
+        let stored = cx.image.backup_id().filter(|_| cx.image.backup_field(STORED).is_some());
+        if stored.is_none() {
+            health.identity = Identity::Assumed;
+        }
+        let (expected, url) = (stored.filter(|_| health.identity != Identity::Confirmed), settings.store.url());
+        let work = move |store: Store| async move {
+            match expected {
+                Some(id) => has_metadata(&store, id).await.map(Some),
+                None => store
+                    .get(PROBE_KEY)
+                    .await
+                    .err()
+                    .filter(|error| error.kind != StoreErrorKind::NotFound)
+                    .map_or(Ok(None), Err),
+            }
         };
-        let operation = remote_call(move |manager, cx, _, error: Option<StoreError>| {
+        let operation = remote_call(move |manager, cx, _, found: Result<Option<bool>, StoreError>| {
+            if let Ok(Some(is_own)) = found {
+                manager.health.identity = if is_own { Identity::Confirmed } else { Identity::Doubtful };
+            }
+            manager.is_paused = !manager.is_store_known() || cx.image.awaits_backup_merge();
+            let error = match found {
+                Err(error) => Some(format!("the remote store is unavailable: {error}")),
+                Ok(Some(false)) => Some(format!(
+                    "{url} lacks this cluster's backup, so it is not used (hint: correct remote.log.storage.url; if the \
+                     bucket is lost for good, run `kq backup reset`)"
+                )),
+                Ok(_) => None,
+            };
             let health = &mut manager.health;
             // A late answer leaves the store slow until the next probe.
             if error.is_some() || !matches!(health.probe, Probe::Overdue) {
-                health.set_store_error(cx, error.map(|error| format!("the remote store is unavailable: {error}")));
+                health.set_store_error(cx, error);
             }
             let delay_ms = if health.is_reachable() { interval_ms } else { interval_ms.min(SLOW_MS_MIN) };
             health.probe = Probe::DueAt(cx.now.saturating_add(delay_ms));

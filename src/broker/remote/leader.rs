@@ -10,11 +10,12 @@ use crate::config::RemoteSettings;
 use crate::meta::{Command, IsrChange, ResourceType, splitmix};
 use crate::record::Marker;
 use crate::remote::{
-    Backlog, Claim, ClaimRequest, Claimed, LeaderTask, Manifest, Mode, OpenTransaction, Progress, Store, StoreResult,
-    TopicInfo,
+    Backlog, Claim, ClaimRequest, Claimed, Gap, LeaderTask, Manifest, Mode, OpenTransaction, Progress, Safeguards,
+    Store, StoreError, StoreErrorKind, StoreResult, TopicInfo,
 };
 use crate::replica::{Leader, ReplicaView};
 use crate::types::{LogId, Millis, Offset};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// After an election or a failure, orphans are looked for this many times sooner than otherwise: within five minutes
@@ -22,6 +23,9 @@ use std::sync::Arc;
 const EARLY_CHECK_DIVISOR: i64 = 288;
 /// The number of failed tasks after which a damaged index is not taken for a transmission error.
 const DAMAGE_RETRIES_MAX: u32 = 10;
+
+/// A partition's objects are listed once in this many times the backup's maximum age: hourly by default.
+const AUDIT_AGES: i64 = 6;
 
 /// A leader's state between its tasks.
 #[derive(Debug)]
@@ -43,6 +47,13 @@ pub(super) struct LeaderState {
     first_end: Offset,
     wanted_start: Offset,
     orphan_check_at: Millis,
+    audit_at: Millis,
+    /// What the last audit could not repair.
+    loss: Option<StoreError>,
+    /// The first offset that a check could not read.
+    suspect: Option<Offset>,
+    /// When the term began, or the backup was last replaced.
+    replaced_at: Millis,
 }
 
 impl LeaderState {
@@ -58,6 +69,10 @@ impl LeaderState {
             first_end: view(hosted).map_or(0, |replica| replica.end()),
             wanted_start: 0,
             orphan_check_at: early_check(cx, settings),
+            audit_at: cx.now.saturating_add(settings.backup_max_age_ms),
+            loss: None,
+            suspect: None,
+            replaced_at: cx.now,
         }
     }
 
@@ -90,6 +105,57 @@ impl RemoteLogManager {
         self.expedite(now, log);
     }
 
+    /// Has a partition's objects listed now, because one was found missing.
+    pub fn audit_soon(&mut self, now: Millis, log: LogId) {
+        if let Some(tracked) = self.partitions.get_mut(&log).filter(|tracked| tracked.leader.loss.is_none()) {
+            tracked.leader.audit_at = now;
+            self.expedite(now, log);
+        }
+    }
+
+    /// A check of the bucket has found a gap. The partition fails until an audit repairs it or finds it whole.
+    pub fn report_gap(&mut self, cx: &Cx<'_, '_>, hosted: &HostedPartition, log: LogId, gap: &Gap) {
+        let (Some(settings), Some(tracked)) = (&self.settings, self.partitions.get_mut(&log)) else { return };
+        if tracked.role.is_leader {
+            let state = &mut tracked.leader;
+            state.audit_at = state.audit_at.min(cx.now.saturating_add(settings.backup_max_age_ms / 8));
+            state.suspect = Some(state.suspect.unwrap_or(Offset::MAX).min(gap.offsets.start));
+            self.health.report(cx, log, &hosted.name, state.loss.insert(gap.to_error()));
+        }
+    }
+
+    /// The offsets of a leader's last manifest.
+    pub fn uploaded(&self, log: LogId) -> Range<Offset> {
+        let manifest = self.partitions.get(&log).and_then(|tracked| tracked.leader.manifest.as_ref());
+        manifest.map_or(0..0, |manifest| manifest.start..manifest.end)
+    }
+
+    /// Uploads a leader's records below `end` at once, if it backs them up. Returns what they still wait for.
+    pub fn flush(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        hosted: &HostedPartition,
+        log: LogId,
+        end: Offset,
+    ) -> Option<&'static str> {
+        let (tracked, leader, remote) = (self.partitions.get_mut(&log)?, hosted.leader().ok()?, hosted.remote.settings);
+        // A diverged partition reports its own error, and must not hold back the others.
+        let is_settled =
+            tracked.leader.manifest.as_ref().is_some_and(|known| known.end >= end || known.diverged_at > 0);
+        if is_settled || leader.start() >= end || !remote.is_backed_up || (remote.is_tiered && remote.is_copy_disabled)
+        {
+            return None;
+        }
+        if leader.last_stable_offset() < end {
+            return Some(if leader.high_watermark() < end { "its replicas" } else { "an open transaction" });
+        }
+        tracked.leader.goal.get_or_insert((leader.last_stable_offset(), cx.state.clocks().0));
+        if !tracked.is_queued {
+            self.expedite(cx.now, log);
+        }
+        Some("its upload")
+    }
+
     /// Claims the partition, or else runs its task or queues it for an upload.
     pub(super) fn begin_leader_task(
         &mut self,
@@ -113,7 +179,8 @@ impl RemoteLogManager {
             && manifest.diverged_at == 0
             && manifest.start >= leader.start()
             && (hosted.remote.settings.is_backed_up || manifest.segments.is_empty())
-            && cx.now < state.orphan_check_at
+            && cx.now < state.orphan_check_at.min(state.audit_at)
+            && state.loss.is_none()
             && manifest.topic == topic_info(cx, hosted);
         if is_idle_backup {
             return self.end_task(cx, replicas, log, Ok(false));
@@ -122,7 +189,7 @@ impl RemoteLogManager {
         // DeleteRecords does not wait for other partitions' uploads.
         let is_urgent = state.wanted_start > manifest.start && tracked.failures == 0;
         // Neither do retention and the measurement of the lag, however long the queue is.
-        if is_copy_disabled || is_urgent || tracked.is_queued || (is_tiered && is_complete) {
+        if is_copy_disabled || is_urgent || tracked.is_queued || (is_tiered && is_complete && cx.now < state.audit_at) {
             return self.run_leader_task(cx, replicas, log, settings, false);
         }
         tracked.is_queued = true;
@@ -141,7 +208,7 @@ impl RemoteLogManager {
             topic_id: hosted.name.topic_id,
             partition: hosted.name.partition,
             topic: topic_info(cx, hosted),
-            cluster_id: cx.state.cluster_id.clone(),
+            cluster_id: cx.image.manifest_owner(&cx.state.cluster_id),
             leader_epoch: role.epoch,
             nonce: splitmix(&mut self.random) as i64,
             now: cx.state.clocks().0,
@@ -155,8 +222,16 @@ impl RemoteLogManager {
             local_epochs: local_epochs.entries().to_vec(),
         };
         let (cache, known_end) = (self.limited_cache(), known.map_or(0, |manifest| manifest.end));
+        let known = known.cloned();
         let work = move |store: Store, local: Snapshot| async move {
-            let result = request.run(store, cache).await;
+            let result = request.run(Store::clone(&store), cache).await;
+            if let Some(known) =
+                known.filter(|_| result.as_ref().is_err_and(|error| error.kind == StoreErrorKind::Fenced))
+                && let Ok(keys) = store.list(&known.key_of("")).await
+            {
+                // The next claim finds the manifest, or reports it missing.
+                let _ = Claim::recreate(&store, &known, &keys).await;
+            }
             let end = result.as_ref().map_or(known_end, |claimed| claimed.claim.manifest.end);
             (result, local.map(|local| Backlog::of(&*local, end)))
         };
@@ -216,7 +291,17 @@ impl RemoteLogManager {
             state.goal.get_or_insert((last_stable, now));
         }
         let stable = last_stable.min(leader.synced());
-        let may_replace = hosted.settings.compact || manifest.diverged_at > 0;
+        let safeguards = Safeguards {
+            keeps_objects: cx.image.keeps_objects(hosted.name.topic_id),
+            audits: (is_upload || remote.is_copy_disabled) && cx.now >= state.audit_at,
+            suspect: state.suspect,
+            is_rewrite_due: cx.now - state.replaced_at >= settings.delete_grace_ms.max(settings.backup_max_age_ms),
+            rewrite_limit: hosted.remote.holds.rewrite_limit(cx.now),
+        };
+        if safeguards.keeps_objects {
+            state.orphan_check_at = state.orphan_check_at.max(early_check(cx, settings).saturating_add(1));
+        }
+        let may_replace = safeguards.audits || hosted.settings.compact || manifest.diverged_at > 0;
         let first = if may_replace { leader.start() } else { manifest.end };
         let task = LeaderTask {
             mode,
@@ -236,6 +321,7 @@ impl RemoteLogManager {
             may_upload: is_upload && !(remote.is_tiered && remote.is_copy_disabled),
             checks_orphans: cx.now >= state.orphan_check_at,
             skips_damage: tracked.failures >= DAMAGE_RETRIES_MAX,
+            safeguards,
         };
         let (term, generation) = (tracked.term, tracked.role.generation);
         if stable < last_stable && (task.is_overdue || mode == Mode::Tiered) {
@@ -281,6 +367,21 @@ impl RemoteLogManager {
             state.undeleted = (0, 0);
             state.orphan_check_at = cx.now.saturating_add(settings.orphan_check_interval_ms);
         }
+        if progress.has_replaced {
+            state.replaced_at = cx.now;
+        }
+        if let Some(audit) = progress.audit {
+            let delay_ms = if audit.is_ok() {
+                settings.backup_max_age_ms.saturating_mul(AUDIT_AGES)
+            } else {
+                interval_ms(&settings)
+            };
+            state.suspect.take_if(|_| audit.is_ok());
+            (state.audit_at, state.loss) = (cx.now.saturating_add(delay_ms), audit.err());
+        } else if result.as_ref().is_err_and(|error| error.is_lost_object() || error.kind == StoreErrorKind::Conflict) {
+            state.audit_at = cx.now;
+        }
+        let warning = state.loss.clone().or(progress.warning);
         if result.is_err() || progress.undeleted.0 > 0 {
             state.orphan_check_at = state.orphan_check_at.min(early_check(cx, &settings));
         }
@@ -290,7 +391,7 @@ impl RemoteLogManager {
                 state.accept(claim);
                 publish(cx, replicas, log, manifest);
                 end_recovery(cx, replicas, log);
-                progress.warning.map_or(Ok(progress.has_more), Err)
+                warning.map_or(Ok(progress.has_more), Err)
             }
             Err(error) => Err(error),
         };

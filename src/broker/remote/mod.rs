@@ -44,6 +44,8 @@ pub struct RemoteLogManager {
     source: Arc<BrokerSettings>,
     /// The broker's metadata has caught up. An older image could have settings that delete too much.
     is_started: bool,
+    /// The store may be the wrong one, or have newer metadata. No partition's task runs.
+    is_paused: bool,
     has_reported_no_store: bool,
     partitions: BTreeMap<LogId, Tracked>,
     due: BTreeSet<(Millis, LogId)>,
@@ -111,6 +113,7 @@ impl RemoteLogManager {
             settings: RemoteSettings::of(&source).map(Arc::new),
             source,
             is_started: false,
+            is_paused: true,
             has_reported_no_store: false,
             partitions: BTreeMap::new(),
             due: BTreeSet::new(),
@@ -136,6 +139,9 @@ impl RemoteLogManager {
     #[inline]
     pub fn deadline(&self) -> Option<Millis> {
         let settings = self.settings.as_ref().filter(|_| self.is_started)?;
+        if self.is_paused {
+            return self.health.deadline();
+        }
         let has_turn = !self.uploaders.is_empty() && self.running_uploads < uploads_max(settings);
         let upload = has_turn.then(|| self.copy_quota.free_at(0));
         [self.due.first().map(|(at, _)| *at), upload, self.health.deadline()].into_iter().flatten().min()
@@ -153,11 +159,15 @@ impl RemoteLogManager {
             self.reconfigure(cx);
         }
         self.is_started = cx.status.is_ready() && !cx.status.is_shut_down;
+        self.is_paused = !self.is_store_known() || cx.image.awaits_backup_merge();
         if self.deadline().is_none_or(|at| at > cx.now) {
             return;
         }
         let Some(settings) = self.settings.clone() else { return };
         self.check_health(cx, &settings);
+        if self.is_paused {
+            return;
+        }
         for _ in 0..VISITS_PER_STEP {
             let Some(&(_, log)) = self.due.first().filter(|(at, _)| *at <= cx.now) else { break };
             self.set_phase(log, Phase::Running { again: false });

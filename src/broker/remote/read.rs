@@ -166,6 +166,9 @@ impl RemoteLogManager {
             if let (Err(error), Some(hosted)) = (&result, replicas.hosted(log)) {
                 // Retention may have deleted a missing object since the read began.
                 manager.health.report_read(cx, &hosted.name, error, error.kind == StoreErrorKind::Damaged);
+                if error.kind == StoreErrorKind::NotFound {
+                    manager.audit_soon(cx.now, log);
+                }
             }
             let result = result.map(|(_, found)| found).map_err(|_| ReadFailure::Failed(ErrorCode::KafkaStorageError));
             *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);

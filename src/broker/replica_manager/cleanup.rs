@@ -6,6 +6,7 @@
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::event::{Effect, Tombstones};
+use crate::meta::backup::RestoredTopic;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::BTreeMap;
 
@@ -66,7 +67,7 @@ impl ReplicaManager {
                 removed.push(log);
                 continue;
             };
-            let upto = Some(hosted.known_high_watermark());
+            let upto = Some(hosted.cleanable_end(cx.now));
             // With a compaction lag, work also arises as time passes.
             let has_lag = hosted.settings.min_compaction_lag_ms > 0 || hosted.settings.max_compaction_lag_ms < i64::MAX;
             if (has_lag || *requested != upto) && !matches!(hosted.state, State::Opening | State::Offline(_)) {
@@ -88,10 +89,16 @@ impl ReplicaManager {
 
 /// Asks storage to apply retention and compaction below the high watermark.
 pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPartition) {
+    if hosted.remote.settings.is_backed_up && cx.image.awaits_backup_merge() {
+        return;
+    }
     let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
     let all_in_sync = known.is_some_and(|known| known.replicas.iter().all(|id| known.isr.contains(id)));
-    let tombstones = if all_in_sync { Tombstones::Expire } else { Tombstones::Stay };
-    cx.out.push(Effect::Retain { log, generation: hosted.generation, upto: hosted.known_high_watermark(), tombstones });
+    // A restored tombstone is old already, and the new backup may have its value.
+    let awaits_backup = hosted.remote.settings.is_backed_up
+        && RestoredTopic::copying(cx.image, hosted.name.topic_id, hosted.name.partition).is_some();
+    let tombstones = if all_in_sync && !awaits_backup { Tombstones::Expire } else { Tombstones::Stay };
+    cx.out.push(Effect::Retain { log, generation: hosted.generation, upto: hosted.cleanable_end(cx.now), tombstones });
 }
 
 fn next_check(cx: &Cx<'_, '_>) -> Millis {

@@ -5,6 +5,7 @@ mod cleanup;
 mod damage;
 mod delayed;
 mod follower;
+mod holds;
 mod isr;
 mod isr_self_removal;
 mod log_dirs;

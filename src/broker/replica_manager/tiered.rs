@@ -24,6 +24,7 @@ pub(crate) struct RemoteState {
     pub is_held: bool,
     /// What the leader serves from the bucket, once that is known.
     pub manifest: Option<Arc<Manifest>>,
+    pub holds: super::holds::PointHolds,
     /// The log has lost records, and has not been compared or followed another leader since.
     is_damaged: bool,
     /// The leader epoch in which the log was compared.

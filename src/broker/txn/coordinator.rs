@@ -107,13 +107,26 @@ pub struct TxnCoordinator {
     expire_at: Option<(Millis, Partition)>,
     /// The last logged reason why transactions cannot be enabled. Clients retry, and each retry gets the same reason.
     logged_refusal: Option<String>,
+    /// Commits wait until then, while a restore point is taken.
+    held_until: Millis,
+    held: Vec<(String, Command, Callback<txn::Reply>)>,
 }
 
 impl TxnCoordinator {
     pub fn deadline(&self) -> Option<Millis> {
         let allocate_at = self.allocate_at.filter(|at| *at < Millis::MAX);
         let timers = [self.runtime.deadline(), self.markers.deadline(), allocate_at, self.expire_at.map(|(at, _)| at)];
-        timers.into_iter().flatten().min()
+        timers.into_iter().flatten().chain(self.held.first().map(|_| self.held_until)).min()
+    }
+
+    /// Delays new commits until this time.
+    pub fn hold_commits(&mut self, until: Millis) {
+        self.held_until = until;
+    }
+
+    /// Whether a committed transaction may still lack a marker.
+    pub fn is_committing(&self) -> bool {
+        self.runtime.is_loading() || self.runtime.shards().any(|(_, shard)| shard.is_committing())
     }
 
     /// The loaded shards, from the partition `first` on.
@@ -189,6 +202,9 @@ impl TxnCoordinator {
         command: Command,
         operation: Callback<txn::Reply>,
     ) {
+        if cx.now < self.held_until && matches!(command, Command::End { commit: true, .. }) {
+            return self.held.push((transactional_id.to_owned(), command, operation));
+        }
         let partition = TxnCoordinator::partition_of(cx.image, transactional_id).ok_or(ErrorCode::NotCoordinator);
         // An operator may have created the topic, and a client may find its leader without FindCoordinator.
         if partition.is_err() && matches!(command, Command::Init { .. }) && cx.image.topic(STATE_TOPIC).is_some() {
@@ -299,6 +315,9 @@ impl TxnCoordinator {
     /// Fails the requests that wait inside the shards, at shutdown.
     pub fn drain(&mut self, cx: &mut Cx<'_, '_>) {
         self.runtime.drain(cx);
+        for (.., operation) in self.held.drain(..) {
+            cx.complete(operation, txn::Reply::Refused(ErrorCode::NotCoordinator));
+        }
     }
 
     /// A Prepare record is committed, so its markers may be written.
@@ -342,6 +361,11 @@ impl TxnCoordinator {
     /// Activates loaded shards, runs due timers and sends due markers.
     pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, peers: &mut TxnPeers) {
         self.runtime.retry_loads(cx, replicas);
+        if cx.now >= self.held_until {
+            for (id, command, operation) in std::mem::take(&mut self.held) {
+                self.submit(cx, replicas, &id, command, operation);
+            }
+        }
         // Until the broker is ready its image may lack topics, whose markers would then be skipped.
         if cx.status.is_ready() {
             self.runtime.take_loaded().into_iter().for_each(|partition| self.activate(cx, replicas, partition));

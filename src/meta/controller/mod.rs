@@ -8,6 +8,7 @@
 //! state, such as heartbeat times, is reset on every activation.
 
 mod alter;
+mod backup;
 mod brokers;
 mod command;
 pub(crate) mod cordon;

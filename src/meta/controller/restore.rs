@@ -5,13 +5,13 @@ use super::command::{ConfigChange, DryRun, NewTopic, Refusal, Reply};
 use super::limits::ReplicaBudget;
 use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
-use crate::meta::backup::{
-    BACKUP_ID, CLUSTER_ROW, COPYING, PURGING, RestoredTopic, TopicBackup, WRITES, retention_configs,
-};
+use crate::meta::backup::{COPYING, PURGING, RestoredTopic, TopicBackup};
+use crate::meta::backup_state::{BACKUP_ID, DEFAULTS_AGREE, REPORTS_TO, WRITES, set};
 use crate::meta::image::{Overrides, ResourceType, TopicImage};
 use crate::meta::record::Record;
 use crate::meta::security::SecurityChange;
 use crate::meta::tables::{Row, Table};
+use crate::record::transactions::Cut;
 use crate::types::{Epoch, ProducerId, TopicId};
 
 /// A restored partition's leader epoch is this far above its manifest's, because clients and stale replicas may know
@@ -29,6 +29,8 @@ pub(crate) struct Restore {
     pub name: String,
     pub origin: RestoredTopic,
     pub method: RestoreMethod,
+    /// For each partition, where its transactions begin to be aborted. Empty to keep them all.
+    pub cuts: Vec<Cut>,
     /// The first producer id that the source cluster had not allocated.
     pub next_producer_id: ProducerId,
 }
@@ -47,11 +49,11 @@ impl Controller {
     /// Creates the backup id if there is none. Always writes a record, so its commit proves that this node was still
     /// the controller after everything that it did before.
     pub(crate) fn decide_backup_write(&mut self) -> Decision {
-        let row = self.state.tables().row(Table::RemoteTopics, CLUSTER_ROW);
-        let writes: u64 = row.and_then(|row| row.get(WRITES)?.parse().ok()).unwrap_or(0);
-        let mut records = vec![Table::RemoteTopics.record(CLUSTER_ROW, WRITES, Some((writes + 1).to_string()))];
+        let writes = self.state.backup_writes().unwrap_or(0) + 1;
+        let mut records =
+            vec![set(WRITES, Some(writes.to_string())), set(REPORTS_TO, Some(format!("{} {writes}", self.node)))];
         if self.state.backup_id().is_none() {
-            records.push(Table::RemoteTopics.record(CLUSTER_ROW, BACKUP_ID, Some(self.new_id().to_text())));
+            records.push(set(BACKUP_ID, Some(self.new_id().to_text())));
         }
         Ok((records, Reply::Done))
     }
@@ -98,14 +100,21 @@ impl Controller {
         (records.unwrap_or_default(), Reply::Done)
     }
 
-    /// Records that a restored topic no longer needs its source.
-    pub(crate) fn decide_copied(&self, id: TopicId) -> (Vec<Record>, Reply) {
-        (vec![Table::RestoredTopics.record(&id.to_text(), COPYING, None)], Reply::Done)
+    /// Records that a restored topic has its own backup. A source with gaps stays, because its objects may return.
+    pub(crate) fn decide_copied(&self, id: TopicId, has_gaps: bool) -> (Vec<Record>, Reply) {
+        let mut records = Vec::new();
+        let origin = RestoredTopic::find(&self.state, id).filter(|_| has_gaps);
+        if let Some(source) = origin.and_then(|origin| TopicBackup::find(&self.state, origin.source)) {
+            let (key, row) = (source.id.to_text(), TopicBackup { is_lost: true, ..source }.row());
+            records = self.state.tables().replace(Table::RemoteTopics, &key, &row);
+        }
+        records.push(Table::RestoredTopics.record(&id.to_text(), COPYING, None));
+        (records, Reply::Done)
     }
 
     /// Creates a restored topic, with as many of its replicas as there are brokers.
     pub(crate) fn decide_restore(&mut self, restore: Restore, dry_run: DryRun) -> Decision {
-        let Restore { source, name, origin, method, next_producer_id } = restore;
+        let Restore { source, name, origin, method, cuts, next_producer_id } = restore;
         if TopicBackup::find(&self.state, source.id).is_some_and(|deleted| deleted.is_purging) {
             let message = "The topic's grace period has ended, and its records are being deleted.";
             return Err(Refusal::new(ErrorCode::UnknownTopicId, message));
@@ -133,14 +142,21 @@ impl Controller {
         // A broker must know of the restore when it opens a log, so these records come first.
         let (tables, source_key) = (self.state.tables(), source.id.to_text());
         let origin = RestoredTopic { restored_at: self.now, is_copying: in_place.is_none(), ..origin };
-        let mut all = tables.replace(Table::RestoredTopics, &created.id.to_text(), &origin.row());
+        let mut all = tables.replace(Table::RestoredTopics, &created.id.to_text(), &origin.row(&cuts));
         match method {
             RestoreMethod::InPlace(_) => all.extend(tables.replace(Table::RemoteTopics, &source_key, &Row::new())),
             RestoreMethod::Replace if tables.row(Table::RemoteTopics, &source_key).is_none() => {
                 let row = TopicBackup { deleted_at: Some(self.now), is_replaced: true, ..source }.row();
                 all.extend(tables.replace(Table::RemoteTopics, &source_key, &row));
             }
-            RestoreMethod::Replace | RestoreMethod::Copy => {}
+            RestoreMethod::Replace | RestoreMethod::Copy => {
+                // The grace period of a deleted source begins again.
+                if let Some(deleted) = TopicBackup::find(&self.state, source.id) {
+                    let row =
+                        TopicBackup { is_lost: deleted.is_lost && method == RestoreMethod::Copy, ..deleted }.row();
+                    all.extend(tables.replace(Table::RemoteTopics, &source_key, &row));
+                }
+            }
         }
         if next_producer_id > self.state.next_producer_id() {
             // The backup may be older than the source's last allocation.
@@ -153,9 +169,11 @@ impl Controller {
         Ok((all, Reply::Topics(vec![(name, Ok(created))])))
     }
 
-    /// A topic's configs, and those of its former defaults that differ from this cluster's.
+    /// A topic's configs, and those of its former defaults that a broker of this cluster may not share.
     fn restored_configs(&self, source: &TopicBackup) -> Overrides {
-        let defaults = retention_configs(&self.settings.topic);
+        let is_only_broker = self.settings.cluster.roles.broker && self.state.brokers().count() <= 1;
+        let are_shared = is_only_broker || self.state.backup_field(DEFAULTS_AGREE).is_some();
+        let defaults = if are_shared { self.state.retention_defaults(&self.settings) } else { Overrides::new() };
         let differing = source.defaults.iter().filter(|(name, value)| defaults.get(*name) != Some(value));
         differing.chain(&source.configs).map(|(name, value)| (name.clone(), value.clone())).collect()
     }

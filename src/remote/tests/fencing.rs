@@ -79,9 +79,9 @@ fn another_cluster_changes_nothing_unless_it_restores_the_partition() {
     let mut other = Replica { cluster_id: "two", epoch: 9, ..Replica::new(&bucket, 2) };
     assert!(is_fenced(other.take_over(true)));
     assert_eq!(block_on(mark_deleted(&other.store(), TOPIC, 0, "two", 1)), Ok(false));
-    assert!(block_on(adopt(&other.store(), TOPIC, 0, "two", 1, 5)).is_err());
+    assert!(block_on(adopt(&other.store(), TOPIC, 0, "two", 1, 5, None)).is_err());
     assert_eq!(manifest(&bucket), before);
-    assert_eq!(block_on(adopt(&other.store(), TOPIC, 0, "two", 1, 0)).unwrap().unwrap().leader_epoch, 1);
+    assert_eq!(block_on(adopt(&other.store(), TOPIC, 0, "two", 1, 0, None)).unwrap().unwrap().leader_epoch, 1);
     assert!(is_fenced(leader.try_run(&task)));
     assert_eq!(other.take_over(true).unwrap().restart.unwrap().start, 6);
     assert_eq!(block_on(mark_deleted(&other.store(), TOPIC, 0, "two", 1)), Ok(true));
@@ -114,7 +114,7 @@ fn an_unclean_leader_restarts_at_the_manifests_end_and_learns_the_open_transacti
         assert_eq!((claimed.restart, outcomes), (None, vec![(1, false), (2, true)]));
     }
     // A restore aborts both, because the rest of the committed one may be lost.
-    block_on(adopt(&first.store(), TOPIC, 0, "two", 1, 3)).unwrap();
+    block_on(adopt(&first.store(), TOPIC, 0, "two", 1, 3, None)).unwrap();
     assert_eq!(block_on(remote_log(&bucket).read(0, 4, u32::MAX, true)).unwrap().aborted, [(1, 2), (2, 3)]);
 }
 

@@ -106,6 +106,7 @@ impl Replica {
         let remote = TopicRemoteSettings::in_force(&broker, &self.configs, &topic);
         let stable = self.producers.last_stable_offset(self.log.end());
         LeaderTask {
+            safeguards: super::Safeguards::default(),
             mode: Mode::of(&remote).unwrap(),
             settings: Arc::new(RemoteSettings::of(&broker).unwrap()),
             topic: Arc::new(topic),

@@ -5,11 +5,13 @@
 mod offsets;
 pub mod select;
 
+use super::backup::Gap;
 use super::offsets::{LATEST, TopicPartition};
 use super::{Kafka, To, UNREACHABLE, is_no_response};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::time::{now_ms, now_us};
+use kq::api::alter_backup::AlterBackupRequest;
 use kq::api::list_backups::{ListBackups, ListBackupsRequest, ListedBackup, ListedTopic};
 use kq::api::restore_backup::{
     RestorablePartition, RestorableTopic, RestorableTopicResult, RestoreBackup, RestoreBackupRequest,
@@ -24,6 +26,7 @@ pub use offsets::{GroupOutcome, restore_offsets};
 /// The number of topics in one request, and so the step of the progress display.
 const TOPICS_PER_REQUEST: usize = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const ACTIVATION_WAIT: Duration = Duration::from_secs(10);
 const HEARTBEAT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// No heartbeat is valid for longer, whatever the clocks say.
 const HEARTBEAT_WAIT_MS_MAX: i64 = 40_000;
@@ -40,6 +43,12 @@ pub struct Backup {
     pub written_at: i64,
     /// When another cluster's last heartbeat expires, or 0.
     pub heartbeat_expires_at: i64,
+    /// The time of its newest restore point.
+    pub point_at: Option<i64>,
+    /// Its cluster began as a copy of this backup, as in a drill.
+    pub copied_from: Option<Uuid>,
+    /// What is wrong with its metadata or its restore points.
+    pub damage: Vec<String>,
     pub configs: i32,
     pub acls: i32,
     pub credentials: i32,
@@ -69,6 +78,8 @@ pub struct Options {
     pub until: Option<i64>,
     /// Leave the objects in the bucket to their owner.
     pub copy: bool,
+    /// Keep the transactions after the restore point.
+    pub latest: bool,
 }
 
 /// The controller's answer for one topic.
@@ -85,6 +96,7 @@ pub struct Outcome {
     pub takes_over: bool,
     pub replication_factor: i16,
     pub partitions: Vec<RestorablePartition>,
+    pub warnings: Vec<String>,
 }
 
 impl Outcome {
@@ -124,6 +136,53 @@ pub fn list(kafka: &mut Kafka) -> Result<Vec<Backup>, Failure> {
     Ok(backups)
 }
 
+/// Like [`list`], with each backup's restore point and origin.
+///
+/// # Errors
+/// As [`list`].
+pub fn list_with_points(kafka: &mut Kafka) -> Result<Vec<Backup>, Failure> {
+    let mut backups = list(kafka)?;
+    for backup in backups.iter_mut().filter(|backup| backup.error.is_none()) {
+        let findings = kafka.inspect_backup(backup.id)?;
+        (backup.point_at, backup.copied_from) = (findings.point_at, findings.copied_from);
+        backup.damage = findings.gaps.into_iter().map(|gap| gap.reason).collect();
+    }
+    Ok(backups)
+}
+
+/// Records that the restores with these commands have begun and ended. The cluster is unhealthy in between.
+///
+/// # Errors
+/// The controller cannot be reached.
+pub fn track(kafka: &mut Kafka, begun: &[String], ended: &[String]) -> Result<(), Failure> {
+    kafka.reset_deadline();
+    // A controller of release 0.3.0 never becomes active, and a newer one does soon after its election.
+    let deadline = Instant::now() + ACTIVATION_WAIT;
+    loop {
+        match kafka.backup_status()? {
+            Some(status) if status.is_active => break,
+            Some(_) if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
+            _ => return Ok(()),
+        }
+    }
+    kafka.reset_deadline();
+    let [begun_restores, ended_restores] =
+        [begun, ended].map(|all| all.iter().map(|command| command.as_str().into()).collect());
+    kafka.alter_backup(&AlterBackupRequest { begun_restores, ended_restores, reset_store: false }).map(drop)
+}
+
+/// The offsets that the copies of these topics have skipped.
+///
+/// # Errors
+/// The bucket cannot be listed.
+pub fn gaps(kafka: &mut Kafka, outcomes: &[Outcome]) -> Result<Vec<Gap>, Failure> {
+    kafka.reset_deadline();
+    let mut gaps = kafka.verify_backup(To::Any, &Default::default())?.gaps;
+    gaps.retain(|gap| outcomes.iter().any(|outcome| outcome.name == gap.topic));
+    gaps.sort_by_key(|gap| (gap.topic.clone(), gap.partition, gap.offsets.as_ref().map(|offsets| *offsets.start())));
+    Ok(gaps)
+}
+
 fn read_backup(backup: &ListedBackup<'_>) -> Backup {
     let topic = |topic: &ListedTopic<'_>| Topic {
         backup_id: backup.backup_id,
@@ -150,6 +209,7 @@ fn read_backup(backup: &ListedBackup<'_>) -> Backup {
         credentials: backup.credentials,
         quotas: backup.quotas,
         topics,
+        ..Backup::default()
     }
 }
 
@@ -174,7 +234,7 @@ pub fn restore_topics(
             backup_id: chunk[0].backup_id,
             validate_only,
             copy: options.copy,
-            until: options.until.unwrap_or(-1),
+            until: options.until.unwrap_or(if options.latest { -2 } else { -1 }),
             topics: chunk.iter().map(wanted).collect(),
             ..Default::default()
         };
@@ -186,7 +246,9 @@ pub fn restore_topics(
                     false => failure,
                 }
             });
+            let warnings = result.error_message.as_deref().filter(|_| failure.is_none()).unwrap_or_default();
             outcomes.push(Outcome {
+                warnings: warnings.lines().map(str::to_owned).collect(),
                 topic: topic.clone(),
                 name: new_name.unwrap_or(&topic.name).to_owned(),
                 failure,
@@ -353,7 +415,7 @@ pub fn await_records(kafka: &mut Kafka, outcomes: &mut [Outcome], reporter: &dyn
     Ok(())
 }
 
-fn check(code: i16, what: &str, message: Option<&str>) -> Result<(), Failure> {
+pub(super) fn check(code: i16, what: &str, message: Option<&str>) -> Result<(), Failure> {
     match (ErrorCode::from_code(code), message) {
         (ErrorCode::None, _) => Ok(()),
         (code, message) => Err(Failure::from_error_code(code, what, message)),

@@ -41,9 +41,16 @@ pub fn other_cluster<'a>(backups: &[&'a Backup]) -> Result<&'a Backup, Failure> 
             let failure = Failure::usage(format!("the bucket has backups of {} other clusters", others.len()));
             let describe = |failure: Failure, backup: &&Backup| {
                 let id = backup.id.to_text();
+                let origin =
+                    backup.copied_from.map(|source| format!(", a drill or other copy of {}", source.to_text()));
                 failure.because(match &backup.error {
                     Some(error) => format!("{id}: {error}"),
-                    None => format!("{id}: cluster {}, written {}", backup.cluster_id, format_time(backup.written_at)),
+                    None => format!(
+                        "{id}: cluster {}, written {}{}",
+                        backup.cluster_id,
+                        format_time(backup.written_at),
+                        origin.unwrap_or_default()
+                    ),
                 })
             };
             Err(others.iter().fold(failure, describe).hint("choose one with --from"))

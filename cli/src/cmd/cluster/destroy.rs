@@ -39,6 +39,8 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
+    // This comes before the prompt, so that the operator can react to its warning.
+    args.fleet.back_up(ui, &topology, &nodes, args.wait.within);
     if !args.fleet.dry_run {
         let hosts = nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ");
         confirm(ui, args, &topology, &hosts)?;

@@ -3,6 +3,7 @@
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::fleet::agent::backup::BackUpNow;
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::State;
 use crate::fleet::plan::{Plan, RunOptions, run, start_agent_read_only, start_client_agent};
@@ -78,6 +79,27 @@ impl FleetArgs {
             let (mut agent, deployment) = start_agent_read_only(topology, node, self.hosts.connect_options()).ok()?;
             agent.call(&State(deployment)).ok()?.running?.release
         })
+    }
+
+    /// Uploads what the bucket lacks before `nodes` stop, if they are the whole cluster.
+    pub fn back_up(&self, ui: &Ui, topology: &Topology, nodes: &[&Node], within: Duration) {
+        const UPLOAD_TIME_MAX: Duration = Duration::from_secs(60);
+        let has_store = nodes.iter().any(|node| topology.remote_store(node).is_some());
+        if !has_store || self.dry_run || ui.wants_schema() || nodes.len() < topology.nodes.len() {
+            return;
+        }
+        ui.note("uploading the backup");
+        let result = nodes.iter().find_map(|node| {
+            let request = BackUpNow(topology.access(node), within.min(UPLOAD_TIME_MAX));
+            Some(start_client_agent(topology, node, self.hosts.connect_options()).ok()?.call(&request))
+        });
+        let why = match result {
+            Some(Ok(true)) => return,
+            Some(Ok(false)) => "the brokers have no store, or run an older release".to_owned(),
+            Some(Err(failure)) => failure.message,
+            None => "no host responds".to_owned(),
+        };
+        ui.warn(format!("the bucket may lack the newest records: {why}"));
     }
 
     /// Returns the cluster state from the first host that responds, or `None` if the cluster is down.

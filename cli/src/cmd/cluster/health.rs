@@ -149,8 +149,8 @@ fn verdict(health: &Health) -> Result<(), Failure> {
     let message = format!("the cluster is unhealthy: {}", reasons.join("; "));
     let hint = match health.controller {
         Some(_) if reasons == health.remote_problems => {
-            "records stay on local disk meanwhile; `kq cluster check` tests the bucket from each host, and `kq topic \
-             describe --section remote` shows each partition"
+            "records stay on local disk meanwhile; `kq cluster check` tests the bucket from each host, and `kq backup \
+             status` shows what a restore would lose"
         }
         Some(_) => "for details, run `kq broker list` and `kq topic describe --under-replicated --unavailable`",
         None if health.awaits_zookeeper => ZOOKEEPER_HINT,

@@ -36,6 +36,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             false => format!("stop kqd on {hosts} of cluster {name}?"),
         })?;
     }
+    args.fleet.back_up(ui, &topology, &nodes, args.wait.within);
     let plan = Plan::new(format!("stop cluster {}", topology.name), &topology, &nodes).all(Stop {
         within: args.wait.within,
         force: args.force,

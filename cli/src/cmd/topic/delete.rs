@@ -37,6 +37,9 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+/// How long a deletion waits for the backup.
+const UPLOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
@@ -64,6 +67,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             _ => None,
         };
         return Failure::of_many(names.iter().filter_map(failure).collect(), names.len());
+    }
+    if let Err(failure) = kafka.with_timeout(UPLOAD_TIMEOUT, |kafka| kafka.back_up_topics(&names)) {
+        ui.warn(format!("`kq restore` may not bring back all records: {}", failure.message));
     }
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
     kafka.reset_deadline();

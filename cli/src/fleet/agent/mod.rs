@@ -5,6 +5,7 @@
 //! To add a request, implement [`AgentRequest`] and add it to [`dispatch`].
 
 pub mod admin_user;
+pub mod backup;
 pub mod daemons;
 pub mod diagnostics;
 pub mod election;
@@ -82,6 +83,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         crate::fleet::sync::Switch::NAME => one::<crate::fleet::sync::Switch>(question, link),
         crate::fleet::sync::Put::NAME => one::<crate::fleet::sync::Put>(question, link),
         lock::Lock::NAME => one::<lock::Lock>(question, link),
+        backup::BackUpNow::NAME => one::<backup::BackUpNow>(question, link),
         health::Health::NAME => one::<health::Health>(question, link),
         service::State::NAME => one::<service::State>(question, link),
         service::Config::NAME => one::<service::Config>(question, link),

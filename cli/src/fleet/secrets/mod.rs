@@ -138,7 +138,7 @@ impl Secrets {
     fn unusable(&self, name: &str, why: &dyn Display) -> Failure {
         let failure = Failure::new("SECRETS", format!("cannot use {}", self.0.join(name).display()));
         Failure { kind: Kind::Preflight, ..failure }.because(why).hint(
-            "copy the cluster's secrets directory to this machine; if it has never had one, run `kq cluster init \
+            "copy the cluster's secrets directory to this machine; if it has never had one, or is rebuilt from nothing, run `kq cluster init \
              --secure-existing`",
         )
     }

@@ -1,0 +1,220 @@
+//! The state of a cluster's own backup, uploads on demand, and checks of the bucket.
+
+use super::restore::{Topic, check};
+use super::{Kafka, To};
+use crate::failure::Failure;
+use kq::api::alter_backup::{AlterBackup, AlterBackupRequest};
+use kq::api::describe_backup::{DescribeBackup, DescribeBackupRequest};
+use kq::api::verify_backup::{VerifyBackup, VerifyBackupRequest};
+use kq::error::ErrorCode;
+use kq::types::Uuid;
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How far a backup may exceed its maximum age, which covers an election.
+const AGE_SLACK_MS: i64 = 5_000;
+
+/// What a restore would bring back.
+#[derive(Clone, Debug)]
+pub struct Status {
+    /// The controller takes restore points.
+    pub is_active: bool,
+    /// The number of the last restore point, or 0.
+    pub point: i64,
+    pub age_ms: i64,
+    pub max_age_ms: i64,
+    /// Why the next restore point is not complete.
+    pub obstacle: Option<String>,
+    /// The command that continues each.
+    pub unfinished_restores: Vec<String>,
+}
+
+/// Something that is missing or damaged.
+#[derive(Clone, Debug)]
+pub struct Gap {
+    /// Empty for the metadata and the restore points.
+    pub topic: String,
+    pub partition: i32,
+    pub offsets: Option<RangeInclusive<i64>>,
+    pub reason: String,
+}
+
+/// The result of one check.
+#[derive(Debug, Default)]
+pub struct Findings {
+    pub point_at: Option<i64>,
+    pub copied_from: Option<Uuid>,
+    pub next_offset: Option<i64>,
+    pub gaps: Vec<Gap>,
+}
+
+impl Status {
+    pub fn problems(&self) -> Vec<String> {
+        let is_late = match self.point {
+            0 if !self.is_active => self.age_ms > AGE_SLACK_MS,
+            _ => self.age_ms - AGE_SLACK_MS > self.max_age_ms,
+        };
+        let state = if self.point == 0 {
+            "the backup has no restore point"
+        } else {
+            "the last restore point is older than remote.log.backup.max.age.ms"
+        };
+        let late = is_late.then(|| self.obstacle.as_ref().map_or(state.to_owned(), |why| format!("{state}: {why}")));
+        let unfinished =
+            |command| format!("a restore is unfinished: continue it with `{command}`, or run `kq restore --abandon`");
+        late.into_iter().chain(self.unfinished_restores.iter().map(unfinished)).collect()
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(offsets) = &self.offsets {
+            write!(f, "{}-{}, offsets {} to {}: ", self.topic, self.partition, offsets.start(), offsets.end())?;
+        }
+        f.write_str(&self.reason)
+    }
+}
+
+impl Kafka {
+    /// `None` if the broker has no store, or is no kqd of release 0.4.0 or later.
+    ///
+    /// # Errors
+    /// No broker responds, or the client may not describe the cluster.
+    pub fn backup_status(&mut self) -> Result<Option<Status>, Failure> {
+        if self.link(To::Any)?.connection().version_of::<DescribeBackup>().is_err() || !self.has_remote_store()? {
+            return Ok(None);
+        }
+        let answer = self.call::<DescribeBackup>(To::Any, &DescribeBackupRequest {})?;
+        let response = answer.read()?;
+        check(response.error_code, "cannot describe the backup", None)?;
+        Ok(Some(Status {
+            is_active: response.is_active,
+            point: response.last_point,
+            age_ms: response.age_ms,
+            max_age_ms: response.max_age_ms,
+            obstacle: response.problem.as_deref().map(str::to_owned),
+            unfinished_restores: response.unfinished_restores.iter().map(ToString::to_string).collect(),
+        }))
+    }
+
+    /// Sends a change to the controller, which then takes a restore point. Returns a number below that point's.
+    ///
+    /// # Errors
+    /// The controller cannot be reached, or refuses.
+    pub fn alter_backup(&mut self, request: &AlterBackupRequest<'_>) -> Result<i64, Failure> {
+        let mut retry = self.retry();
+        loop {
+            let answer = self.call::<AlterBackup>(To::Any, request)?;
+            let response = answer.read()?;
+            if response.error_code != ErrorCode::NotController.code() || !self.pause(&mut retry) {
+                return check(response.error_code, "backup", response.error_message.as_deref())
+                    .map(|()| response.point);
+            }
+        }
+    }
+
+    /// Waits until the bucket has everything that was written before. Returns `None` as [`Kafka::backup_status`] does.
+    ///
+    /// # Errors
+    /// The deadline passes, or the client may not alter the cluster.
+    pub fn back_up_now(&mut self) -> Result<Option<Status>, Failure> {
+        let mut before = None;
+        while let Some(status) = self.backup_status()? {
+            match before {
+                Some(before) if status.point > before => return Ok(Some(status)),
+                None if status.is_active => before = Some(self.alter_backup(&AlterBackupRequest::default())?),
+                _ => {}
+            }
+            if Instant::now() + 4 * POLL_INTERVAL >= self.deadline() {
+                let why = status.obstacle.map(|why| format!(": {why}")).unwrap_or_default();
+                return Err(Failure::timed_out(format!("the backup is not complete yet{why}"))
+                    .hint("the brokers continue; see `kq backup status`, or raise --timeout"));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(None)
+    }
+
+    /// Has a broker check the bucket. A broker of release 0.3.0 finds nothing.
+    ///
+    /// # Errors
+    /// The broker or the store fails.
+    pub fn verify_backup(&mut self, to: To, request: &VerifyBackupRequest) -> Result<Findings, Failure> {
+        if self.link(to)?.connection().version_of::<VerifyBackup>().is_err() {
+            return Ok(Findings::default());
+        }
+        let mut retry = self.retry();
+        loop {
+            let answer = self.call::<VerifyBackup>(to, request)?;
+            let response = answer.read()?;
+            if response.error_code == ErrorCode::InvalidUpdateVersion.code() && self.pause(&mut retry) {
+                continue;
+            }
+            check(response.error_code, "cannot check the bucket", response.error_message.as_deref())?;
+            let gaps = response.gaps.iter().map(|gap| Gap {
+                topic: gap.topic.to_string(),
+                partition: gap.partition_index,
+                offsets: (gap.start_offset < gap.end_offset).then(|| gap.start_offset..=gap.end_offset - 1),
+                reason: gap.reason.to_string(),
+            });
+            return Ok(Findings {
+                point_at: Some(response.point_at).filter(|at| *at >= 0),
+                copied_from: Some(response.copied_from).filter(|id| !id.is_zero()),
+                next_offset: Some(response.next_offset).filter(|offset| *offset >= 0),
+                gaps: gaps.collect(),
+            });
+        }
+    }
+
+    /// Checks a backup's metadata and its newest restore point.
+    ///
+    /// # Errors
+    /// As [`Kafka::verify_backup`].
+    pub fn inspect_backup(&mut self, backup_id: Uuid) -> Result<Findings, Failure> {
+        self.reset_deadline();
+        self.verify_backup(To::Any, &VerifyBackupRequest { backup_id, ..Default::default() })
+    }
+
+    /// Lists or reads a partition's objects. Its leader does that if the metadata has one, and so learns of any damage.
+    ///
+    /// # Errors
+    /// As [`Kafka::verify_backup`].
+    pub fn verify_partition(&mut self, topic: &Topic, partition_index: i32, reads: bool) -> Result<Vec<Gap>, Failure> {
+        let live = self.cluster.topics.get(&topic.name).filter(|live| live.id == topic.id);
+        let leader = live.and_then(|live| live.partitions.get(partition_index as usize)?.leader).map(To::Broker);
+        let serves = |to: &To| self.link(*to).is_ok_and(|link| link.connection().version_of::<VerifyBackup>().is_ok());
+        let to = leader.filter(serves).unwrap_or(To::Any);
+        let (mut next, mut gaps) = (Some(if reads { 0 } else { -1 }), Vec::new());
+        while let Some(offset) = next {
+            let request =
+                VerifyBackupRequest { backup_id: topic.backup_id, topic_id: topic.id, partition_index, offset };
+            let findings = self.verify_backup(to, &request)?;
+            gaps.extend(findings.gaps.into_iter().map(|gap| Gap { topic: topic.name.clone(), ..gap }));
+            next = findings.next_offset.inspect(|_| self.reset_deadline());
+        }
+        Ok(gaps)
+    }
+
+    /// Uploads everything, and checks that the objects of these topics exist. They must be in the metadata.
+    ///
+    /// # Errors
+    /// A restore would not bring back all of their records.
+    pub fn back_up_topics(&mut self, names: &[String]) -> Result<(), Failure> {
+        if self.back_up_now()?.is_none() {
+            return Ok(());
+        }
+        for name in names {
+            let Some(live) = self.cluster.topics.get(name) else { continue };
+            let topic = Topic { id: live.id, name: name.clone(), ..Topic::default() };
+            for index in 0..live.partitions.len() as i32 {
+                if let Some(gap) = self.verify_partition(&topic, index, false)?.iter().find(|gap| gap.offsets.is_some())
+                {
+                    return Err(Failure::new("BACKUP_DAMAGED", gap.to_string()));
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,203 @@
+//! `kq backup`: shows, updates and checks the cluster's backup in the remote store.
+
+use super::{Ctx, perform};
+use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::Kafka;
+use crate::client::backup::{Gap, Status};
+use crate::client::health::fetch_health;
+use crate::client::offsets::LATEST;
+use crate::client::restore::{self, select};
+use crate::failure::{Failure, Kind};
+use crate::output::{Column, Ui, section};
+use crate::report::Reporter;
+use crate::time::{format_time, now_ms};
+use kq::api::alter_backup::AlterBackupRequest;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// Subcommands of `kq backup`.
+#[derive(clap::Subcommand, Debug)]
+pub enum Verb {
+    /// Show what a restore would lose right now
+    #[command(after_help = "Exits with 10 if the backup is too old or has a problem.\n\nExample:\n  kq backup status")]
+    Status(Args),
+    /// Upload everything, and wait for the restore point
+    #[command(after_help = "Example:\n  kq backup now --timeout 10m")]
+    Now(Args),
+    /// Check the bucket for missing and damaged objects, without changing it
+    #[command(
+        after_help = "Exits with 10 if it finds any.\n\nExamples:\n  kq backup verify\n  kq backup verify --deep"
+    )]
+    Verify(VerifyArgs),
+    /// Use a store that lacks this cluster's backup, because the former one is lost
+    #[command(after_help = "Example:\n  kq backup reset")]
+    Reset(ResetArgs),
+}
+
+#[derive(clap::Args, Debug)]
+pub struct Args {
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct VerifyArgs {
+    /// Read every record and compare its checksum, instead of only listing the objects
+    #[arg(long)]
+    deep: bool,
+    /// Check this backup, by its id or its cluster's id [default: this cluster's]
+    #[arg(long, value_name = "BACKUP", allow_hyphen_values = true)]
+    from: Option<String>,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct ResetArgs {
+    #[command(flatten)]
+    change: ChangeArgs,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+const POINT: &[Column<Status>] = &[
+    Column::new("restore_point", "string or null: time of the last restore point", |s| {
+        json!((s.point > 0).then(|| format_time(now_ms() - s.age_ms)))
+    }),
+    Column::new("age_ms", "integer or null: its age", |s| json!((s.point > 0).then_some(s.age_ms))),
+    Column::new("max_age_ms", "integer: remote.log.backup.max.age.ms", |s| json!(s.max_age_ms)),
+    Column::new("waiting_for", "string or null: why the next one is not complete", |s| json!(s.obstacle)),
+];
+
+const TOPICS: &[Column<(String, Option<i64>)>] = &[
+    Column::new("topic", "string: topic name", |t| json!(t.0)),
+    Column::new("backed_up", "boolean: a leader uploads each of its partitions", |t| json!(t.1.is_some())),
+    Column::new("missing_offsets", "integer or null: offsets that are not in the bucket yet", |t| json!(t.1)),
+];
+
+const GAPS: &[Column<Gap>] = &[
+    Column::new("topic", "string or null: topic name; null for the metadata", |g| {
+        json!((g.partition >= 0).then_some(&g.topic))
+    }),
+    Column::new("partition", "integer or null: partition", |g| json!((g.partition >= 0).then_some(g.partition))),
+    Column::new("first", "integer or null: first lost offset", |g| json!(g.offsets.as_ref().map(|all| all.start()))),
+    Column::new("last", "integer or null: last lost offset", |g| json!(g.offsets.as_ref().map(|all| all.end()))),
+    Column::new("problem", "string: what is wrong", |g| json!(g.reason)),
+];
+
+impl Verb {
+    /// Runs the subcommand and returns the exit code.
+    pub fn run(self, ctx: &Ctx) -> u8 {
+        match self {
+            Verb::Status(args) => perform("backup.status", args.common.settings(), |ui| status(ui, ctx, &args)),
+            Verb::Now(args) => perform("backup.now", args.common.settings(), |ui| now(ui, ctx, &args)),
+            Verb::Verify(args) => perform("backup.verify", args.common.settings(), |ui| verify(ui, ctx, &args)),
+            Verb::Reset(args) => perform("backup.reset", args.common.settings(), |ui| reset(ui, ctx, &args)),
+        }
+    }
+}
+
+fn connect(ui: &mut Ui, ctx: &Ctx, common: &CommonArgs) -> Result<(Kafka, Status), Failure> {
+    let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
+    let status = kafka.backup_status()?.ok_or_else(no_store)?;
+    Ok((kafka, status))
+}
+
+fn no_store() -> Failure {
+    Failure::new("NO_REMOTE_STORE", "the broker has no remote store, or is no kqd of release 0.4.0 or later")
+        .hint("set remote.log.storage.url on every node")
+}
+
+fn status(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.sections(&[section("summary", POINT, &[]), section("topics", TOPICS, &[])]);
+    }
+    let (mut kafka, status) = connect(ui, ctx, &args.common)?;
+    let problems = fetch_health(&mut kafka)?.remote_problems;
+    let names: Vec<String> = kafka.cluster.topics.keys().filter(|name| !name.starts_with("__")).cloned().collect();
+    let (logs, failures) = kafka.remote_logs(&names)?;
+    failures.iter().for_each(|failure| ui.warn(&failure.message));
+    let ends: BTreeMap<_, _> = kafka.list_offsets(&logs.keys().cloned().collect::<Vec<_>>(), LATEST)?;
+    let missing = |name: &String| {
+        let keys = (0..kafka.cluster.topics.get(name)?.partitions.len() as i32).map(|index| (name.clone(), index));
+        keys.map(|key| {
+            let (log, end) = (logs.get(&key)?, ends.get(&key)?.as_ref().ok()?.0);
+            Some((end - log.remote_end.unwrap_or(0).max(log.start)).max(0))
+        })
+        .sum()
+    };
+    let topics: Vec<(String, Option<i64>)> = names.iter().map(|name| (name.clone(), missing(name))).collect();
+    ui.sections(&[section("summary", POINT, &[status]), section("topics", TOPICS, &topics)])?;
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", problems.join("; ")) }),
+    }
+}
+
+fn now(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(POINT, &[]);
+    }
+    let status = connect(ui, ctx, &args.common)?.0.back_up_now()?.ok_or_else(no_store)?;
+    ui.rows(POINT, &[Status { obstacle: None, ..status }])
+}
+
+fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(GAPS, &[]);
+    }
+    let (mut kafka, _) = connect(ui, ctx, &args.common)?;
+    let all = restore::list(&mut kafka)?;
+    let mut backups = select::backups(&all, args.from.as_deref())?;
+    backups.retain(|backup| backup.is_own || args.from.is_some());
+    if backups.is_empty() {
+        return Err(Failure::new("BACKUP_NOT_FOUND", "this cluster has no backup yet").hint("see `kq backup status`"));
+    }
+    let (mut gaps, mut partitions) = (Vec::new(), Vec::new());
+    for backup in backups {
+        let findings = kafka.inspect_backup(backup.id)?;
+        if findings.point_at.is_none() {
+            let reason = format!("backup {} has no restore point", backup.id.to_text());
+            gaps.push(Gap { topic: String::new(), partition: -1, offsets: None, reason });
+        }
+        gaps.extend(findings.gaps);
+        let topics = backup.topics.iter().filter(|topic| topic.deleted_at.is_none());
+        kafka.refresh(&topics.clone().map(|topic| topic.name.as_str()).collect::<Vec<_>>())?;
+        partitions.extend(topics.flat_map(|topic| (0..topic.partitions).map(move |index| (topic, index))));
+    }
+    let progress = Reporter::progress(&*ui, "checking partitions", partitions.len() as u64);
+    for (done, (topic, index)) in (1..).zip(&partitions) {
+        kafka.reset_deadline();
+        gaps.extend(kafka.verify_partition(topic, *index, args.deep)?);
+        progress(done);
+    }
+    drop(progress);
+    ui.rows(GAPS, &gaps)?;
+    if gaps.is_empty() {
+        ui.note(format!(
+            "the uploaded objects of {} partition(s) {}; `kq backup status` shows what is not uploaded",
+            partitions.len(),
+            if args.deep { "are intact" } else { "exist" }
+        ));
+        return Ok(());
+    }
+    let failure = Failure::new("BACKUP_DAMAGED", format!("the backup has {} problem(s)", gaps.len()));
+    Err(Failure { kind: Kind::OverLimit, ..failure }.hint(
+        "a leader whose disk has the records uploads them again soon; otherwise put good copies of the objects back",
+    ))
+}
+
+fn reset(ui: &mut Ui, ctx: &Ctx, args: &ResetArgs) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(POINT, &[]);
+    }
+    let (mut kafka, status) = connect(ui, ctx, &args.common)?;
+    ui.warn("records of tiered topics that only the former store has are given up, and consumers skip them");
+    if !args.change.dry_run {
+        args.change.confirm(ui, "use the configured store?")?;
+        kafka.reset_deadline();
+        kafka.alter_backup(&AlterBackupRequest { reset_store: true, ..Default::default() })?;
+        ui.note("next: kq backup now");
+    }
+    ui.rows(POINT, &[status])
+}

@@ -1,0 +1,20 @@
+//! Brings the backup up to date from one of the cluster's hosts.
+
+use super::{AgentRequest, Link};
+use crate::failure::Failure;
+use crate::fleet::topology::BrokerAccess;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Request: take a restore point within this time. The response is false if the brokers cannot take any.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BackUpNow(pub BrokerAccess, pub Duration);
+
+impl AgentRequest for BackUpNow {
+    const NAME: &'static str = "back-up-now";
+    type Response = bool;
+
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
+        Ok(self.0.client(self.1)?.back_up_now()?.is_some())
+    }
+}

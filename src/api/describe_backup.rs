@@ -1,0 +1,62 @@
+//! DescribeBackup (16014, kq only), v0. Reports this cluster's last restore point and its unfinished restores.
+
+use super::{Api, Context};
+use crate::broker::{Broker, cx};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::message;
+use crate::wire::Str;
+
+pub enum DescribeBackup {}
+
+impl Api for DescribeBackup {
+    const KEY: i16 = 16014;
+    const NAME: &'static str = "DescribeBackup";
+    const SERVED: (i16, i16) = (0, 0);
+    type Request<'a> = DescribeBackupRequest;
+    type Response<'a> = DescribeBackupResponse<'a>;
+}
+
+message! {
+    DescribeBackupRequest: key 16014, versions 0..=0, flexible 0;
+    struct DescribeBackupRequest {
+    }
+}
+
+message! {
+    DescribeBackupResponse<'a>: key 16014, versions 0..=0, flexible 0;
+    struct DescribeBackupResponse<'a> {
+        error_code: i16 [0..],
+        // The controller takes restore points and AlterBackup requests.
+        is_active: bool [0..],
+        // 0 if there is none.
+        last_point: i64 [0..],
+        age_ms: i64 [0..],
+        max_age_ms: i64 [0..],
+        // Why the next restore point is not complete.
+        problem: Option<Str<'a>> [0.., null 0..],
+        // The command that continues each.
+        unfinished_restores: Vec<Str<'a>> [0..],
+    }
+}
+
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeBackupRequest, out: &mut Vec<Effect<'_>>) {
+    let Some(max_age_ms) = broker.remote.settings().map(|settings| settings.backup_max_age_ms) else {
+        return cx
+            .to
+            .send(&DescribeBackupResponse { error_code: ErrorCode::InvalidConfig.code(), ..Default::default() }, out);
+    };
+    let (order, status, image) = (broker.backups.status(cx!(broker, out)), broker.status(), &broker.state.image);
+    let is_active = status.is_controller || status.controller.is_some_and(|id| image.takes_backup_reports(id));
+    let inactive = "the controller is down, has no remote store or another one, or runs an older release";
+    let response = DescribeBackupResponse {
+        error_code: 0,
+        is_active,
+        last_point: order.last_point,
+        age_ms: order.age_ms,
+        max_age_ms,
+        problem: if is_active { order.problem.map(Into::into) } else { Some(inactive.into()) },
+        unfinished_restores: image.unfinished_restores().map(Into::into).collect(),
+    };
+    cx.to.send(&response, out);
+}

@@ -1,0 +1,132 @@
+//! Finds out what the restore of a topic brings back, and what it does not.
+
+use super::REQUESTS_MAX;
+use super::points::stored;
+use super::tasks::join_all;
+use crate::meta::backup::TopicBackup;
+use crate::record::transactions::Cut;
+use crate::remote::{
+    Cache, Gap, Manifest, PutMode, RemoteLog, RemoteSegment, Store, StoreError, StoreErrorKind, StoreResult,
+    add_lost_end, lacks_manifest, load_or_rebuild,
+};
+use crate::types::{Millis, Offset, Uuid};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The number of a topic's gaps that its plan names.
+const GAPS_MAX: usize = 20;
+
+/// A partition's manifest, if it has one, with the condition on which it can be replaced.
+pub(super) type Found = Option<(Manifest, PutMode)>;
+
+#[derive(Debug, Default)]
+pub(crate) struct PartitionPlan {
+    pub offsets: Range<Offset>,
+    pub size_bytes: u64,
+    pub max_timestamp: Millis,
+    pub gaps: Vec<Gap>,
+    is_rebuilt: bool,
+    /// The number of offsets that are beyond the topic's retention.
+    expired: i64,
+}
+
+pub(super) async fn read_topic(
+    store: Store,
+    backup: Uuid,
+    topic: TopicBackup,
+    until: Option<Millis>,
+    now: Millis,
+) -> StoreResult<Vec<(Found, PartitionPlan)>> {
+    let loads = (0..topic.partitions).map(|partition| load_or_rebuild(&store, topic.id, partition)).collect();
+    let mut all: Vec<Found> = join_all(loads, REQUESTS_MAX).await.into_iter().collect::<StoreResult<_>>()?;
+    if all.iter().any(|found| lacks_manifest(found.as_ref())) {
+        let uploaded = stored::uploaded(&store, backup, topic.deleted_at).await?;
+        (0..)
+            .zip(&mut all)
+            .for_each(|(index, found)| add_lost_end(found, (topic.id, index), uploaded.get(&(topic.id, index))));
+    }
+    let reads = all.into_iter().map(|found| read_partition(&store, &topic, found, until, now)).collect();
+    join_all(reads, REQUESTS_MAX).await.into_iter().collect()
+}
+
+async fn read_partition(
+    store: &Store,
+    topic: &TopicBackup,
+    found: Found,
+    until: Option<Millis>,
+    now: Millis,
+) -> StoreResult<(Found, PartitionPlan)> {
+    let Some((manifest, mode)) = found else {
+        return Ok((None, PartitionPlan { max_timestamp: -1, ..PartitionPlan::default() }));
+    };
+    if manifest.is_deleted {
+        let message =
+            format!("cluster {} is deleting the records of partition {}", manifest.cluster_id, manifest.partition);
+        return Err(StoreError::new(StoreErrorKind::Fenced, message));
+    }
+    let (log, mut end) = (RemoteLog::new(store.clone(), Arc::new(manifest.clone()), Cache::default()), manifest.end);
+    if let Some(until) = until.filter(|until| *until < manifest.max_timestamp()) {
+        end = log.find_time(until + 1, end).await?.map_or(end, |(offset, _)| offset.max(manifest.start));
+    }
+    let (segments, mut gaps) = log.compare(&store.list(&manifest.key_of("")).await?).await?;
+    if manifest.is_tiered && gaps.is_empty() {
+        gaps.extend(log.check_last_index().await?);
+    }
+    let plan = PartitionPlan {
+        offsets: manifest.start..end,
+        size_bytes: manifest.bytes(),
+        max_timestamp: manifest.max_timestamp(),
+        gaps,
+        is_rebuilt: manifest.cluster_id.is_empty(),
+        expired: (retained_from(topic, &segments, now).min(end) - manifest.start).max(0),
+    };
+    Ok((Some((manifest, mode)), plan))
+}
+
+fn config<'a>(topic: &'a TopicBackup, name: &str) -> &'a str {
+    topic.configs.get(name).or(topic.defaults.get(name)).map_or("", |value| value.trim())
+}
+
+/// The end of the segments that the topic's retention would delete now.
+fn retained_from(topic: &TopicBackup, segments: &[RemoteSegment], now: Millis) -> Offset {
+    let deletes = config(topic, "cleanup.policy").contains("delete");
+    let limit = |name: &str| config(topic, name).parse::<u64>().ok().filter(|_| deletes).unwrap_or(u64::MAX);
+    let (ms, bytes, mut later_bytes) =
+        (limit("retention.ms"), limit("retention.bytes"), segments.iter().map(|segment| segment.bytes).sum::<u64>());
+    let expired = segments.iter().take_while(|segment| {
+        later_bytes -= segment.bytes;
+        later_bytes >= bytes || u64::try_from(now.saturating_sub(segment.retention_time)).is_ok_and(|age| age > ms)
+    });
+    expired.last().map_or(0, |segment| segment.end)
+}
+
+pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: &[Cut]) -> Vec<String> {
+    let numbered = || partitions.iter().enumerate();
+    let mut gaps =
+        numbered().flat_map(|(index, part)| part.gaps.iter().map(move |gap| format!("partition {index} loses {gap}")));
+    let mut all: Vec<String> = gaps.by_ref().take(GAPS_MAX).collect();
+    let rebuilt = partitions.iter().filter(|part| part.is_rebuilt).count() as i64;
+    let later = partitions
+        .iter()
+        .zip(cuts)
+        .map(|(part, cut)| (part.offsets.end - cut.end.max(part.offsets.start)).max(0))
+        .sum();
+    let expiry = match topic.is_tiered {
+        true => "offset(s) are beyond its retention, which removes them after the grace period",
+        false => "offset(s) are beyond its retention, which removes them soon; their objects stay for the grace period",
+    };
+    let counts = [
+        (gaps.count() as i64, "more gaps, which `kq backup verify` lists"),
+        (rebuilt, "lost manifest(s) are rebuilt from the segments"),
+        (
+            later,
+            "offset(s) are newer than the restore point; transactions among them are aborted, unless you add --latest",
+        ),
+        (partitions.iter().map(|part| part.expired).sum(), expiry),
+    ];
+    all.extend(counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, text)| format!("{count} {text}")));
+    if config(topic, "remote.backup.enable").eq_ignore_ascii_case("false") {
+        all.push("it has remote.backup.enable=false, so its newest records do not come back".to_owned());
+    }
+    all
+}
