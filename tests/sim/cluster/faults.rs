@@ -246,7 +246,6 @@ impl Cluster {
         let ms = if self.rng.one_in(2) { self.rng.below(400) } else { self.rng.below(7_200_000) };
         let host = &mut self.hosts[h];
         host.skew_ms += if host.process.is_some() { ms } else { -ms };
-        host.peak_skew_ms = host.peak_skew_ms.max(Some(host.skew_ms));
         self.oracle.trace(|| format!("{} n{} clock jumps by {ms} ms", self.now, h + 1));
     }
 

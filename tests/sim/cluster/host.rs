@@ -62,8 +62,6 @@ pub struct Host {
     pub process: Option<Process>,
     /// Offset of the host's clock from simulation time, in milliseconds.
     pub skew_ms: Millis,
-    /// The furthest that a jump has put the clock ahead.
-    pub peak_skew_ms: Option<Millis>,
     /// The process is paused (SIGSTOP) until this time.
     pub paused_until: Millis,
     /// At the next stop, the disks from this index on are replaced with empty ones.
@@ -130,7 +128,6 @@ impl Host {
             disk_ids: (0..count).map(|_| new_id(rng)).collect(),
             process: None,
             skew_ms: rng.below(7_200_000) - 3_600_000,
-            peak_skew_ms: None,
             paused_until: 0,
             loses_disks: None,
             is_damaged: false,

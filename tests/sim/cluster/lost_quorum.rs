@@ -29,20 +29,22 @@ const COPY_MS_PER_RECORD: Millis = 3;
 /// # Errors
 /// The first violated invariant.
 pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
-    run_scenario(new_cluster(seed), verbosity, |cluster| {
-        cluster.begin();
-        cluster.await_in_sync();
-        for _ in 0..=cluster.rng.below(2) {
-            if cluster.oracle.violation.is_none() {
-                let lost = cluster.lose_majority();
-                cluster.recover_quorum(&lost);
-                cluster.await_in_sync();
-            }
-        }
-    })
+    run_scenario(new_cluster(seed), verbosity, lose_and_recover)
 }
 
-fn new_cluster(seed: u64) -> Cluster {
+pub(super) fn lose_and_recover(cluster: &mut Cluster) {
+    cluster.begin();
+    cluster.await_in_sync();
+    for _ in 0..=cluster.rng.below(2) {
+        if cluster.oracle.violation.is_none() {
+            let lost = cluster.lose_majority();
+            cluster.recover_quorum(&lost);
+            cluster.await_in_sync();
+        }
+    }
+}
+
+pub(super) fn new_cluster(seed: u64) -> Cluster {
     let mut roles = vec![if seed.is_multiple_of(2) { Role::Both } else { Role::Broker }; BROKERS];
     roles.extend([Role::Controller; 3].iter().filter(|_| !seed.is_multiple_of(2)));
     let mut clients = vec![

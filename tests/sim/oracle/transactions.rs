@@ -81,6 +81,27 @@ impl Transactions {
         outcomes.filter(|(outcome, _)| outcome.is_commit()).count() as u64
     }
 
+    /// The transactions that are known to be committed.
+    pub fn commits(&self) -> BTreeSet<usize> {
+        let is_committed =
+            |number: &usize| self.transactions[*number].outcome.as_ref().is_some_and(|(one, _)| one.is_commit());
+        (0..self.transactions.len()).filter(is_committed).collect()
+    }
+
+    /// The cluster is lost. Apart from those in `kept`, a commit may be undone, but only as a whole.
+    pub fn forget_commits(&mut self, kept: &BTreeSet<usize>) {
+        self.commits().difference(kept).for_each(|number| self.transactions[*number].outcome = None);
+    }
+
+    /// A partition is restored only up to `end`, so the transactions with later records must not be visible.
+    pub fn truncate(&mut self, partition: TopicPartition, end: Offset) -> Result<(), String> {
+        let lost: Vec<_> = self.acked.extract_if((partition, end)..(partition, Offset::MAX), |_, _| true).collect();
+        lost.into_iter().try_for_each(|((_, offset), number)| {
+            let how = || format!("the bucket lacks {}@{offset}", partition_name(partition));
+            self.report(self.records[number].transaction, Outcome::Invisible, how)
+        })
+    }
+
     /// Registers a transaction and returns its number.
     pub fn begin(&mut self, transactional_id: &str, protocol: Protocol, producer: ProducerEpoch) -> usize {
         let transactional_id = transactional_id.to_owned();

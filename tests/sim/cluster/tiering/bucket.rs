@@ -66,12 +66,17 @@ impl Bucket {
                     if self.is_in_use(&key) {
                         self.violation.get_or_insert(format!("{key} is deleted while its manifest needs it"));
                     }
-                    self.objects.remove(&key);
-                    self.manifests.remove(&key);
+                    self.lose(&key);
                 }
             }
         }
         Ok(response)
+    }
+
+    /// Removes an object, whatever needs it.
+    pub fn lose(&mut self, key: &str) {
+        self.objects.remove(key);
+        self.manifests.remove(key);
     }
 
     pub fn manifest(&self, (topic, partition): PartitionId) -> Option<&Manifest> {

@@ -60,21 +60,24 @@ impl Cluster {
         let unfinished = |cluster: &Cluster| cluster.missing_upload().or_else(|| cluster.leaked_object());
         if self.store.is_some()
             && !self.advance_until(UPLOAD_MS_MAX, |cluster| unfinished(cluster).is_none())
-            && let Some(what) = self.missing_upload().or_else(|| self.leak_after_grace_period())
+            && let Some(what) = unfinished(self)
         {
             self.oracle.violated(format!("{UPLOAD_MS_MAX} ms after the last write, {what}"));
+        }
+        if self.store.is_some() && !self.await_point(UPLOAD_MS_MAX) {
+            self.oracle.violated("no restore point completes".to_owned());
         }
         self.check_local_logs();
     }
 
-    /// A deletion that a fast clock has dated stays in its grace period until the other clocks get there.
-    fn leak_after_grace_period(&mut self) -> Option<String> {
-        if let Some(peak) = self.hosts.iter().filter_map(|host| host.peak_skew_ms).max() {
-            let latest = self.hosts.iter().map(|host| host.skew_ms).fold(peak, Millis::max);
-            self.hosts.iter_mut().for_each(|host| host.skew_ms = latest);
-            self.advance_until(UPLOAD_MS_MAX, |cluster| cluster.leaked_object().is_none());
-        }
-        self.leaked_object()
+    /// Waits for a restore point that begins after now.
+    pub(super) fn await_point(&mut self, within_ms: Millis) -> bool {
+        let points = |cluster: &mut Cluster| -> Vec<String> {
+            cluster.store().bucket.objects.keys().filter(|key| key.ends_with(".complete")).cloned().collect()
+        };
+        let before = points(self);
+        // A deposed controller's point may still be on its way, beside the current one.
+        self.advance_until(within_ms, |cluster| points(cluster).iter().filter(|key| !before.contains(key)).count() > 2)
     }
 
     pub(super) fn missing_upload(&self) -> Option<String> {

@@ -84,10 +84,6 @@ pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
     };
     cluster.add_store();
     cluster.tier_topics(world > 1);
-    if world > 1 {
-        // Topics are deleted here, and one controller's clock may end the grace period that another's has begun.
-        cluster.hosts.iter_mut().for_each(|host| host.skew_ms %= GRACE_MS / 10);
-    }
     run_scenario(cluster, verbosity, scenario)
 }
 

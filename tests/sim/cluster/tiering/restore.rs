@@ -80,7 +80,10 @@ impl Client for Restorer {
     }
 }
 
-pub(super) fn run(seed: u64, mut lost: Cluster, verbosity: Verbosity) -> Result<Summary, String> {
+pub(super) fn run(seed: u64, mut lost: Cluster, loses_manifest: bool, verbosity: Verbosity) -> Result<Summary, String> {
+    if let Some(what) = lost.oracle.violation.take() {
+        return Err(what);
+    }
     let ids: Vec<TopicId> = lost.topics.iter().map(|topic| topic.id.expect("no topic is deleted")).collect();
     let topics = lost.topics.iter().map(|topic| Topic { id: None, ..topic.clone() }).collect();
     let mut rng = Rng::new(!seed);
@@ -98,8 +101,11 @@ pub(super) fn run(seed: u64, mut lost: Cluster, verbosity: Verbosity) -> Result<
     let store = cluster.store();
     store.bucket = std::mem::take(&mut lost.store().bucket);
     store.foreign = ids.iter().copied().collect();
-    let objects = cluster.partition_objects();
     let ends = cluster.uploaded_ends(&lost.topics);
+    if loses_manifest {
+        cluster.store().bucket.lose(&kq::remote::manifest_key(ids[0], 0));
+    }
+    let objects = cluster.partition_objects();
     run_scenario(cluster, verbosity, |cluster| {
         cluster.begin();
         cluster.expect("the new cluster does not start", |cluster| {
@@ -145,13 +151,13 @@ impl Cluster {
         self.advance(self.now + 200);
         self.faults_ended = true;
         self.await_idle();
+        self.heal_all();
         self.add_client(AnyClient::Admin(Admin::creating_only()));
         self.expect("a restored topic is missing", |cluster| cluster.topics.iter().all(|topic| topic.id.is_some()));
     }
 
     /// Waits until the copied records are committed, as `kq restore` does.
     fn await_records(&mut self, ids: &[TopicId], ends: &BTreeMap<PartitionId, Offset>) {
-        self.heal_all();
         self.expect("the restored records are not copied", |cluster| {
             let is_copied = |(&(old_id, partition), &end): (&PartitionId, &Offset)| {
                 let id = ids.iter().position(|id| *id == old_id).and_then(|index| cluster.topics[index].id);
@@ -171,6 +177,10 @@ impl Cluster {
             let Some((old_id, new_id)) = old.id.zip(self.topics[index].id) else { return };
             for partition in 0..old.partitions {
                 if has_transactions {
+                    if let Err(what) = self.oracle.transactions.truncate((index, partition), ends[&(old_id, partition)])
+                    {
+                        self.oracle.violated(what);
+                    }
                     self.add_client(AnyClient::TxnReader(TxnReader::new((index, partition))));
                     continue;
                 }

@@ -8,7 +8,7 @@ use crate::cluster::faults::both_ways;
 use crate::cluster::final_checks::SETTLE_MS_MAX;
 use crate::cluster::host::{Role, StopKind};
 use crate::cluster::observer::Observer;
-use crate::cluster::{Cluster, ENSEMBLE_ONE_IN, Event, run_scenario, topic, transactions};
+use crate::cluster::{Cluster, ENSEMBLE_ONE_IN, Event, lost_quorum, run_scenario, topic, transactions};
 use crate::consumer::Consumer;
 use crate::oracle::Cleanup;
 use crate::producer::Producer;
@@ -25,9 +25,11 @@ const STOPPED_MS: Millis = 1_000_000;
 /// # Errors
 /// The first violated invariant.
 pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
-    match seed % 5 {
+    match seed % 7 {
         0 => unclean_election(seed, verbosity),
         1 => run_scenario(new_cluster(seed, &[Cleanup::Delete]), verbosity, Cluster::outage),
+        5 => lost_during_transactions(seed, verbosity),
+        6 => chained_disasters(seed, verbosity),
         kind => lost_cluster(seed, kind, verbosity),
     }
 }
@@ -46,7 +48,8 @@ fn unclean_election(seed: u64, verbosity: Verbosity) -> Result<Summary, String> 
             cluster.advance(cluster.now + 25);
         }
         cluster.end(stale, StopKind::Kill, STOPPED_MS);
-        if cluster.rng.one_in(2) {
+        let is_wiped = cluster.rng.one_in(2);
+        if is_wiped {
             cluster.replace_disks(stale, 0);
         }
         cluster.await_acks("without one replica");
@@ -55,7 +58,11 @@ fn unclean_election(seed: u64, verbosity: Verbosity) -> Result<Summary, String> 
             .expect("the records are not uploaded", |cluster| cluster.is_idle() && cluster.missing_upload().is_none());
         (0..BROKERS).for_each(|h| cluster.end(h, StopKind::Kill, STOPPED_MS));
         cluster.start(stale);
-        cluster.expect("no unclean election", |cluster| cluster.first_leader() == Some(stale) && cluster.leads(stale));
+        let is_elected = |cluster: &mut Cluster| cluster.first_leader() == Some(stale) && cluster.leads(stale);
+        // The controller accepts a new disk only until it has fenced the last leader. After that, it waits for an operator.
+        if !cluster.advance_until(SETTLE_MS_MAX, is_elected) && !is_wiped {
+            cluster.oracle.violated("no unclean election".to_owned());
+        }
         // The consumer reads from the new leader.
         cluster.advance(cluster.now + 200);
         (0..BROKERS).for_each(|h| cluster.start(h));
@@ -87,10 +94,37 @@ fn lost_cluster(seed: u64, kind: u64, verbosity: Verbosity) -> Result<Summary, S
     if kind != 3 {
         lost.finish();
     }
-    match lost.oracle.violation.take() {
-        Some(what) => Err(what),
-        None => restore::run(seed, lost, verbosity),
+    restore::run(seed, lost, false, verbosity)
+}
+
+/// All nodes are lost under transactions and faults. Each transaction comes back whole or not at all, and those from
+/// before a restore point come back.
+fn lost_during_transactions(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    let mut lost = transactions::new_cluster(seed);
+    lost.add_store();
+    lost.tier_topics(false);
+    lost.oracle.tracing = verbosity == Verbosity::Trace;
+    transactions::run_with_faults(&mut lost);
+    let kept = lost.oracle.transactions.commits();
+    if lost.topics.iter().all(|topic| topic.id.is_some()) && lost.await_point(SETTLE_MS_MAX) {
+        let until = lost.now + lost.rng.below(200);
+        lost.advance(until);
+        lost.oracle.transactions.forget_commits(&kept);
+    } else {
+        lost.finish();
     }
+    restore::run(seed, lost, false, verbosity)
+}
+
+/// The quorum is lost and recovered. Then all nodes are lost, and a manifest too.
+fn chained_disasters(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    let mut lost = lost_quorum::new_cluster(seed);
+    lost.add_store();
+    lost.tier_topics(false);
+    lost.oracle.tracing = verbosity == Verbosity::Trace;
+    lost_quorum::lose_and_recover(&mut lost);
+    lost.finish();
+    restore::run(seed, lost, true, verbosity)
 }
 
 /// Three brokers with dedicated controllers or ZooKeeper, and topics of one partition.
