@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import re
+import socket
 import statistics
 import subprocess
 import sys
@@ -141,6 +142,35 @@ def read(directory, s3, scale):
         report("one consumer", consumed, "parallel download", (before + download(proxy, sizes)) / 2, "MB/s", "at least 0.7")
 
 
+class CountingProxy(Proxy):
+    """Records the size of each piece of a response."""
+
+    def __init__(self, server):
+        self.received = []
+        super().__init__(server)
+
+    def forward_responses(self, server, client):
+        with contextlib.suppress(OSError):
+            while data := server.recv(MIB):
+                self.received.append(len(data))
+                client.sendall(data)
+        with contextlib.suppress(OSError):
+            client.shutdown(socket.SHUT_RDWR)
+
+
+def wide(directory, s3, scale):
+    """Replays more partitions than the cache has slots."""
+    partitions, cache = 100, {"remote.log.cache.bytes": 256 * MIB}
+    with contextlib.closing(CountingProxy(s3)) as proxy, single_broker(directory, proxy, cache) as node:
+        kq(node.start(), "topic", "create", "wide", "-p", partitions, "--wait")
+        fill(node, "wide", int(2 * GIB * scale))
+        wait_until(offload(node, "wide", partitions))
+        proxy.received.clear()
+        kq(node, "bench", "consume", "-t", "wide")
+        report(f"downloaded to replay {partitions} partitions", sum(proxy.received) / MIB, "stored",
+               sum(s3.sizes("bench/topics").values()) / MIB, "MiB", "at most 1.5")
+
+
 def replica(directory, s3, scale):
     with contextlib.closing(Cluster("kqd", directory, SETTINGS | s3.settings("bench"))) as cluster:
         leader = cluster.start().seats[1]
@@ -193,7 +223,7 @@ def segments(directory, s3, scale):
         report(f"memory with {many}", many_mib, few, few_mib, "MiB", "at most 12")
 
 
-ROWS = {"upload": upload, "read": read, "replica": replica, "segments": segments}
+ROWS = {"upload": upload, "read": read, "wide": wide, "replica": replica, "segments": segments}
 
 
 def main():

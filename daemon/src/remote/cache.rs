@@ -3,6 +3,8 @@
 //! Objects are cached in chunks. Each chunk has a slot in one file, and the least recently used gives its slot up. The
 //! file has no name, so nothing is left after a crash, and brokers can share the directory. A read that cannot use the
 //! cache goes to the store.
+//!
+//! A chunk is reserved until its reader has passed it, so that many readers do not evict each other's unread chunks.
 
 use super::client::Client;
 use crate::logging::LogLimit;
@@ -23,6 +25,8 @@ use tokio::sync::OnceCell;
 const DOWNLOAD_BYTES_MAX: u64 = 128 << 20;
 /// How long the cache is bypassed after its disk has failed.
 const BYPASS: Duration = Duration::from_secs(60);
+/// A reservation ends after this long without a read, because the reader may have left.
+const RESERVATION: Duration = Duration::from_secs(120);
 
 static DISK_ERRORS: LogLimit = LogLimit::new();
 
@@ -46,6 +50,8 @@ struct State {
     by_use: BTreeMap<u64, Arc<Chunk>>,
     /// The last use of each chunk that may be served.
     uses: BTreeMap<ChunkId, u64>,
+    /// The chunks that must not be evicted, each with the end of its reservation.
+    reserved: BTreeMap<ChunkId, Instant>,
     use_count: u64,
     downloads: u64,
     bypassed_until: Option<Instant>,
@@ -58,6 +64,17 @@ struct Chunk {
     slot: u64,
     /// Whether the download has been written to the slot.
     stored: OnceCell<StoreResult<bool>>,
+}
+
+/// When a missing chunk is downloaded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Admission {
+    /// The chunk is not reserved either.
+    Never,
+    /// While less than half of the slots are reserved.
+    Spare,
+    /// Whenever a slot is available.
+    Always,
 }
 
 impl Cache {
@@ -84,16 +101,32 @@ impl Cache {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        let chunk = |index| self.chunk(key, object_bytes, index, is_sequential);
-        let chunks: Option<Vec<Arc<Chunk>>> = self.indexes(&range).map(chunk).collect();
-        if let Some(chunks) = chunks.filter(|_| range.end <= object_bytes) {
-            if is_sequential {
-                let next = range.end.next_multiple_of(self.chunk_bytes);
-                self.read_ahead(key, object_bytes, next..next);
+        if is_sequential {
+            self.lock().release(key, range.start / self.chunk_bytes);
+        }
+        let chunk = |index: u64| {
+            let admission = match is_sequential {
+                false => Admission::Never,
+                // The reader may have downloaded the start of this chunk already.
+                true if index * self.chunk_bytes < range.start => Admission::Spare,
+                true => Admission::Always,
+            };
+            self.chunk(key, object_bytes, index, admission)
+        };
+        let chunks: Vec<Arc<Chunk>> = self.indexes(&range).filter_map(chunk).collect();
+        if is_sequential {
+            let next = range.end.next_multiple_of(self.chunk_bytes);
+            self.read_ahead(key, object_bytes, next..next);
+            // A segment ends with its index, so its reader stops shortly before the end of the object.
+            if range.end + self.chunk_bytes / 8 >= object_bytes {
+                self.lock().release(key, u64::MAX);
             }
-            if let Some(bytes) = self.read_chunks(&chunks, &range).await? {
-                return Ok(bytes);
-            }
+        }
+        if !chunks.is_empty()
+            && range.end <= object_bytes
+            && let Some(bytes) = self.read_chunks(key, &chunks, &range).await?
+        {
+            return Ok(bytes);
         }
         self.client.read(key, range).await.map(Vec::from)
     }
@@ -104,27 +137,35 @@ impl Cache {
         let downloads_max = DOWNLOAD_BYTES_MAX.max(self.read_ahead_bytes) / self.chunk_bytes;
         for index in self.indexes(&(range.start..end)) {
             let may_add = self.read_ahead_bytes > 0 && self.lock().downloads < downloads_max;
-            if self.chunk(key, object_bytes, index, may_add).is_none() {
+            let admission = if may_add { Admission::Spare } else { Admission::Never };
+            if self.chunk(key, object_bytes, index, admission).is_none() {
                 return;
             }
         }
     }
 
     pub fn evict(&self, key: &str) {
-        self.lock().uses.retain(|(other, _), _| other != key);
+        let mut state = self.lock();
+        state.uses.retain(|(other, _), _| other != key);
+        state.release(key, u64::MAX);
     }
 
     fn indexes(&self, range: &Range<u64>) -> Range<u64> {
         range.start / self.chunk_bytes..range.end.div_ceil(self.chunk_bytes)
     }
 
-    /// Finds a chunk, or starts its download if `may_add` and a slot is available.
-    fn chunk(self: &Arc<Self>, key: &str, object_bytes: u64, index: u64, may_add: bool) -> Option<Arc<Chunk>> {
+    /// Finds a chunk, or starts its download if `admission` allows that and a slot is available.
+    fn chunk(self: &Arc<Self>, key: &str, object_bytes: u64, index: u64, admission: Admission) -> Option<Arc<Chunk>> {
         let (id, start) = ((key.to_owned(), index), index * self.chunk_bytes);
         let mut state = self.lock();
         if start >= object_bytes || state.bypassed_until.is_some_and(|until| Instant::now() < until) {
             return None;
         }
+        let may_add = match admission {
+            Admission::Never => false,
+            Admission::Spare => (state.reserved.len() as u64) < state.slots.div_ceil(2),
+            Admission::Always => true,
+        };
         let last_use = state.uses.get(&id).copied();
         let chunk = match last_use {
             Some(last_use) => state.by_use.remove(&last_use).expect("a chunk that may be served has a slot"),
@@ -139,6 +180,9 @@ impl Cache {
             }
             None => return None,
         };
+        if admission != Admission::Never {
+            state.reserved.insert(id.clone(), Instant::now() + RESERVATION);
+        }
         state.use_count += 1;
         let this_use = state.use_count;
         state.uses.insert(id, this_use);
@@ -146,20 +190,34 @@ impl Cache {
         Some(chunk)
     }
 
-    /// Returns `None` if the disk has failed.
-    async fn read_chunks(self: &Arc<Self>, chunks: &[Arc<Chunk>], range: &Range<u64>) -> StoreResult<Option<Vec<u8>>> {
+    /// Bytes outside `chunks` come from the store. Returns `None` if the disk has failed.
+    async fn read_chunks(
+        self: &Arc<Self>,
+        key: &str,
+        chunks: &[Arc<Chunk>],
+        range: &Range<u64>,
+    ) -> StoreResult<Option<Vec<u8>>> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
+        let (mut gaps, mut next) = (Vec::new(), range.start);
         for chunk in chunks {
             if !self.load(chunk).await? {
                 return Ok(None);
             }
             let (start, end) = (range.start.max(chunk.range.start), range.end.min(chunk.range.end));
+            gaps.push(next..start);
+            next = end;
             let part = &mut bytes[(start - range.start) as usize..(end - range.start) as usize];
             let position = chunk.slot * self.chunk_bytes + start - chunk.range.start;
             if let Err(error) = self.file().and_then(|file| file.read_exact_at(part, position)) {
                 self.bypass(&error);
                 return Ok(None);
             }
+        }
+        gaps.push(next..range.end);
+        for gap in gaps.into_iter().filter(|gap| gap.start < gap.end) {
+            let part = (gap.start - range.start) as usize..(gap.end - range.start) as usize;
+            let downloaded = self.client.read(key, gap).await?;
+            bytes[part].copy_from_slice(&downloaded);
         }
         Ok(Some(bytes))
     }
@@ -172,6 +230,7 @@ impl Cache {
             state.downloads -= 1;
             if stored != Ok(true) {
                 state.uses.remove(&chunk.id);
+                state.reserved.remove(&chunk.id);
             }
             stored
         };
@@ -215,11 +274,18 @@ impl Cache {
 }
 
 impl State {
+    /// Ends the reservations of an object's chunks below the index `end`, and all that have expired.
+    fn release(&mut self, key: &str, end: u64) {
+        let now = Instant::now();
+        self.reserved.retain(|(other, index), until| now < *until && (*index >= end || other != key));
+    }
+
     fn free_slot(&mut self) -> Option<u64> {
         if (self.by_use.len() as u64) < self.slots {
             return Some(self.by_use.len() as u64);
         }
-        let last_use = *self.by_use.iter().find(|(_, chunk)| Arc::strong_count(chunk) == 1)?.0;
+        let is_free = |chunk: &Arc<Chunk>| Arc::strong_count(chunk) == 1 && !self.reserved.contains_key(&chunk.id);
+        let last_use = *self.by_use.iter().find(|(_, chunk)| is_free(chunk))?.0;
         let chunk = self.by_use.remove(&last_use)?;
         if self.uses.get(&chunk.id) == Some(&last_use) {
             self.uses.remove(&chunk.id);

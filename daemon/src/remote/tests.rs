@@ -320,3 +320,17 @@ fn wrong_options_are_refused_without_a_request() {
         assert_eq!(check_settings(&broker(&properties)), Err(expected));
     }
 }
+
+#[test]
+fn other_readers_do_not_evict_unread_chunks() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, bucket) = cloud(dir.path(), 6, 2);
+    for key in ["a", "b", "c", "d", "e", "f"] {
+        upload(&store, key, &content(OBJECT_BYTES));
+        assert_eq!(block_on(store.read(key, OBJECT_BYTES, 0..150, true)).unwrap(), content(150));
+    }
+    // This waits for the read-ahead.
+    assert!(reads(&store, 0, 3 * CHUNK, false));
+    remove(&bucket);
+    assert!(reads(&store, 0, 3 * CHUNK, false));
+}
