@@ -17,6 +17,8 @@ const ENABLE: &str = "remote.log.storage.system.enable";
 const BACKEND: &str = "rsm.config.storage.backend.class";
 const PLUGIN: &str = "remote.log.storage.manager.class.name";
 const AIVEN_PLUGIN: &str = "io.aiven.kafka.tieredstorage.RemoteStorageManager";
+/// The settings that make up [`StoreSettings`].
+const STATIC_PREFIXES: [&str; 3] = ["remote.log.storage.", "remote.log.cache.", "rsm.config."];
 
 /// The type of an object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -269,7 +271,12 @@ pub(super) fn check_store(broker: &BrokerSettings) -> Result<Option<ConfigError>
 
 /// The value that is configured under a name or one of its synonyms, unless it is empty.
 fn configured<'a>(broker: &'a BrokerSettings, name: &str) -> Option<&'a str> {
-    let set = |name: &str| broker.layers().into_iter().find_map(|layer| layer.get(name));
+    // The store is opened once, and a dynamic value is not validated against it, so it could only stop uploads.
+    let is_static = STATIC_PREFIXES.iter().any(|prefix| name.starts_with(*prefix));
+    let set = |name: &str| match is_static {
+        true => broker.static_values.get(name),
+        false => broker.layers().into_iter().find_map(|layer| layer.get(name)),
+    };
     let mut synonyms = AIVEN.iter().filter(|(_, own)| *own == name);
     set(name).or_else(|| synonyms.find_map(|(aiven, _)| set(aiven))).map(str::trim).filter(|value| !value.is_empty())
 }

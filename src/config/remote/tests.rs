@@ -107,3 +107,12 @@ fn a_tiered_topics_configs_are_checked_as_in_kafka() {
     assert!(check_disabling(&tiered, &configs("")).is_err());
     assert_eq!(check_disabling(&tiered, &configs("remote.log.delete.on.disable=true")), Ok(()));
 }
+
+#[test]
+fn dynamic_values_tune_the_broker_and_do_not_change_the_store() {
+    let mut broker = check(STORE).settings.unwrap();
+    let dynamic = "rsm.config.encryption.enabled=true,rsm.config.storage.s3.region=x,remote.fetch.max.wait.ms=7";
+    broker.cluster_values = configs(dynamic).into();
+    let found = RemoteSettings::of(&broker).unwrap();
+    assert_eq!((found.store, found.fetch_max_wait_ms), (remote(STORE).unwrap().store, 7));
+}
