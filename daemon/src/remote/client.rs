@@ -1,5 +1,6 @@
 //! The `object_store` client for S3, GCS or Azure: its options, the prefix of its keys, and errors without credentials.
 
+use super::transport::Connector;
 use bytes::Bytes;
 use kq::config::{StoreKind, StoreSettings};
 use kq::remote::{StoreError, StoreErrorKind, StoreResult};
@@ -116,6 +117,7 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
     if key_id.as_ref().is_some_and(|id| !id.bytes().all(|byte| byte.is_ascii_graphic())) {
         return Err("remote.log.storage.access.key.id must consist of visible ASCII characters".to_owned());
     }
+    let connector = Connector;
     let store = match settings.kind {
         StoreKind::Gcs => {
             let mut builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(retry);
@@ -125,7 +127,7 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
             for (key, value) in options::<GoogleConfigKey>(settings, &[])? {
                 builder = builder.with_config(key, value);
             }
-            builder.build().map(boxed)
+            builder.with_http_connector(connector).build().map(boxed)
         }
         StoreKind::Azure => {
             let mut builder = MicrosoftAzureBuilder::from_env().with_container_name(bucket).with_retry(retry);
@@ -133,7 +135,7 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
             for (key, value) in options::<AzureConfigKey>(settings, &own)? {
                 builder = builder.with_config(key, value);
             }
-            builder.build().map(boxed)
+            builder.with_http_connector(connector).build().map(boxed)
         }
         _ => {
             let own = [
@@ -154,7 +156,7 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
             if !settings.path_style && (endpoint.is_some() || (is_aws && !bucket.contains('.'))) {
                 builder = builder.with_virtual_hosted_style_request(true);
             }
-            builder.with_bucket_name(bucket).with_retry(retry).build().map(boxed)
+            builder.with_bucket_name(bucket).with_retry(retry).with_http_connector(connector).build().map(boxed)
         }
     };
     store.map_err(|error| error.to_string())

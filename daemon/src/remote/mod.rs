@@ -7,6 +7,7 @@ mod cloud;
 mod directory;
 #[cfg(test)]
 mod tests;
+mod transport;
 
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;

@@ -334,3 +334,17 @@ fn other_readers_do_not_evict_unread_chunks() {
     remove(&bucket);
     assert!(reads(&store, 0, 3 * CHUNK, false));
 }
+
+fn open(properties: &str, endpoint: &str) -> kq::remote::Store {
+    Backend::open(&settings(&format!("{properties}\nremote.log.storage.endpoint={endpoint}"))).unwrap().store()
+}
+
+#[test]
+fn a_throttled_write_is_repeated_after_a_second() {
+    let first = std::sync::OnceLock::new();
+    let endpoint = serve(move |_| match first.get_or_init(Instant::now).elapsed() < Duration::from_secs(1) {
+        true => ("429 Too Many Requests", String::new()),
+        false => ("200 OK", String::new()),
+    });
+    upload(&*open(S3, &endpoint), "a", b"1");
+}
