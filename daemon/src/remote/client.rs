@@ -117,7 +117,7 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
     if key_id.as_ref().is_some_and(|id| !id.bytes().all(|byte| byte.is_ascii_graphic())) {
         return Err("remote.log.storage.access.key.id must consist of visible ASCII characters".to_owned());
     }
-    let connector = Connector;
+    let connector = Connector { timeout: retry.retry_timeout };
     let store = match settings.kind {
         StoreKind::Gcs => {
             let mut builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(retry);
@@ -189,7 +189,7 @@ fn aws_environment(has_keys: bool) -> Vec<(AmazonS3ConfigKey, String)> {
 
 /// The library's options. Later ones override earlier ones: the defaults, `own`, and `remote.log.storage.option.*`.
 fn options<K: FromStr>(settings: &StoreSettings, own: &[(&str, &Option<String>)]) -> Result<Vec<(K, String)>, String> {
-    let mut all = vec![("timeout", format!("{}ms", settings.request_timeout_ms))];
+    let mut all: Vec<(&str, String)> = Vec::new();
     if settings.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://")) {
         all.push(("allow_http", "true".to_owned()));
         // No request needs TLS then, so a machine without CA certificates can use the store.

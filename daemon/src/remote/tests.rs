@@ -348,3 +348,17 @@ fn a_throttled_write_is_repeated_after_a_second() {
     });
     upload(&*open(S3, &endpoint), "a", b"1");
 }
+
+#[test]
+fn a_large_upload_outlasts_the_timeout_and_a_silent_read_does_not() {
+    let endpoint = serve(|_| {
+        std::thread::sleep(Duration::from_secs(1));
+        ("200 OK", String::new())
+    });
+    let store = open(&format!("{S3}remote.log.storage.request.timeout.ms=500"), &endpoint);
+    let mut upload = store.upload("a");
+    block_on(upload.write(vec![0; 8 << 20])).unwrap();
+    block_on(upload.finish()).unwrap();
+    let error = block_on(store.get("a")).unwrap_err();
+    assert!(error.message.contains("timed out"), "{error}");
+}

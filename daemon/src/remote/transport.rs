@@ -4,24 +4,54 @@ use futures::future::BoxFuture;
 use hyper::StatusCode;
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
 use std::time::Duration;
 
 /// GCS and R2 allow one write per second to a name. The library's own retries can all fall within that second.
 const THROTTLE_PAUSE: Duration = Duration::from_millis(1100);
+/// The library does not report how much of a body it has sent, so a request gets one more timeout for this many bytes.
+/// A connection that stops accepting bytes ends sooner, through the `TCP_USER_TIMEOUT` that `reqwest` sets.
+const BYTES_PER_TIMEOUT: usize = 512 << 10;
 
 #[derive(Clone, Debug)]
-pub(super) struct Connector;
+pub(super) struct Connector {
+    pub timeout: Duration,
+}
 
 #[derive(Debug)]
 struct Transport {
+    settings: Connector,
+    /// Times out when no byte of the response arrives.
     client: HttpClient,
+    /// Has no timeout, because a read timeout also runs while the request is being sent.
+    upload_client: HttpClient,
 }
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Transport { client: ReqwestConnector::default().connect(options)? }))
+        let options = options.clone().with_timeout_disabled().with_read_timeout_disabled();
+        let upload_client = ReqwestConnector::default().connect(&options)?;
+        let client = ReqwestConnector::default().connect(&options.with_read_timeout(self.timeout))?;
+        Ok(HttpClient::new(Transport { settings: self.clone(), client, upload_client }))
+    }
+}
+
+impl Transport {
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let timeouts = u32::try_from(1 + request.body().content_length() / BYTES_PER_TIMEOUT).unwrap_or(u32::MAX);
+        if timeouts == 1 {
+            return self.client.execute(request).await;
+        }
+        let sent = tokio::time::timeout(self.settings.timeout.saturating_mul(timeouts), self.upload(request)).await;
+        sent.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))?
+    }
+
+    /// Reads the whole response, so that the caller's timeout covers it.
+    async fn upload(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (head, body) = self.upload_client.execute(request).await?.into_parts();
+        let bytes = body.bytes().await?;
+        Ok(HttpResponse::from_parts(head, bytes.into()))
     }
 }
 
@@ -33,13 +63,13 @@ impl HttpService for Transport {
         Self: 'future,
     {
         Box::pin(async move {
-            let response = self.client.execute(request.clone()).await?;
+            let response = self.send(request.clone()).await?;
             if response.status() != StatusCode::TOO_MANY_REQUESTS {
                 return Ok(response);
             }
             drop(response);
             tokio::time::sleep(THROTTLE_PAUSE).await;
-            self.client.execute(request).await
+            self.send(request).await
         })
     }
 }
