@@ -4,14 +4,15 @@ use super::transport::Connector;
 use bytes::Bytes;
 use kq::config::{StoreKind, StoreSettings};
 use kq::remote::{StoreError, StoreErrorKind, StoreResult};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
+use object_store::azure::{AzureAccessKey, AzureConfigKey, AzureCredential, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::path::Path;
 use object_store::{BackoffConfig, Error, ObjectStore, ObjectStoreExt, RetryConfig};
 use reqwest::Url;
 use std::ops::Range;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The core retries a failed job itself, and reports the outage meanwhile.
@@ -23,6 +24,8 @@ const CAUSE_CHARS_MAX: usize = 300;
 const STATUS_PREFIX: &str = "Server returned non-2xx status code: ";
 /// The error codes for a missing object. Any other 404 comes from a missing bucket or a wrong endpoint.
 const MISSING_OBJECT: [&str; 2] = ["NoSuchKey", "BlobNotFound"];
+/// The one option that is kq's own, and not the library's.
+const CHECKSUM: &str = "checksum";
 
 pub(super) struct Client {
     pub store: Box<dyn ObjectStore>,
@@ -117,7 +120,11 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
     if key_id.as_ref().is_some_and(|id| !id.bytes().all(|byte| byte.is_ascii_graphic())) {
         return Err("remote.log.storage.access.key.id must consist of visible ASCII characters".to_owned());
     }
-    let connector = Connector { timeout: retry.retry_timeout };
+    let has_checksum = settings.options.get(CHECKSUM).map_or(Ok(true), |value| value.parse::<bool>());
+    let has_checksum =
+        has_checksum.map_err(|_| format!("remote.log.storage.option.{CHECKSUM} must be true or false"))?;
+    let adds_md5 = has_checksum && settings.kind != StoreKind::S3;
+    let mut connector = Connector { timeout: retry.retry_timeout, adds_md5, shared_key: None };
     let store = match settings.kind {
         StoreKind::Gcs => {
             let mut builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(retry);
@@ -135,6 +142,12 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
             for (key, value) in options::<AzureConfigKey>(settings, &own)? {
                 builder = builder.with_config(key, value);
             }
+            let key = builder.get_config_value(&AzureConfigKey::AccessKey);
+            let key = key.and_then(|key| AzureAccessKey::try_new(&key).ok()).map(AzureCredential::AccessKey);
+            connector.shared_key = builder.get_config_value(&AzureConfigKey::AccountName).zip(key.map(Arc::new));
+            // The library keeps the emulator's default key private, so such a request cannot be signed again.
+            let emulator = builder.get_config_value(&AzureConfigKey::UseEmulator);
+            connector.adds_md5 &= connector.shared_key.is_some() || emulator.is_none_or(|value| value == "false");
             builder.with_http_connector(connector).build().map(boxed)
         }
         _ => {
@@ -144,8 +157,11 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
                 ("aws_region", region),
                 ("aws_endpoint_url_s3", &endpoint),
             ];
-            // Hashing the records again would double the cost of an upload, and they have checksums of their own.
+            // The signature covers the checksum's header, so the body needs no hash of its own.
             let mut builder = AmazonS3Builder::new().with_unsigned_payload(true);
+            if has_checksum {
+                builder = builder.with_checksum_algorithm(Checksum::SHA256);
+            }
             for (key, value) in aws_environment(key_id.is_some()).into_iter().chain(options(settings, &own)?) {
                 builder = builder.with_config(key, value);
             }
@@ -203,5 +219,5 @@ fn options<K: FromStr>(settings: &StoreSettings, own: &[(&str, &Option<String>)]
         Ok(key) => Ok((key, value)),
         Err(_) => Err(format!("remote.log.storage.option.{name} is not an option of this type of store")),
     };
-    all.into_iter().map(parse).collect()
+    all.into_iter().filter(|(name, _)| *name != CHECKSUM).map(parse).collect()
 }

@@ -362,3 +362,18 @@ fn a_large_upload_outlasts_the_timeout_and_a_silent_read_does_not() {
     let error = block_on(store.get("a")).unwrap_err();
     assert!(error.message.contains("timed out"), "{error}");
 }
+
+#[test]
+fn uploads_carry_a_checksum_unless_it_is_turned_off() {
+    let azure = "remote.log.storage.url=az://bucket\nremote.log.storage.access.key.id=account\n\
+                 remote.log.storage.secret.access.key=a2V5\n";
+    for (properties, header) in [(S3, "x-amz-checksum-sha256: ungWv48B"), (azure, "content-md5: kAFQmDzS")] {
+        for (option, is_sent) in [("", true), ("remote.log.storage.option.checksum=false", false)] {
+            let endpoint = serve(move |head| {
+                let is_right = head.contains(header) == is_sent && head.matches("authorization:").count() == 1;
+                (if is_right { "200 OK" } else { "400 Bad Request" }, String::new())
+            });
+            upload(&*open(&format!("{properties}{option}"), &endpoint), "a", b"abc");
+        }
+    }
+}

@@ -1,11 +1,17 @@
 //! The HTTP layer below `object_store`, for the handling of requests that the library has no option for.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::future::BoxFuture;
-use hyper::StatusCode;
+use hyper::body::Body;
+use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::{Method, StatusCode};
 use object_store::ClientOptions;
+use object_store::azure::{AzureAuthorizer, AzureCredential};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
+use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// GCS and R2 allow one write per second to a name. The library's own retries can all fall within that second.
@@ -17,6 +23,10 @@ const BYTES_PER_TIMEOUT: usize = 512 << 10;
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
     pub timeout: Duration,
+    /// Whether writes get a `Content-MD5` header. The library has checksums only for S3.
+    pub adds_md5: bool,
+    /// Azure's account and its key, whose signature covers that header.
+    pub shared_key: Option<(String, Arc<AzureCredential>)>,
 }
 
 #[derive(Debug)]
@@ -38,6 +48,31 @@ impl HttpConnector for Connector {
 }
 
 impl Transport {
+    async fn with_checksum(&self, mut request: HttpRequest) -> Result<HttpRequest, HttpError> {
+        if !self.settings.adds_md5 || request.method() != Method::PUT {
+            return Ok(request);
+        }
+        let (mut body, mut digest) = (request.body().clone(), md5::Context::new());
+        while let Some(frame) = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
+            digest.consume(frame?.into_data().unwrap_or_default());
+            // Other services share this thread.
+            tokio::task::yield_now().await;
+        }
+        let value = HeaderValue::from_str(&BASE64_STANDARD.encode(digest.compute().0)).expect("Base64 is ASCII");
+        request.headers_mut().insert("content-md5", value);
+        if let Some((account, key)) = &self.settings.shared_key
+            && request.headers().get(AUTHORIZATION).is_some_and(|value| value.as_bytes().starts_with(b"SharedKey"))
+        {
+            // Signing adds these again.
+            for name in ["authorization", "date", "x-ms-version"] {
+                request.headers_mut().remove(name);
+            }
+            let signed = AzureAuthorizer::new(key, account).try_authorize(&mut request);
+            signed.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
+        }
+        Ok(request)
+    }
+
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let timeouts = u32::try_from(1 + request.body().content_length() / BYTES_PER_TIMEOUT).unwrap_or(u32::MAX);
         if timeouts == 1 {
@@ -63,6 +98,7 @@ impl HttpService for Transport {
         Self: 'future,
     {
         Box::pin(async move {
+            let request = self.with_checksum(request).await?;
             let response = self.send(request.clone()).await?;
             if response.status() != StatusCode::TOO_MANY_REQUESTS {
                 return Ok(response);
