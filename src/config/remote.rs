@@ -307,11 +307,19 @@ fn read_store(broker: &BrokerSettings) -> Result<Option<StoreSettings>, ConfigEr
     let names = broker.static_values.iter().map(|(name, _)| name).chain(AIVEN.iter().map(|(_, own)| *own));
     let option = |name: &str| Some((name.strip_prefix(OPTION_PREFIX)?.to_owned(), text(name)?));
     let mut options: BTreeMap<String, String> = names.filter_map(option).collect();
-    // Aiven's plugin also takes Azure's settings as one connection string.
-    let connection = text("rsm.config.storage.azure.connection.string").unwrap_or_default();
-    let part = |name: &str| connection.split(';').find_map(|pair| pair.strip_prefix(name)).map(str::to_owned);
+    if kind == StoreKind::S3 && flag(broker, "rsm.config.storage.aws.certificate.check.enabled") == Some(false) {
+        options.entry("allow_invalid_certificates".to_owned()).or_insert_with(|| "true".to_owned());
+    }
+    // The library does not parse Azure's connection strings.
+    let connection = options.remove("connection_string").unwrap_or_default();
+    let part = |name: &str| connection.split(';').find_map(|pair| pair.trim().strip_prefix(name)).map(str::to_owned);
     options.extend(part("SharedAccessSignature=").map(|token| ("azure_storage_sas_key".to_owned(), token)));
-    let endpoint = text("remote.log.storage.endpoint").or_else(|| part("BlobEndpoint="));
+    options.extend(part("UseDevelopmentStorage=").map(|value| ("use_emulator".to_owned(), value)));
+    let account_endpoint = || {
+        let protocol = part("DefaultEndpointsProtocol=").unwrap_or_else(|| "https".to_owned());
+        Some(format!("{protocol}://{}.blob.{}", part("AccountName=")?, part("EndpointSuffix=")?))
+    };
+    let endpoint = text("remote.log.storage.endpoint").or_else(|| part("BlobEndpoint=")).or_else(account_endpoint);
     let is_plain = |url: &str| (url.starts_with("http://") || url.starts_with("https://")) && !url.contains(['@', '?']);
     if endpoint.as_deref().is_some_and(|endpoint| !is_plain(endpoint)) {
         let why = "Expected http://HOST[:PORT] or https://HOST[:PORT], without credentials";

@@ -8,7 +8,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureAccessKey, AzureConfigKey, AzureCredential, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::path::Path;
-use object_store::{BackoffConfig, Error, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{BackoffConfig, Certificate, ClientOptions, Error, ObjectStore, ObjectStoreExt, RetryConfig};
 use reqwest::Url;
 use std::ops::Range;
 use std::str::FromStr;
@@ -158,16 +158,20 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
                 ("aws_endpoint_url_s3", &endpoint),
             ];
             // The signature covers the checksum's header, so the body needs no hash of its own.
-            let mut builder = AmazonS3Builder::new().with_unsigned_payload(true);
+            let mut builder = AmazonS3Builder::new().with_client_options(aws_ca_bundle()?).with_unsigned_payload(true);
             if has_checksum {
                 builder = builder.with_checksum_algorithm(Checksum::SHA256);
             }
             for (key, value) in aws_environment(key_id.is_some()).into_iter().chain(options(settings, &own)?) {
                 builder = builder.with_config(key, value);
             }
+            let url = builder.get_config_value(&AmazonS3ConfigKey::S3Endpoint);
+            let url = url.or_else(|| builder.get_config_value(&AmazonS3ConfigKey::Endpoint));
+            if endpoint.is_none() && url.as_ref().is_some_and(|url| url.starts_with("http://")) {
+                builder = builder.with_allow_http(true);
+            }
             // An endpoint from the environment does not have the bucket in its hostname.
-            let has_endpoint = |key| builder.get_config_value(key).is_some();
-            let is_aws = !has_endpoint(&AmazonS3ConfigKey::Endpoint) && !has_endpoint(&AmazonS3ConfigKey::S3Endpoint);
+            let is_aws = url.is_none();
             // The wildcard in AWS's certificate does not match a bucket with a dot.
             if !settings.path_style && (endpoint.is_some() || (is_aws && !bucket.contains('.'))) {
                 builder = builder.with_virtual_hosted_style_request(true);
@@ -192,6 +196,17 @@ fn endpoint(settings: &StoreSettings) -> Result<Option<String>, String> {
             .map_err(|_| format!("{host} is not a hostname (hint: set remote.log.storage.path.style=true)"))?;
     }
     Ok(Some(url.as_str().trim_end_matches('/').to_owned()))
+}
+
+/// Options that also trust the certificates in the file that `AWS_CA_BUNDLE` names.
+fn aws_ca_bundle() -> Result<ClientOptions, String> {
+    let Some(path) = std::env::var("AWS_CA_BUNDLE").ok().filter(|path| !path.is_empty()) else {
+        return Ok(ClientOptions::new());
+    };
+    let pem = std::fs::read(&path).map_err(|error| format!("cannot read AWS_CA_BUNDLE {path}: {error}"))?;
+    let certificates =
+        Certificate::from_pem_bundle(&pem).map_err(|error| format!("cannot parse AWS_CA_BUNDLE {path}: {error}"))?;
+    Ok(certificates.into_iter().fold(ClientOptions::new(), ClientOptions::with_root_certificate))
 }
 
 /// The options in `AWS_*` variables. A session token there does not belong to keys from the settings.

@@ -116,3 +116,13 @@ fn dynamic_values_tune_the_broker_and_do_not_change_the_store() {
     let found = RemoteSettings::of(&broker).unwrap();
     assert_eq!((found.store, found.fetch_max_wait_ms), (remote(STORE).unwrap().store, 7));
 }
+
+#[test]
+fn a_connection_string_names_the_account_and_its_cloud() {
+    for name in ["remote.log.storage.option.connection_string", "rsm.config.storage.azure.connection.string"] {
+        let text = format!("{URL}=az://logs\n{name}=AccountName=acme;AccountKey=aw==; EndpointSuffix=example.com");
+        let store = remote(&text).unwrap().store;
+        assert_eq!(store.endpoint.as_deref(), Some("https://acme.blob.example.com"));
+        assert_eq!((store.secret_access_key.as_deref(), store.options.len()), (Some("aw=="), 0));
+    }
+}
