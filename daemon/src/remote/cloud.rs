@@ -51,6 +51,18 @@ impl ObjectStore for CloudStore {
         })
     }
 
+    fn size<'a>(&'a self, key: &'a str) -> StoreFuture<'a, u64> {
+        Box::pin(async move {
+            let path = self.client.path(key)?;
+            let found = match self.client.store.head(&path).await {
+                // The response to HEAD has no error code, which tells a missing object from a missing bucket.
+                Err(Error::NotFound { .. }) => self.client.store.get(&path).await.map(|object| object.meta),
+                other => other,
+            };
+            found.map(|meta| meta.size).map_err(|error| self.client.error("read", key, &error))
+        })
+    }
+
     fn put<'a>(&'a self, key: &'a str, bytes: Vec<u8>, mode: PutMode) -> StoreFuture<'a, ObjectVersion> {
         Box::pin(async move {
             let refused =

@@ -152,6 +152,10 @@ impl ObjectStore for DirectoryStore {
         })
     }
 
+    fn size<'a>(&'a self, key: &'a str) -> StoreFuture<'a, u64> {
+        Box::pin(async move { self.request("read", key, |path| Ok(fs::metadata(path)?.len())) })
+    }
+
     fn put<'a>(&'a self, key: &'a str, bytes: Vec<u8>, mode: PutMode) -> StoreFuture<'a, ObjectVersion> {
         Box::pin(async move {
             let is_written = self.request("write", key, |path| {

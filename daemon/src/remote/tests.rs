@@ -106,6 +106,7 @@ fn both_stores_upload_list_and_delete() {
             let key = format!("t/{}/{bytes}", bytes % 2);
             upload(store, &key, &content(bytes));
             assert_eq!(block_on(store.get(&key)).unwrap().0, content(bytes));
+            assert_eq!(block_on(store.size(&key)), Ok(bytes));
             key
         });
         let mut aborted = store.upload("t/2/aborted");
