@@ -63,10 +63,7 @@ impl Transport {
         if let Some((account, key)) = &self.settings.shared_key
             && request.headers().get(AUTHORIZATION).is_some_and(|value| value.as_bytes().starts_with(b"SharedKey"))
         {
-            // Signing adds these again.
-            for name in ["authorization", "date", "x-ms-version"] {
-                request.headers_mut().remove(name);
-            }
+            request.headers_mut().remove(AUTHORIZATION);
             let signed = AzureAuthorizer::new(key, account).try_authorize(&mut request);
             signed.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
         }
