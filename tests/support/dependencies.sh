@@ -163,6 +163,7 @@ install_ruff() { python3 -m venv "$1" && "$1/bin/pip" install -q -r tests/lint/r
 npm_install() { mkdir "$1" && cp "$2" "$1" && npm install --prefix "$1" --ignore-scripts --no-audit; }
 install_eslint() { npm_install "$1" tests/lint/package.json; }
 install_kafkajs() { npm_install "$1" tests/clients/package.json; }
+install_azurite() { npm install --prefix "$1" --ignore-scripts --no-audit "azurite@$AZURITE"; }
 install_rattler() { python3 -m venv "$1" && "$1/bin/pip" install -q "py-rattler==$RATTLER"; }
 from_conda() { # directory, packages
   tool rattler "$RATTLER"
@@ -198,7 +199,7 @@ prepare() {
   if [ ${#MISSING[@]} = 0 ] && wants hosts fleet clients containers upgrade rolling-upgrade; then python_environment; fi
   if [ ${#MISSING[@]} = 0 ] && wants golden hosts fleet cli clients upgrade; then kafka_jars; fi
   if [ ${#MISSING[@]} = 0 ] && wants clients; then older_clients; tool kafkajs "$(<tests/clients/package.json)"; fi
-  if [ ${#MISSING[@]} = 0 ] && wants clients && [ -n "${KQ_SOAK:-}" ]; then older_brokers; fi
+  if [ ${#MISSING[@]} = 0 ] && wants clients && [ -n "${KQ_SOAK:-}" ]; then older_brokers; tool azurite "$AZURITE"; fi
   if [ ${#MISSING[@]} = 0 ] && wants lint; then
     tool ruff "$(<tests/lint/requirements.txt)"
     tool eslint "$(<tests/lint/package.json)"

@@ -108,7 +108,10 @@ impl Family {
 
 impl Sink for Page {
     fn sample(&mut self, metric: &'static Metric, labels: &[(&'static str, &str)], value: f64) {
-        self.family_of(metric).add(labels, value);
+        // The core knows only its jobs, each of which takes any number of requests.
+        let operation = labels.first().filter(|_| metric.name == "kqd_remote_requests_total");
+        let sent = operation.and_then(|(_, operation)| crate::remote::sent_requests(operation));
+        self.family_of(metric).add(labels, sent.map_or(value, |sent| sent as f64));
     }
 }
 

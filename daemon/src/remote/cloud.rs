@@ -8,7 +8,7 @@ use futures::StreamExt;
 use kq::config::StoreSettings;
 use kq::remote::{ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreFuture, StoreResult, Upload};
 use object_store::path::Path;
-use object_store::{Error, MultipartUpload, ObjectStoreExt, PutPayload, UpdateVersion};
+use object_store::{Error, GetOptions, MultipartUpload, ObjectStoreExt, PutPayload, UpdateVersion};
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::OnceCell;
@@ -54,12 +54,14 @@ impl ObjectStore for CloudStore {
     fn size<'a>(&'a self, key: &'a str) -> StoreFuture<'a, u64> {
         Box::pin(async move {
             let path = self.client.path(key)?;
-            let found = match self.client.store.head(&path).await {
-                // The response to HEAD has no error code, which tells a missing object from a missing bucket.
-                Err(Error::NotFound { .. }) => self.client.store.get(&path).await.map(|object| object.meta),
+            // The response to HEAD has no error code, which distinguishes a missing object from a missing bucket.
+            let first_byte = GetOptions { range: Some((0..1_u64).into()), ..GetOptions::default() };
+            let found = match self.client.store.get_opts(&path, first_byte).await {
+                // An empty object has no such range.
+                Err(Error::Generic { .. }) => self.client.store.get(&path).await,
                 other => other,
             };
-            found.map(|meta| meta.size).map_err(|error| self.client.error("read", key, &error))
+            found.map(|object| object.meta.size).map_err(|error| self.client.error("read", key, &error))
         })
     }
 

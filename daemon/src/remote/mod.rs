@@ -9,6 +9,8 @@ mod directory;
 mod tests;
 mod transport;
 
+pub(crate) use transport::sent_requests;
+
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;

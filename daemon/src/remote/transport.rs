@@ -12,6 +12,7 @@ use object_store::client::{
 };
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// GCS and R2 allow one write per second to a name. The library's own retries can all fall within that second.
@@ -19,6 +20,26 @@ const THROTTLE_PAUSE: Duration = Duration::from_millis(1100);
 /// The library does not report how much of a body it has sent, so a request gets one more timeout for this many bytes.
 /// A connection that stops accepting bytes ends sooner, through the `TCP_USER_TIMEOUT` that `reqwest` sets.
 const BYTES_PER_TIMEOUT: usize = 512 << 10;
+
+const OPERATIONS: [&str; 4] = ["copy", "fetch", "delete", "metadata"];
+static REQUESTS: [AtomicU64; 4] = [const { AtomicU64::new(0) }; 4];
+
+/// The HTTP requests of one operation, retries included. `None` for a directory, which takes none.
+pub(crate) fn sent_requests(operation: &str) -> Option<u64> {
+    let counts = REQUESTS.each_ref().map(|count| count.load(Ordering::Relaxed));
+    OPERATIONS.iter().position(|known| *known == operation).filter(|_| counts != [0; 4]).map(|index| counts[index])
+}
+
+fn count(request: &HttpRequest) {
+    let (method, uri) = (request.method(), request.uri());
+    let is_batch = uri.query().is_some_and(|query| query.starts_with("delete") || query.contains("comp=batch"));
+    let index = match uri.path().ends_with("segment") {
+        _ if method == Method::DELETE || is_batch => 2,
+        true => usize::from(method.is_safe()),
+        false => 3,
+    };
+    REQUESTS[index].fetch_add(1, Ordering::Relaxed);
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
@@ -71,6 +92,7 @@ impl Transport {
     }
 
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        count(&request);
         let timeouts = u32::try_from(1 + request.body().content_length() / BYTES_PER_TIMEOUT).unwrap_or(u32::MAX);
         if timeouts == 1 {
             return self.client.execute(request).await;

@@ -48,7 +48,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("remote.log.storage.part.bytes", Kind::Long, Some("8388608"), Rule::Between(5 << 20, 1 << 31), "Size of the parts in which a large segment is uploaded."),
     Setting::new("remote.log.storage.path.style", Kind::Boolean, None, Rule::Any, "Whether requests to S3 have the bucket in the path instead of the hostname. Defaults to true if an endpoint is set."),
     Setting::new("remote.log.storage.region", Kind::String, None, Rule::Any, "Region of the S3 bucket."),
-    Setting::new("remote.log.storage.request.timeout.ms", Kind::Long, Some("30000"), Rule::AtLeast(1), "Timeout for one request to the remote store."),
+    Setting::new("remote.log.storage.request.timeout.ms", Kind::Long, Some("30000"), Rule::AtLeast(1), "Timeout for a request to the remote store that makes no progress."),
     Setting::new("remote.log.storage.secret.access.key", Kind::Password, None, Rule::Any, "Secret access key for S3, or the account key for Azure."),
     Setting::new("remote.log.storage.system.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether the remote store is used. If this is not set, remote.log.storage.url turns it on."),
     Setting::new("remote.log.storage.url", Kind::String, None, Rule::Any, "The remote store for tiered storage and backups: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///PATH."),
