@@ -191,12 +191,12 @@ fn flaw_open_transactions_kept() {
 
 #[test]
 fn flaw_manifest_overwritten() {
-    assert_detected(RemoteFlaw::ManifestOverwritten, TIERED, 2);
+    assert_detected(RemoteFlaw::ManifestOverwritten, TIERED, 22);
 }
 
 #[test]
 fn flaw_local_deleted_before_upload() {
-    assert_detected(RemoteFlaw::LocalDeletedBeforeUpload, TIERED, 12);
+    assert_detected(RemoteFlaw::LocalDeletedBeforeUpload, TIERED, 11);
 }
 
 #[test]

@@ -33,7 +33,9 @@ impl Cluster {
             self.advance(self.now + self.profile.fault_ms);
         }
         self.recover();
-        if self.oracle.violation.is_none() && self.rng.one_in(3) {
+        // After a restart under load, an unclean election may lose acknowledged records, as the setting allows.
+        let is_unclean = self.topics.iter().any(|topic| topic.config("unclean.leader.election.enable").is_some());
+        if self.oracle.violation.is_none() && self.rng.one_in(3) && !is_unclean {
             self.restart_all();
             self.recover();
         }
