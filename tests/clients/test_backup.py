@@ -128,11 +128,15 @@ def test_a_repartition_topic_keeps_what_the_last_point_reads_again(start, bucket
     broker = start(store(bucket, **ON_DEMAND))
     create(broker, "app-repartition", {})
     fill(broker, "app-repartition", 1)
+    then = int(time.time() * 1000)
     kq(broker, "topic trim app-repartition --to 8 -y")
     assert len(values(broker, "app-repartition")) == 10
     kq(broker, "backup now")
     kq(broker, "topic trim app-repartition --to 9 -y")
     assert values(broker, "app-repartition") == [8, 9]
+    await_backup(broker, **{"app-repartition": 2})
+    plan = clients.kq(start(store(bucket)), "restore", "--all", "--until", str(then), "-y")
+    assert "8 offset(s) that it had then were deleted" in plan.stderr.decode()
 
 
 @pytest.mark.parametrize("configs", [{}, {"remote.storage.enable": "true"}])
@@ -249,6 +253,8 @@ def test_outdated_metadata_takes_the_settings_and_topics_of_the_bucket(start, bu
     shutil.copytree(broker.data, tmp_path / "stale")
     broker.start()
     kq(broker, "config set topic early retention.ms=-1")
+    kq(broker, "topic alter early --partitions 2")
+    fill(broker, "early", 1, "--partition 1")
     create(broker, "late", TIERED)
     fill(broker, "late", 1)
     broker.kill()
@@ -259,3 +265,34 @@ def test_outdated_metadata_takes_the_settings_and_topics_of_the_bucket(start, bu
     assert "3600000" not in kq(broker, "config get topic early retention.ms")
     kq(broker, "restore late -y")
     assert values(broker, "late") == list(range(10))
+    assert "topic early has 1 partition(s), but the bucket has 2" in broker.tail(200)
+    kq(broker, "restore early --as whole -y")
+    assert values(broker, "whole") == list(range(10))
+
+
+def test_a_replaced_value_leaves_the_bucket_only_after_a_point_without_it(start, bucket):
+    def is_stored():
+        with contextlib.suppress(FileNotFoundError):
+            return any(b"former-value" in segment.read_bytes() for segment in segments(bucket))
+        return True
+
+    broker = start(store(bucket, remote_log_delete_grace_ms="0"))
+    create(broker, "state", COMPACTED)
+    create(broker, "other", {})
+    produce(broker, "state", ["k:former-value"], "--transactional-id t")
+    kq(broker, "backup now")
+    # No point completes while this transaction is open.
+    blocker = Producer({"bootstrap.servers": broker.bootstrap, "transactional.id": "open"})
+    blocker.init_transactions()
+    blocker.begin_transaction()
+    blocker.produce("other", b"v")
+    blocker.flush()
+    # As a new leader, it knows nothing of the last point.
+    broker.kill()
+    broker.start()
+    until(lambda: produce(broker, "state", ["k:" + "x" * 20_000], "--transactional-id t") or
+          "former-value" not in "".join(consume(broker, "state")), "the value is compacted away")
+    time.sleep(1)
+    assert is_stored()
+    blocker.abort_transaction()
+    until(lambda: not is_stored(), "the value has left the bucket")

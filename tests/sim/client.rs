@@ -62,12 +62,7 @@ pub struct Cx<'a> {
 impl Cx<'_> {
     /// Sends a request.
     pub fn send<'m, M: Message<'m>>(&mut self, version: i16, request: &M) {
-        let header =
-            RequestHeader { api_key: M::KEY, api_version: version, correlation_id: 7, client_id: Some("sim".into()) };
-        let mut writer = Writer::new();
-        header.encode(&mut writer, version >= M::FLEXIBLE_FROM);
-        request.write(&mut writer, version);
-        self.frames.push(writer.into_bytes());
+        self.frames.push(frame(version, request));
     }
 
     /// Returns the id of a partition, if its topic exists.
@@ -98,4 +93,14 @@ pub fn read<'m, M: Message<'m>>(bytes: &'m [u8], version: i16) -> M {
         Ok(message) => message,
         Err(error) => panic!("cannot decode the response to key {} v{version}: {error}", M::KEY),
     }
+}
+
+/// Encodes a request with its header.
+pub fn frame<'m, M: Message<'m>>(version: i16, request: &M) -> Vec<u8> {
+    let header =
+        RequestHeader { api_key: M::KEY, api_version: version, correlation_id: 7, client_id: Some("sim".into()) };
+    let mut writer = Writer::new();
+    header.encode(&mut writer, version >= M::FLEXIBLE_FROM);
+    request.write(&mut writer, version);
+    writer.into_bytes()
 }

@@ -59,6 +59,13 @@ impl ExpectedPartition {
         }
         ExpectedPartition { acked_somewhere: BTreeSet::new(), high_watermark: end, ..self }
     }
+
+    /// Stops expecting the records at these offsets.
+    pub fn lose(&mut self, offsets: &std::ops::Range<Offset>) {
+        for records in [&mut self.acked, &mut self.acked_cached, &mut self.seen] {
+            records.retain(|offset, _| !offsets.contains(offset));
+        }
+    }
 }
 
 /// Expected state of all partitions and groups.

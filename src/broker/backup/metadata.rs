@@ -9,6 +9,7 @@ use crate::broker::Pool;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::event::Level;
+use crate::meta::backup::TopicBackup;
 use crate::meta::backup_state::{RECOVERED, STORED, WRITES, set};
 use crate::meta::record::{Record, decode_log, encode_batch};
 use crate::meta::{Controller, Image, Refusal, Reply};
@@ -208,6 +209,7 @@ async fn take_over(io: &Io, id: Uuid) -> Result<(PutMode, bool), Refusal> {
         let message = "the bucket has newer metadata than the cluster, which takes its settings; `kq restore --list` shows the \
                        topics that only the bucket has";
         io.with(|cx, _| cx.log(Level::Warn, message.to_owned())).await;
+        report_lost_partitions(io, TopicBackup::all(&newer.image).into_iter().collect()).await;
     }
     if newer.is_some() || survived.is_some() {
         io.decide(move |controller| {
@@ -216,6 +218,23 @@ async fn take_over(io: &Io, id: Uuid) -> Result<(PutMode, bool), Refusal> {
         .await?;
     }
     Ok((mode, is_intact))
+}
+
+/// They are not created again, because their empty leaders would truncate the replicas that survive.
+async fn report_lost_partitions(io: &Io, stored: Vec<TopicBackup>) {
+    io.with(move |cx, _| {
+        for TopicBackup { id, name, partitions, .. } in stored {
+            let known = cx.image.topic_by_id(id).map(|topic| topic.partitions.len());
+            if let Some(known) = known.filter(|known| *known < partitions as usize) {
+                let message = format!(
+                    "topic {name} has {known} partition(s), but the bucket has {partitions} (hint: before you add \
+                     partitions, copy all of them with `kq restore {name} --as NAME`)"
+                );
+                cx.log(Level::Error, message);
+            }
+        }
+    })
+    .await;
 }
 
 fn key_of(id: Uuid, name: &str) -> String {

@@ -3,13 +3,14 @@
 use super::REQUESTS_MAX;
 use super::points::stored;
 use super::tasks::join_all;
+use crate::meta::TOPIC_PARTITIONS_MAX;
 use crate::meta::backup::TopicBackup;
 use crate::record::transactions::Cut;
 use crate::remote::{
     Cache, Gap, Manifest, PutMode, RemoteLog, RemoteSegment, Store, StoreError, StoreErrorKind, StoreResult,
-    add_lost_end, lacks_manifest, load_or_rebuild,
+    add_lost_end, lacks_manifest, load_or_rebuild, topic_prefix,
 };
-use crate::types::{Millis, Offset, Uuid};
+use crate::types::{Millis, Offset, Partition, Uuid};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -37,7 +38,12 @@ pub(super) async fn read_topic(
     until: Option<Millis>,
     now: Millis,
 ) -> StoreResult<Vec<(Found, PartitionPlan)>> {
-    let loads = (0..topic.partitions).map(|partition| load_or_rebuild(&store, topic.id, partition)).collect();
+    // The metadata may be older than the topic's last partitions.
+    let stored = store.list_directories(&topic_prefix(topic.id)).await?;
+    let stored =
+        stored.iter().filter_map(|name| name.parse::<Partition>().ok()).filter(|index| *index < TOPIC_PARTITIONS_MAX);
+    let partitions = stored.fold(topic.partitions, |count, index| count.max(index + 1));
+    let loads = (0..partitions).map(|partition| load_or_rebuild(&store, topic.id, partition)).collect();
     let mut all: Vec<Found> = join_all(loads, REQUESTS_MAX).await.into_iter().collect::<StoreResult<_>>()?;
     if all.iter().any(|found| lacks_manifest(found.as_ref())) {
         let uploaded = stored::uploaded(&store, backup, topic.deleted_at).await?;
@@ -129,4 +135,20 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
         all.push("it has remote.backup.enable=false, so its newest records do not come back".to_owned());
     }
     all
+}
+
+/// Warns of the records that the topic had at an earlier point, and that were deleted since.
+pub(super) fn deleted_since(
+    point: &stored::Point,
+    topic: &TopicBackup,
+    partitions: &[PartitionPlan],
+) -> Option<String> {
+    let deleted = (0..).zip(partitions).filter_map(|(index, part)| {
+        let then = point.contents.uploaded.get(&(topic.id, index))?;
+        Some((part.offsets.start.min(then.end) - then.start).max(0))
+    });
+    let count: Offset = deleted.sum();
+    (count > 0).then(|| {
+        format!("{count} offset(s) that it had then were deleted since, so groups that had not read them skip them")
+    })
 }

@@ -6,7 +6,7 @@
 
 use super::copy::COPIED_PRODUCER;
 use super::metadata::{self, Backup};
-use super::plan::{Found, PartitionPlan, read_topic, warnings};
+use super::plan::{Found, PartitionPlan, deleted_since, read_topic, warnings};
 use super::points::stored;
 use super::tasks::{Io, join_all};
 use super::{REQUESTS_MAX, refusal_of};
@@ -183,6 +183,8 @@ async fn try_restore(
         io.job(Pool::Metadata, "read manifests", move |store| read_topic(store, backup_id, read_source, until, now));
     let found: Vec<Found>;
     (found, plan.partitions) = read.await.map_err(refusal_of)?.into_iter().unzip();
+    let unknown = found.len() as Partition - source.partitions;
+    source.partitions += unknown;
 
     if let Some((origin, replication_factor)) = find_restored(io, name.clone(), id, until).await {
         (plan.was_restored, plan.is_in_place) = (true, origin.is_in_place);
@@ -202,6 +204,10 @@ async fn try_restore(
         .map(|point| cuts_at(point, backup, &source))
         .unwrap_or_default();
     plan.warnings = warnings(&source, &plan.partitions, &cuts);
+    let earlier_point = point.point.as_ref().filter(|_| until.is_some());
+    plan.warnings.extend(earlier_point.and_then(|point| deleted_since(point, &source, &plan.partitions)));
+    plan.warnings
+        .extend((unknown > 0).then(|| format!("{unknown} more partition(s) come back than its metadata names")));
 
     let (cluster_id, _) = io.writer().await;
     let is_copy = request.copy || until.is_some() || name != source.name;

@@ -296,7 +296,7 @@ impl RemoteLogManager {
             audits: (is_upload || remote.is_copy_disabled) && cx.now >= state.audit_at,
             suspect: state.suspect,
             is_rewrite_due: cx.now - state.replaced_at >= settings.delete_grace_ms.max(settings.backup_max_age_ms),
-            rewrite_limit: hosted.remote.holds.rewrite_limit(cx.now),
+            rewrite_limit: hosted.rewrite_limit(),
         };
         if safeguards.keeps_objects {
             state.orphan_check_at = state.orphan_check_at.max(early_check(cx, settings).saturating_add(1));

@@ -72,6 +72,8 @@ pub struct Host {
     pub loses_mount: bool,
     /// The next start has `--accept-lost-logs`.
     pub accepts_lost_logs: bool,
+    /// Settings that the other nodes lack.
+    pub tuning: &'static str,
     /// A disk was full or failed in this incarnation, so a fatal error is allowed.
     pub has_bad_disk: bool,
     /// A fault has destroyed synced data of this host, so its logs may be found damaged.
@@ -133,6 +135,7 @@ impl Host {
             is_damaged: false,
             loses_mount: false,
             accepts_lost_logs: false,
+            tuning: "",
             has_bad_disk: false,
             has_lost_data: false,
             cluster_id: None,
@@ -207,7 +210,7 @@ impl Cluster {
             return;
         }
         let id = h + 1;
-        let (differ, mut tuning) = (self.profile.min_isr_differs, self.tuning.clone());
+        let (differ, mut tuning) = (self.profile.min_isr_differs, self.tuning.clone() + self.hosts[h].tuning);
         if differ {
             tuning.push_str(&format!("min.insync.replicas={}\n", 1 + (h as u64 + self.hosts[h].incarnation) % 2));
         }

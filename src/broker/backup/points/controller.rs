@@ -233,7 +233,11 @@ async fn learn_last_point(io: &Io, backup: Uuid) -> Result<(), Refusal> {
         io.job(Pool::Metadata, "read a restore point", move |store| stored::newest(store, backup, i64::MAX, None));
     if let Some(stored::Point { number, taken_at, .. }) = found.await.map_err(refusal_of)?.point {
         io.with(move |cx, parts| {
-            parts.progress.board.last = Some((number, cx.now - (cx.state.wall_time() - taken_at).max(0)))
+            // A point from the future was timed by another clock, so its age is unknown.
+            let age_ms = cx.state.wall_time() - taken_at;
+            if age_ms >= 0 {
+                parts.progress.board.last = Some((number, cx.now - age_ms));
+            }
         })
         .await;
     }

@@ -64,6 +64,7 @@ pub(crate) async fn run(io: Io) {
 
 /// Sends the current report, and returns the controller's response.
 async fn report(io: &Io) -> Option<Order> {
+    let sent_at = io.with(|cx, _| cx.now).await;
     let sent = io.call(|cx, parts, resolver| {
         let (operation, progress) = (resolver.callback(), &mut *parts.progress);
         let report =
@@ -79,7 +80,13 @@ async fn report(io: &Io) -> Option<Order> {
         }
     });
     sent.await?;
-    io.with(|_, parts| parts.progress.order.as_ref().map(|(_, order)| order.clone())).await
+    io.with(move |_, parts| {
+        // The last point has aged while the response was on its way.
+        let (at, order) = parts.progress.order.as_mut()?;
+        *at = sent_at.min(*at);
+        Some(order.clone())
+    })
+    .await
 }
 
 async fn write(io: &Io, contents: Contents) {

@@ -31,7 +31,7 @@ impl Cluster {
         self.connect(Initiator::Outside(location), host, DATA_PORT, self.now)
     }
 
-    pub(super) fn close_from_outside(&mut self, conn: u64) {
+    pub(in crate::cluster) fn close_from_outside(&mut self, conn: u64) {
         self.outbox.remove(&conn);
         self.hang_up(conn);
     }

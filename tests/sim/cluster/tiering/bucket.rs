@@ -99,7 +99,8 @@ impl Bucket {
             true => Vec::new(),
             false => new.referenced_keys(|key| self.objects.get(key).cloned()).map_err(|error| error.message)?,
         };
-        if let Some(missing) = keys.iter().find(|key| !self.objects.contains_key(*key)) {
+        // An object that is in use and missing was lost by the store.
+        if let Some(missing) = keys.iter().find(|key| !self.objects.contains_key(*key) && !self.is_in_use(key)) {
             return Err(format!("it refers to {missing}, which does not exist"));
         }
         if let Some((old, _)) = self.manifests.get(key) {

@@ -6,6 +6,7 @@
 
 mod bucket;
 mod checks;
+mod disasters;
 mod jobs;
 mod restore;
 pub mod scenarios;

@@ -1,6 +1,7 @@
 //! Restores a lost cluster's topics into a new one, which may use the other metadata backend. Faults hit the restore,
 //! and the new cluster's clients are checked against what the lost one had acknowledged and uploaded.
 
+use super::disasters::{Disaster, SHORT_RETENTION};
 use crate::admin::Admin;
 use crate::client::{Client, Cx, Topic, read};
 use crate::cluster::client_conn::{AnyClient, ClientConn};
@@ -80,15 +81,15 @@ impl Client for Restorer {
     }
 }
 
-pub(super) fn run(seed: u64, mut lost: Cluster, loses_manifest: bool, verbosity: Verbosity) -> Result<Summary, String> {
+pub(super) fn run(seed: u64, mut lost: Cluster, disaster: Disaster, verbosity: Verbosity) -> Result<Summary, String> {
     if let Some(what) = lost.oracle.violation.take() {
         return Err(what);
     }
     let ids: Vec<TopicId> = lost.topics.iter().map(|topic| topic.id.expect("no topic is deleted")).collect();
     let topics = lost.topics.iter().map(|topic| Topic { id: None, ..topic.clone() }).collect();
     let mut rng = Rng::new(!seed);
-    // Clusters with ZooKeeper all have the same id.
-    let zookeeper = (lost.zookeeper.is_none() && rng.one_in(2)).then(|| SimZooKeeper::new(BROKERS, 100));
+    // Clusters with ZooKeeper all have the same id, so the new one may have the lost one's.
+    let zookeeper = rng.one_in(2).then(|| SimZooKeeper::new(BROKERS, 100));
     let clients = vec![AnyClient::Observer(Observer::default())];
     let mut cluster = Cluster {
         zookeeper,
@@ -102,8 +103,10 @@ pub(super) fn run(seed: u64, mut lost: Cluster, loses_manifest: bool, verbosity:
     store.bucket = std::mem::take(&mut lost.store().bucket);
     store.foreign = ids.iter().copied().collect();
     let ends = cluster.uploaded_ends(&lost.topics);
-    if loses_manifest {
-        cluster.store().bucket.lose(&kq::remote::manifest_key(ids[0], 0));
+    let gap = cluster.damage_bucket(disaster, (ids[0], 0));
+    lost.oracle.partitions.entry((ids[0], 0)).and_modify(|expected| expected.lose(&gap));
+    if disaster == Disaster::OtherDefaults {
+        cluster.hosts[cluster.rng.below(BROKERS)].tuning = SHORT_RETENTION;
     }
     let objects = cluster.partition_objects();
     run_scenario(cluster, verbosity, |cluster| {
@@ -115,10 +118,15 @@ pub(super) fn run(seed: u64, mut lost: Cluster, loses_manifest: bool, verbosity:
         if cluster.partition_objects() != objects {
             cluster.oracle.violated("a second cluster has changed the objects of the first".to_owned());
         }
-        cluster.restore_under_faults(&ids);
+        // Only a copy reads every record, and so can leave out a damaged block.
+        let copies = cluster.rng.one_in(4) || disaster == Disaster::DamagedSegment;
+        cluster.restore_under_faults(&ids, copies);
         cluster.await_records(&ids, &ends);
         cluster.inherit(&mut lost, &ends);
         cluster.advance(cluster.now + 200);
+        if disaster == Disaster::FormerClusterReturns {
+            cluster.survive_return_of(&mut lost);
+        }
         cluster.summary.crashes += lost.hosts.len() as u64;
     })
 }
@@ -141,8 +149,8 @@ impl Cluster {
     }
 
     /// Restores the topics, and looks up their ids.
-    fn restore_under_faults(&mut self, ids: &[TopicId]) {
-        let (topics, copies, last_error) = (ids.to_vec(), self.rng.one_in(4), String::new());
+    fn restore_under_faults(&mut self, ids: &[TopicId], copies: bool) {
+        let (topics, last_error) = (ids.to_vec(), String::new());
         let restorer =
             Restorer { topics, copies, backup_id: None, request_id: 1, is_waiting: false, is_done: false, last_error };
         self.add_client(AnyClient::Restorer(restorer));

@@ -1,5 +1,6 @@
 //! Scripted scenarios of tiered storage: an unclean election, an outage of the store, and the loss of the cluster.
 
+use super::disasters::{Disaster, SHORT_RETENTION};
 use super::restore;
 use crate::admin::Admin;
 use crate::cluster::client_conn::AnyClient;
@@ -84,17 +85,26 @@ fn lost_cluster(seed: u64, kind: u64, verbosity: Verbosity) -> Result<Summary, S
         ),
     };
     lost.oracle.tracing = verbosity == Verbosity::Trace;
+    let disaster = match (kind, seed / 7 % 2) {
+        (2, 0) => Disaster::FormerClusterReturns,
+        (2, _) => Disaster::OtherDefaults,
+        (3, _) => *lost.rng.pick(&[Disaster::None, Disaster::LostSegment, Disaster::DamagedSegment]),
+        _ => Disaster::None,
+    };
+    if disaster == Disaster::OtherDefaults {
+        lost.hosts[BROKERS..].iter_mut().for_each(|controller| controller.tuning = SHORT_RETENTION);
+    }
     if kind == 4 {
         transactions::run_with_faults(&mut lost);
     } else if lost.await_first_uploads().is_some() {
         lost.at(lost.now, Event::InjectFault);
-        let until = lost.now + lost.rng.below(400);
-        lost.advance(until);
+        let until = lost.now + lost.rng.below(800);
+        lost.watch_backup_status(until);
     }
     if kind != 3 {
         lost.finish();
     }
-    restore::run(seed, lost, false, verbosity)
+    restore::run(seed, lost, disaster, verbosity)
 }
 
 /// All nodes are lost under transactions and faults. Each transaction comes back whole or not at all, and those from
@@ -113,7 +123,7 @@ fn lost_during_transactions(seed: u64, verbosity: Verbosity) -> Result<Summary, 
     } else {
         lost.finish();
     }
-    restore::run(seed, lost, false, verbosity)
+    restore::run(seed, lost, Disaster::None, verbosity)
 }
 
 /// The quorum is lost and recovered. Then all nodes are lost, and a manifest too.
@@ -124,7 +134,7 @@ fn chained_disasters(seed: u64, verbosity: Verbosity) -> Result<Summary, String>
     lost.oracle.tracing = verbosity == Verbosity::Trace;
     lost_quorum::lose_and_recover(&mut lost);
     lost.finish();
-    restore::run(seed, lost, true, verbosity)
+    restore::run(seed, lost, Disaster::LostManifest, verbosity)
 }
 
 /// Three brokers with dedicated controllers or ZooKeeper, and topics of one partition.
