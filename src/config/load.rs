@@ -156,7 +156,7 @@ impl BrokerSettings {
                     report.add_unused(entry);
                 }
                 match check_store(&settings) {
-                    Ok(warning) => report.warnings.extend(warning),
+                    Ok(warnings) => report.warnings.extend(warnings),
                     Err(error) => report.errors.push(at_line(error)),
                 }
                 report.settings = report.errors.is_empty().then_some(settings);

@@ -17,6 +17,9 @@ const ENABLE: &str = "remote.log.storage.system.enable";
 const BACKEND: &str = "rsm.config.storage.backend.class";
 const PLUGIN: &str = "remote.log.storage.manager.class.name";
 const AIVEN_PLUGIN: &str = "io.aiven.kafka.tieredstorage.RemoteStorageManager";
+const PART_BYTES: &str = "remote.log.storage.part.bytes";
+/// The smallest part that multipart uploads to S3 and GCS allow.
+const PART_BYTES_MIN: u64 = 5 << 20;
 /// The settings that make up [`StoreSettings`].
 const STATIC_PREFIXES: [&str; 3] = ["remote.log.storage.", "remote.log.cache.", "rsm.config."];
 
@@ -134,6 +137,32 @@ impl StoreSettings {
         let scheme = SCHEMES.iter().find(|(_, kind)| *kind == self.kind).map_or("", |(scheme, _)| *scheme);
         let separator = if self.prefix.is_empty() { "" } else { "/" };
         format!("{scheme}://{}{separator}{}", self.bucket, self.prefix)
+    }
+
+    /// Fills unset values from an Azure connection string, which the library does not parse.
+    ///
+    /// # Errors
+    /// The resulting endpoint is not a plain HTTP URL.
+    #[doc(hidden)]
+    pub fn apply_connection_string(&mut self, text: &str) -> Result<(), ConfigError> {
+        let part = |name: &str| text.split(';').find_map(|pair| pair.trim().strip_prefix(name)).map(str::to_owned);
+        for (name, option) in
+            [("SharedAccessSignature=", "azure_storage_sas_key"), ("UseDevelopmentStorage=", "use_emulator")]
+        {
+            if let Some(value) = part(name) {
+                self.options.entry(option.to_owned()).or_insert(value);
+            }
+        }
+        let account_endpoint = || {
+            let protocol = part("DefaultEndpointsProtocol=").unwrap_or_else(|| "https".to_owned());
+            Some(format!("{protocol}://{}.blob.{}", part("AccountName=")?, part("EndpointSuffix=")?))
+        };
+        // A string with a shared access signature names its account only in the hostname.
+        let endpoint_account = || part("BlobEndpoint=")?.split_once("://")?.1.split('.').next().map(str::to_owned);
+        self.endpoint = self.endpoint.take().or_else(|| part("BlobEndpoint=")).or_else(account_endpoint);
+        self.access_key_id = self.access_key_id.take().or_else(|| part("AccountName=")).or_else(endpoint_account);
+        self.secret_access_key = self.secret_access_key.take().or_else(|| part("AccountKey="));
+        check_endpoint(self.endpoint.as_deref())
     }
 }
 
@@ -262,11 +291,29 @@ pub(crate) fn check_disabling(
     Ok(())
 }
 
-/// Checks a file's settings for the store. Returns a warning if they ask for tiered storage and name no store.
-pub(super) fn check_store(broker: &BrokerSettings) -> Result<Option<ConfigError>, ConfigError> {
-    let is_missing = read_store(broker)?.is_none() && flag(broker, ENABLE) == Some(true);
-    let warning = ConfigError::new(format!("{ENABLE} is true, but tiered storage is off: kq cannot load Java classes"));
-    Ok(is_missing.then(|| warning.hint(format!("set {URL}, for example to s3://bucket/prefix"))))
+/// Checks a file's settings for the store. Returns warnings about those that have no effect.
+pub(super) fn check_store(broker: &BrokerSettings) -> Result<Vec<ConfigError>, ConfigError> {
+    let mut warnings = Vec::new();
+    let Some(store) = read_store(broker)? else {
+        if flag(broker, ENABLE) == Some(true) {
+            let message = format!("{ENABLE} is true, but tiered storage is off: kq cannot load Java classes");
+            warnings.push(ConfigError::new(message).hint(format!("set {URL}, for example to s3://bucket/prefix")));
+        }
+        return Ok(warnings);
+    };
+    for (name, _) in broker.static_values.iter() {
+        let own = AIVEN.iter().find(|(aiven, _)| *aiven == name).map_or(name, |(_, own)| *own);
+        let why = match own.strip_prefix(OPTION_PREFIX).unwrap_or_default() {
+            "credentials_file" | "credentials_provider" | "storage_class" if store.kind != StoreKind::S3 => {
+                "it applies only to S3"
+            }
+            "credentials_file" | "credentials_provider" if store.access_key_id.is_some() => "an access key is set",
+            "credentials_provider" if store.options.contains_key("credentials_file") => "a credentials file is set",
+            _ => continue,
+        };
+        warnings.push(ConfigError::new(format!("{name} has no effect: {why}")));
+    }
+    Ok(warnings)
 }
 
 /// The value that is configured under a name or one of its synonyms, unless it is empty.
@@ -310,30 +357,20 @@ fn read_store(broker: &BrokerSettings) -> Result<Option<StoreSettings>, ConfigEr
     if kind == StoreKind::S3 && flag(broker, "rsm.config.storage.aws.certificate.check.enabled") == Some(false) {
         options.entry("allow_invalid_certificates".to_owned()).or_insert_with(|| "true".to_owned());
     }
-    // The library does not parse Azure's connection strings.
-    let connection = options.remove("connection_string").unwrap_or_default();
-    let part = |name: &str| connection.split(';').find_map(|pair| pair.trim().strip_prefix(name)).map(str::to_owned);
-    options.extend(part("SharedAccessSignature=").map(|token| ("azure_storage_sas_key".to_owned(), token)));
-    options.extend(part("UseDevelopmentStorage=").map(|value| ("use_emulator".to_owned(), value)));
-    let account_endpoint = || {
-        let protocol = part("DefaultEndpointsProtocol=").unwrap_or_else(|| "https".to_owned());
-        Some(format!("{protocol}://{}.blob.{}", part("AccountName=")?, part("EndpointSuffix=")?))
-    };
-    let endpoint = text("remote.log.storage.endpoint").or_else(|| part("BlobEndpoint=")).or_else(account_endpoint);
-    let is_plain = |url: &str| (url.starts_with("http://") || url.starts_with("https://")) && !url.contains(['@', '?']);
-    if endpoint.as_deref().is_some_and(|endpoint| !is_plain(endpoint)) {
-        let why = "Expected http://HOST[:PORT] or https://HOST[:PORT], without credentials";
-        return Err(ConfigError::invalid("remote.log.storage.endpoint", "[hidden]", why));
+    if let Some(class) = options.get("storage_class").filter(|_| kind == StoreKind::S3) {
+        check_storage_class(class)?;
     }
-    let access_key_id = text("remote.log.storage.access.key.id").or_else(|| part("AccountName="));
-    let secret_access_key = text("remote.log.storage.secret.access.key").or_else(|| part("AccountKey="));
+    let endpoint = text("remote.log.storage.endpoint");
+    check_endpoint(endpoint.as_deref())?;
+    let access_key_id = text("remote.log.storage.access.key.id");
+    let secret_access_key = text("remote.log.storage.secret.access.key");
     if kind == StoreKind::S3 && access_key_id.is_some() != secret_access_key.is_some() {
         let message = "remote.log.storage.access.key.id and remote.log.storage.secret.access.key must be set together";
         return Err(ConfigError::new(message).hint("set both, or neither to use the machine's credentials"));
     }
     let data_dir = broker.log_dirs.first().map_or("kq-data", |dir| dir.trim_end_matches('/'));
     let size = |name: &str| number(broker, name).unsigned_abs();
-    Ok(Some(StoreSettings {
+    let mut store = StoreSettings {
         kind,
         bucket,
         prefix,
@@ -343,13 +380,52 @@ fn read_store(broker: &BrokerSettings) -> Result<Option<StoreSettings>, ConfigEr
         access_key_id,
         secret_access_key,
         options,
-        part_bytes: size("remote.log.storage.part.bytes"),
+        part_bytes: part_bytes(broker, kind)?,
         request_timeout_ms: number(broker, "remote.log.storage.request.timeout.ms"),
         cache_dir: text("remote.log.cache.dir").unwrap_or_else(|| format!("{data_dir}/{REMOTE_CACHE_DIR}")),
         cache_bytes: u64::try_from(number(broker, "remote.log.cache.bytes")).unwrap_or(u64::MAX),
         chunk_bytes: size("remote.log.cache.chunk.bytes"),
         read_ahead_bytes: size("remote.log.cache.read.ahead.bytes"),
-    }))
+    };
+    if let Some(connection) = store.options.remove("connection_string").filter(|_| kind == StoreKind::Azure) {
+        store.apply_connection_string(&connection)?;
+    }
+    Ok(Some(store))
+}
+
+fn check_endpoint(endpoint: Option<&str>) -> Result<(), ConfigError> {
+    let is_plain = |url: &str| (url.starts_with("http://") || url.starts_with("https://")) && !url.contains(['@', '?']);
+    if endpoint.is_none_or(is_plain) {
+        return Ok(());
+    }
+    let why = "Expected http://HOST[:PORT] or https://HOST[:PORT], without credentials";
+    Err(ConfigError::invalid("remote.log.storage.endpoint", "[hidden]", why))
+}
+
+/// Unknown names pass, because compatible stores have classes of their own.
+fn check_storage_class(class: &str) -> Result<(), ConfigError> {
+    let why = match class.to_ascii_uppercase().as_str() {
+        "GLACIER" | "DEEP_ARCHIVE" => "Consumers and restores cannot read archived objects",
+        _ if class.bytes().all(|byte| byte.is_ascii_graphic()) => return Ok(()),
+        _ => "Expected the name of a storage class",
+    };
+    Err(ConfigError::invalid("remote.log.storage.option.storage_class", class, why)
+        .hint("set it or rsm.config.storage.s3.storage.class to a class with immediate reads, such as STANDARD_IA"))
+}
+
+/// The plugin's sizes for Azure and GCS are not plain synonyms, because they may be below kq's minimum.
+fn part_bytes(broker: &BrokerSettings, kind: StoreKind) -> Result<u64, ConfigError> {
+    let own = number(broker, PART_BYTES).unsigned_abs();
+    let name = match kind {
+        StoreKind::Azure => "rsm.config.storage.azure.upload.block.size",
+        StoreKind::Gcs => "rsm.config.storage.gcs.resumable.upload.chunk.size",
+        _ => return Ok(own),
+    };
+    let (None, Some(text)) = (configured(broker, PART_BYTES), configured(broker, name)) else { return Ok(own) };
+    match text.parse::<u64>() {
+        Ok(bytes @ 1..=0x7fff_ffff) => Ok(bytes.max(PART_BYTES_MIN)),
+        _ => Err(ConfigError::invalid(name, text, "Expected a positive number of bytes below 2 GiB")),
+    }
 }
 
 /// The type, bucket and prefix of a store's URL.

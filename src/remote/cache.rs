@@ -1,4 +1,4 @@
-//! Decoded pages and segment indexes in memory, shared by all jobs of a node. Both are immutable.
+//! Decoded pages, segment indexes and partly read blocks in memory, shared by all jobs of a node. All are immutable.
 
 use super::manifest::RemoteSegment;
 use super::segment::SegmentIndex;
@@ -14,12 +14,15 @@ const ENTRY_BYTES: u64 = 400;
 pub(super) enum Cached {
     Page(Arc<Vec<RemoteSegment>>),
     Index(Arc<SegmentIndex>),
+    /// Its checksum has been verified.
+    Block(Arc<[u8]>),
 }
 
 /// Evicts the least recently used entries. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct Cache {
     entries: Arc<Mutex<Entries>>,
+    blocks: Arc<Mutex<Entries>>,
     bytes_max: u64,
 }
 
@@ -34,14 +37,19 @@ struct Entries {
 
 impl Default for Cache {
     fn default() -> Self {
-        Cache { entries: Arc::default(), bytes_max: BYTES_MAX }
+        Cache { entries: Arc::default(), blocks: Arc::default(), bytes_max: BYTES_MAX }
     }
 }
 
 impl Cache {
     /// A handle to the same entries with another size limit.
     pub fn limited_to(&self, bytes_max: u64) -> Cache {
-        Cache { entries: Arc::clone(&self.entries), bytes_max: bytes_max.min(BYTES_MAX) }
+        Cache { bytes_max: bytes_max.min(BYTES_MAX), ..self.clone() }
+    }
+
+    /// The cache of blocks. The size limit applies to it separately, so that blocks do not evict indexes.
+    pub(super) fn blocks(&self) -> Cache {
+        Cache { entries: Arc::clone(&self.blocks), blocks: Arc::clone(&self.blocks), bytes_max: self.bytes_max }
     }
 
     pub(super) fn get(&self, key: &str) -> Option<Cached> {
@@ -68,6 +76,14 @@ impl Cache {
         while entries.bytes > self.bytes_max {
             let Some((_, oldest)) = entries.by_use.pop_first() else { break };
             entries.bytes -= entries.by_key.remove(&oldest).map_or(0, |(_, bytes, _)| bytes);
+        }
+    }
+
+    pub(super) fn remove(&self, key: &str) {
+        let mut entries = self.lock();
+        if let Some((used, bytes, _)) = entries.by_key.remove(key) {
+            entries.by_use.remove(&used);
+            entries.bytes -= bytes;
         }
     }
 

@@ -66,7 +66,15 @@ impl RemoteLog {
             let wanted = index.blocks.partition_point(|block| block.end < upto) + 1;
             let blocks = first..fitting.min(wanted).max(first + 1);
             self.prefetch_after(&segment, segment.bytes - index.position(blocks.end)).await;
-            let mut batches = self.blocks(&segment, &index, blocks, true).await?;
+            let (cache, key) = (self.cache.blocks(), format!("{}#{first}", self.manifest.key_of(&segment.name)));
+            let mut batches = match cache.get(&key) {
+                Some(Cached::Block(block)) if blocks.len() == 1 => block.to_vec(),
+                Some(Cached::Block(block)) => {
+                    let rest = self.blocks(&segment, &index, first + 1..blocks.end, true).await?;
+                    [&block[..], &rest[..]].concat()
+                }
+                _ => self.blocks(&segment, &index, blocks, true).await?,
+            };
             let (mut kept, mut next) = (0_usize..0, offset);
             for (header, bytes) in batch::batches(&batches).map_while(Result::ok) {
                 let fits = kept.len() + bytes.len() <= max_bytes as usize || (at_least_one && kept.is_empty());
@@ -77,6 +85,14 @@ impl RemoteLog {
                 } else {
                     break;
                 }
+            }
+            // The next fetch continues in a partly read block, for which the store's cache may have no space. Later
+            // blocks are only read if they fit whole.
+            let first_bytes = (index.position(first + 1) - index.position(first)) as usize;
+            if kept.end >= first_bytes {
+                cache.remove(&key);
+            } else if cache.get(&key).is_none() {
+                cache.insert(&key, first_bytes as u64, Cached::Block(Arc::from(&batches[..first_bytes])));
             }
             batches.truncate(kept.end);
             batches.drain(..kept.start);

@@ -1,5 +1,6 @@
 //! The `object_store` client for S3, GCS or Azure: its options, the prefix of its keys, and errors without credentials.
 
+use super::credentials::{AZURE_VARIABLE, CredentialsFile, select_provider, with_azure_variable};
 use super::transport::Connector;
 use bytes::Bytes;
 use kq::config::{StoreKind, StoreSettings};
@@ -8,7 +9,9 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureAccessKey, AzureConfigKey, AzureCredential, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::path::Path;
-use object_store::{BackoffConfig, Certificate, ClientOptions, Error, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{
+    Attribute, Attributes, BackoffConfig, Certificate, ClientOptions, Error, ObjectStore, ObjectStoreExt, RetryConfig,
+};
 use reqwest::Url;
 use std::ops::Range;
 use std::str::FromStr;
@@ -24,12 +27,18 @@ const CAUSE_CHARS_MAX: usize = 300;
 const STATUS_PREFIX: &str = "Server returned non-2xx status code: ";
 /// The error codes for a missing object. Any other 404 comes from a missing bucket or a wrong endpoint.
 const MISSING_OBJECT: [&str; 2] = ["NoSuchKey", "BlobNotFound"];
-/// The one option that is kq's own, and not the library's.
 const CHECKSUM: &str = "checksum";
+const CREDENTIALS_FILE: &str = "credentials_file";
+const CREDENTIALS_PROVIDER: &str = "credentials_provider";
+const STORAGE_CLASS: &str = "storage_class";
+/// The options that are kq's own, and not the library's. None of them is secret.
+const OWN_OPTIONS: [&str; 4] = [CHECKSUM, CREDENTIALS_FILE, CREDENTIALS_PROVIDER, STORAGE_CLASS];
 
 pub(super) struct Client {
     pub store: Box<dyn ObjectStore>,
     pub url: String,
+    /// Only segments get the storage class: manifests are replaced often, and colder classes bill a minimum duration.
+    pub segment_attributes: Attributes,
     /// Empty, or ends in `/`.
     prefix: String,
     secrets: Vec<String>,
@@ -39,6 +48,7 @@ impl Client {
     /// # Errors
     /// Returns a one-line message if an option or a credential file is wrong.
     pub fn new(settings: &StoreSettings) -> Result<Client, String> {
+        let settings = &with_azure_variable(settings, &std::env::var(AZURE_VARIABLE).unwrap_or_default())?;
         let failed = |why: String| {
             format!("cannot use the remote store {}: {}", settings.url(), sanitize(&why, &secrets(settings)))
         };
@@ -47,7 +57,11 @@ impl Client {
 
     pub fn over(store: Box<dyn ObjectStore>, settings: &StoreSettings) -> Client {
         let prefix = if settings.prefix.is_empty() { String::new() } else { format!("{}/", settings.prefix) };
-        Client { store, url: settings.url(), prefix, secrets: secrets(settings) }
+        let mut segment_attributes = Attributes::new();
+        if let Some(class) = settings.options.get(STORAGE_CLASS).filter(|_| settings.kind == StoreKind::S3) {
+            segment_attributes.insert(Attribute::StorageClass, class.clone().into());
+        }
+        Client { store, url: settings.url(), segment_attributes, prefix, secrets: secrets(settings) }
     }
 
     pub fn path(&self, key: &str) -> StoreResult<Path> {
@@ -95,7 +109,8 @@ pub(super) fn truncated(key: &str) -> StoreError {
 }
 
 fn secrets(settings: &StoreSettings) -> Vec<String> {
-    let values = settings.options.values().chain(&settings.secret_access_key);
+    let options = settings.options.iter().filter(|(name, _)| !OWN_OPTIONS.contains(&name.as_str()));
+    let values = options.map(|(_, value)| value).chain(&settings.secret_access_key);
     values.filter(|value| value.len() >= SECRET_BYTES_MIN).cloned().collect()
 }
 
@@ -162,7 +177,13 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
             if has_checksum {
                 builder = builder.with_checksum_algorithm(Checksum::SHA256);
             }
-            for (key, value) in aws_environment(key_id.is_some()).into_iter().chain(options(settings, &own)?) {
+            let mut variables = aws_environment(key_id.is_some());
+            match (key_id, settings.options.get(CREDENTIALS_FILE), settings.options.get(CREDENTIALS_PROVIDER)) {
+                (None, Some(path), _) => builder = builder.with_credentials(Arc::new(CredentialsFile::open(path)?)),
+                (None, None, Some(class)) => select_provider(class, &mut variables)?,
+                _ => {}
+            }
+            for (key, value) in variables.into_iter().chain(options(settings, &own)?) {
                 builder = builder.with_config(key, value);
             }
             let url = builder.get_config_value(&AmazonS3ConfigKey::S3Endpoint);
@@ -224,7 +245,8 @@ fn options<K: FromStr>(settings: &StoreSettings, own: &[(&str, &Option<String>)]
     if settings.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://")) {
         all.push(("allow_http", "true".to_owned()));
         // No request needs TLS then, so a machine without CA certificates can use the store.
-        if settings.secret_access_key.is_some() {
+        let has_file = settings.kind == StoreKind::S3 && settings.options.contains_key(CREDENTIALS_FILE);
+        if settings.secret_access_key.is_some() || has_file {
             all.push(("disable_system_certificates", "true".to_owned()));
         }
     }
@@ -234,5 +256,5 @@ fn options<K: FromStr>(settings: &StoreSettings, own: &[(&str, &Option<String>)]
         Ok(key) => Ok((key, value)),
         Err(_) => Err(format!("remote.log.storage.option.{name} is not an option of this type of store")),
     };
-    all.into_iter().filter(|(name, _)| *name != CHECKSUM).map(parse).collect()
+    all.into_iter().filter(|(name, _)| !OWN_OPTIONS.contains(name)).map(parse).collect()
 }

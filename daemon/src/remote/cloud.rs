@@ -165,7 +165,10 @@ impl CloudUpload<'_> {
         self.wait_for_parts(PARTS_IN_FLIGHT_MAX - 1).await?;
         let mut multipart = match self.multipart.take() {
             Some(multipart) => multipart,
-            None => self.client.store.put_multipart(&self.client.path(self.key)?).await.map_err(|e| self.failed(&e))?,
+            None => {
+                let (path, attributes) = (self.client.path(self.key)?, self.client.segment_attributes.clone());
+                self.client.store.put_multipart_opts(&path, attributes.into()).await.map_err(|e| self.failed(&e))?
+            }
         };
         let part = self.take_part();
         self.in_flight.spawn(multipart.put_part(part));
@@ -190,7 +193,10 @@ impl CloudUpload<'_> {
         let part = self.take_part();
         let written = match &mut self.multipart {
             Some(multipart) => multipart.complete().await,
-            None => self.client.store.put(&self.client.path(self.key)?, part).await,
+            None => {
+                let (path, attributes) = (self.client.path(self.key)?, self.client.segment_attributes.clone());
+                self.client.store.put_opts(&path, part, attributes.into()).await
+            }
         };
         written.map(drop).map_err(|error| self.failed(&error))
     }

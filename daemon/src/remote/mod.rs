@@ -4,6 +4,7 @@ mod cache;
 mod check;
 mod client;
 mod cloud;
+mod credentials;
 mod directory;
 #[cfg(test)]
 mod tests;

@@ -4,11 +4,14 @@
 use super::check::{self, CheckError};
 use super::client::Client;
 use super::cloud::CloudStore;
+use super::credentials::{CredentialsFile, RELOAD_INTERVAL, select_provider, with_azure_variable};
 use super::directory::DirectoryStore;
 use super::{Backend, check_settings, check_store};
 use kq::config::{BrokerSettings, RemoteSettings, StoreSettings, parse_properties};
+use kq::metrics::Sink;
 use kq::remote::{ObjectStore, PutMode, StoreErrorKind, StoreResult};
 use object_store::ObjectStoreExt;
+use object_store::aws::AmazonS3ConfigKey as Key;
 use object_store::memory::InMemory;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
@@ -376,5 +379,104 @@ fn uploads_carry_a_checksum_unless_it_is_turned_off() {
             });
             upload(&*open(&format!("{properties}{option}"), &endpoint), "a", b"abc");
         }
+    }
+}
+
+/// Answers every request with an empty success. Returns the endpoint and the heads of the requests.
+fn record() -> (String, std::sync::mpsc::Receiver<String>) {
+    let (sender, heads) = std::sync::mpsc::channel();
+    let endpoint = serve(move |head| {
+        let _ = sender.send(head.to_owned());
+        ("200 OK", String::new())
+    });
+    (endpoint, heads)
+}
+
+#[test]
+fn a_credentials_file_is_reloaded_and_a_broken_one_keeps_the_keys() {
+    let (file, (endpoint, heads)) = (tempfile::NamedTempFile::new().unwrap(), record());
+    let path = file.path().to_str().unwrap();
+    let keys = |id: &str| format!("\u{feff}rsm.config.storage.aws.access.key.id={id}\r\naws.secret.access.key=s\r\n");
+    std::fs::write(path, keys("old")).unwrap();
+    // Even a regression must not reach the machine's metadata service.
+    let properties = format!(
+        "remote.log.storage.url=s3://bucket\nrsm.config.storage.aws.credentials.file={path}\n\
+         remote.log.storage.option.metadata_endpoint={endpoint}"
+    );
+    let store = open(&properties, &endpoint);
+    for (text, expected) in [(String::new(), "Credential=old/"), (keys("new"), "Credential=new/")] {
+        std::fs::write(path, text).unwrap();
+        std::thread::sleep(RELOAD_INTERVAL);
+        upload(&*store, "a", b"1");
+        assert!(heads.recv().unwrap().contains(expected), "{expected}");
+    }
+    for (text, why) in [("#".repeat(70_000), "64 KiB"), (keys(""), "no aws.access.key.id"), (keys("a\\nb"), "ASCII")] {
+        std::fs::write(path, text).unwrap();
+        assert!(CredentialsFile::open(path).unwrap_err().contains(why), "{why}");
+    }
+}
+
+#[test]
+fn a_credentials_provider_selects_its_identity_or_is_refused() {
+    let all = [Key::Region, Key::AccessKeyId, Key::SecretAccessKey, Key::WebIdentityTokenFile, Key::RoleArn];
+    let select = |name: &str| {
+        let mut variables = all.map(|key| (key, String::new())).to_vec();
+        let class = format!("software.amazon.awssdk.auth.credentials.{name}CredentialsProvider");
+        select_provider(&class, &mut variables).map(|()| variables.iter().map(|(key, _)| *key).collect::<Vec<_>>())
+    };
+    assert_eq!(select("Default").unwrap(), all);
+    assert_eq!(select("InstanceProfile").unwrap(), [Key::Region]);
+    assert_eq!(select("WebIdentityTokenFile").unwrap(), [Key::Region, Key::WebIdentityTokenFile, Key::RoleArn]);
+    assert!(select("Container").unwrap_err().contains("needs AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"));
+    assert!(select("Profile").unwrap_err().contains("another identity"));
+}
+
+#[test]
+fn azures_variable_applies_unless_the_settings_name_an_account() {
+    let (bare, (endpoint, heads)) = (settings("remote.log.storage.url=az://bucket"), record());
+    let named =
+        with_azure_variable(&bare, &format!("AccountName=acme;AccountKey=a2V5;BlobEndpoint={endpoint}")).unwrap();
+    assert_eq!((named.endpoint.as_ref(), named.secret_access_key.as_deref()), (Some(&endpoint), Some("a2V5")));
+    upload(&*Backend::open(&named).unwrap().store(), "a", b"1");
+    assert!(heads.recv().unwrap().contains("SharedKey acme:"));
+    let signature = "BlobEndpoint=https://other.blob.invalid/;SharedAccessSignature=sig=1";
+    assert_eq!(with_azure_variable(&named, signature).unwrap(), named);
+    assert_eq!(with_azure_variable(&bare, signature).unwrap().access_key_id.as_deref(), Some("other"));
+    for wrong in ["hunter2", "BlobEndpoint=https://a.invalid/?sig=hunter2"] {
+        assert!(!with_azure_variable(&bare, wrong).unwrap_err().contains("hunter2"));
+    }
+}
+
+#[test]
+fn segments_get_the_storage_class() {
+    let (endpoint, heads) = record();
+    let store = open(&format!("{S3}rsm.config.storage.s3.storage.class=STANDARD_IA"), &endpoint);
+    upload(&*store, "a", b"1");
+    // The server returns no upload ID, so the multipart upload ends after its first request.
+    block_on(store.upload("b").write(vec![0; 9 << 20])).unwrap_err();
+    for method in ["PUT", "POST"] {
+        let head = heads.recv().unwrap();
+        assert!(head.starts_with(method) && head.contains("x-amz-storage-class: STANDARD_IA"), "{head}");
+    }
+}
+
+/// The counters belong to the process, so no other test may send a request for a key that ends in `segment`.
+#[test]
+fn the_request_metric_counts_http_requests_and_their_retries() {
+    let has_failed = AtomicBool::new(false);
+    let endpoint = serve(move |_| match has_failed.swap(true, Ordering::SeqCst) {
+        false => ("503 Service Unavailable", String::new()),
+        true => ("200 OK", String::new()),
+    });
+    let store = open(S3, &endpoint);
+    upload(&*store, "0.segment", b"1");
+    let _ = block_on(store.get("0.segment"));
+    let metric = kq::metrics::ALL.iter().copied().find(|metric| metric.name == "kqd_remote_requests_total").unwrap();
+    for (operation, requests) in [("copy", "2"), ("fetch", "1")] {
+        let mut page = crate::admin::page::Page::default();
+        page.sample(metric, &[("operation", operation)], 99.0);
+        let text = page.encode();
+        let value = text.lines().find_map(|line| line.split_once("\"} ")).unwrap().1;
+        assert_eq!(value.trim_end_matches(".0"), requests, "{text}");
     }
 }

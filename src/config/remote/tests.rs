@@ -126,3 +126,26 @@ fn a_connection_string_names_the_account_and_its_cloud() {
         assert_eq!((store.secret_access_key.as_deref(), store.options.len()), (Some("aw=="), 0));
     }
 }
+
+#[test]
+fn aivens_part_sizes_apply_down_to_the_minimum() {
+    for (scheme, name) in [("az", "azure.upload.block.size"), ("gs", "gcs.resumable.upload.chunk.size")] {
+        let text = |value: &str| format!("{URL}={scheme}://logs\nrsm.config.storage.{name}={value}");
+        let values = ["26214400", "262144", "262144\nremote.log.storage.part.bytes=6291456"];
+        assert_eq!(values.map(|value| remote(&text(value)).unwrap().store.part_bytes), [25 << 20, 5 << 20, 6 << 20]);
+        assert!(check(&text("large")).errors[0].message.contains(name));
+    }
+}
+
+#[test]
+fn aivens_s3_settings_are_applied_explained_or_refused() {
+    let text = |line: &str| format!("{STORE}\nrsm.config.storage.{line}");
+    let options = remote(&text("aws.certificate.check.enabled=false")).unwrap().store.options;
+    assert_eq!(options, configs("allow_invalid_certificates=true"));
+    for (line, why) in [("s3.api.call.timeout=1", "slow link"), ("aws.checksum.check.enabled=false", "every read")] {
+        assert!(check(&text(line)).notes.iter().any(|note| note.contains(why)), "{line}");
+    }
+    let both = check(&text("aws.credentials.file=/keys\nrsm.config.storage.aws.credentials.provider.class=Mine"));
+    assert!(both.warnings[0].message.ends_with("provider.class has no effect: a credentials file is set"));
+    assert!(check(&text("s3.storage.class=GLACIER")).errors[0].message.contains("archived"));
+}

@@ -132,7 +132,8 @@ pub fn known(name: &str) -> Option<KnownName> {
     let prefix = || PREFIXES.iter().find(|(start, _)| name.len() > start.len() && name.starts_with(start));
     let setting = find(name).or_else(|| listener_setting(name).map(|(_, setting)| setting));
     let setting = setting.or_else(|| remote::unlisted(name));
-    setting.map(KnownName::Setting).or_else(|| prefix().map(|(_, why)| KnownName::Prefix(why)))
+    let reason = || remote::ignore_reason(name).or_else(|| prefix().map(|(_, why)| *why));
+    setting.map(KnownName::Setting).or_else(|| reason().map(KnownName::Prefix))
 }
 
 /// The synonyms of a setting, including itself, in order of precedence.

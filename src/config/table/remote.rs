@@ -64,6 +64,8 @@ pub(in crate::config) const AIVEN: &[(&str, &str)] = &[
     ("rsm.config.fetch.chunk.cache.prefetch.max.size", "remote.log.cache.read.ahead.bytes"),
     ("rsm.config.fetch.chunk.cache.size", "remote.log.cache.bytes"),
     ("rsm.config.storage.aws.access.key.id", "remote.log.storage.access.key.id"),
+    ("rsm.config.storage.aws.credentials.file", "remote.log.storage.option.credentials_file"),
+    ("rsm.config.storage.aws.credentials.provider.class", "remote.log.storage.option.credentials_provider"),
     ("rsm.config.storage.aws.secret.access.key", "remote.log.storage.secret.access.key"),
     ("rsm.config.storage.aws.session.token", "remote.log.storage.option.aws_session_token"),
     ("rsm.config.storage.azure.account.key", "remote.log.storage.secret.access.key"),
@@ -79,16 +81,19 @@ pub(in crate::config) const AIVEN: &[(&str, &str)] = &[
     ("rsm.config.storage.s3.multipart.upload.part.size", "remote.log.storage.part.bytes"),
     ("rsm.config.storage.s3.path.style.access.enabled", "remote.log.storage.path.style"),
     ("rsm.config.storage.s3.region", "remote.log.storage.region"),
+    ("rsm.config.storage.s3.storage.class", "remote.log.storage.option.storage_class"),
 ];
 
 /// The plugin's other settings that kq reads.
-const AIVEN_ONLY: [&str; 8] = [
+const AIVEN_ONLY: [&str; 10] = [
     "rsm.config.encryption.enabled",
     "rsm.config.key.prefix",
     "rsm.config.storage.aws.certificate.check.enabled",
     "rsm.config.storage.azure.container.name",
+    "rsm.config.storage.azure.upload.block.size",
     "rsm.config.storage.backend.class",
     "rsm.config.storage.gcs.bucket.name",
+    "rsm.config.storage.gcs.resumable.upload.chunk.size",
     "rsm.config.storage.root",
     "rsm.config.storage.s3.bucket.name",
 ];
@@ -101,4 +106,18 @@ pub(super) fn unlisted(name: &str) -> Option<&'static Setting> {
     let own = AIVEN.iter().find(|(aiven, _)| *aiven == name).map_or(name, |(_, own)| *own);
     let is_option = own.starts_with(OPTION_PREFIX) || AIVEN_ONLY.contains(&own);
     if is_option { Some(&OPTION) } else { super::row(ROWS, own) }
+}
+
+/// Why a setting of the plugin has no effect, if there is a more specific reason than [`STORE_PLUGIN`].
+pub(super) fn ignore_reason(name: &str) -> Option<&'static str> {
+    match name.strip_prefix("rsm.config.storage.")? {
+        "aws.checksum.check.enabled" | "s3.legacy.md5.plugin.enabled" => {
+            Some("kq verifies every read, and remote.log.storage.option.checksum controls the checksums of uploads")
+        }
+        "s3.api.call.timeout" => Some(
+            "a limit on the total time would stop uploads over a slow link; see remote.log.storage.request.timeout.ms",
+        ),
+        "gcs.credentials.default" => Some("kq uses the default credentials whenever no others are set"),
+        _ => None,
+    }
 }

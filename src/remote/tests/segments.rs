@@ -192,3 +192,26 @@ fn a_follower_starts_at_the_leaders_local_start_or_after_all_uploads() {
     assert_eq!(local_start(&follower), Ok(12));
     assert_eq!(local_start(&FollowerTask { epochs: vec![(0, 0)], ..follower.clone() }), Ok(0));
 }
+
+#[test]
+fn small_fetches_download_each_block_once() {
+    let bucket: Rc<MemoryStore> = Rc::default();
+    let mut leader = Replica::new(&bucket, 2000);
+    leader.produce(6001);
+    leader.run();
+    for sizes in [[4_000, 4_000], [60_000, 60_000], [4_000, 140_000]] {
+        // One reader for each segment.
+        let (log, mut readers) = (remote_log(&bucket), [0..2000, 2000..4000, 4000..6000_i64]);
+        bucket.read_bytes.set(0);
+        for max_bytes in sizes.into_iter().cycle().take(50) {
+            for unread in &mut readers {
+                let read = block_on(log.read(unread.start, unread.end, max_bytes, true)).unwrap();
+                for offset in offsets_of(&read.batches) {
+                    assert_eq!(unread.next(), Some(offset));
+                }
+            }
+        }
+        assert!(readers.iter().all(|unread| unread.start == unread.end));
+        assert!(bucket.read_bytes.get() < 6100 * BATCH_BYTES, "{sizes:?}: {}", bucket.read_bytes.get());
+    }
+}

@@ -16,6 +16,8 @@ type Interruption = Box<dyn FnOnce() -> StoreResult<()>>;
 pub struct MemoryStore {
     objects: RefCell<BTreeMap<String, (Vec<u8>, ObjectVersion)>>,
     pub requests: Cell<usize>,
+    /// The bytes of all range reads.
+    pub read_bytes: Cell<u64>,
     interruption: RefCell<Option<(usize, Interruption)>>,
     /// Each conditional put is applied, and then fails like its own retry.
     pub repeats_puts: Cell<bool>,
@@ -91,6 +93,7 @@ impl ObjectStore for MemoryStore {
     }
 
     fn read<'a>(&'a self, key: &'a str, _: u64, range: Range<u64>, _: bool) -> StoreFuture<'a, Vec<u8>> {
+        self.read_bytes.set(self.read_bytes.get() + range.end - range.start);
         self.request(|| self.find(key).map(|(bytes, _)| bytes[range.start as usize..range.end as usize].to_vec()))
     }
 
