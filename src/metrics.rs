@@ -112,7 +112,7 @@ metrics! {
     REMOTE_HEALTHY: Gauge "kqd_remote_store_healthy", "Whether the remote store answers and no partition's task fails.";
     REMOTE_FAILING: Gauge "kqd_remote_failing_partitions", "Partitions whose work on the remote store fails.";
     REMOTE_REQUESTS: Counter "kqd_remote_requests_total",
-        "Segments copied or deleted, remote reads, and manifests taken over or loaded, by operation.";
+        "Requests to the remote store, by operation.";
     REMOTE_ERRORS: Counter "kqd_remote_errors_total", "Failures of work on the remote store, by operation.";
     REMOTE_BYTES: Counter "kqd_remote_bytes_total",
         "Record bytes copied to or read from the remote store, by operation.";

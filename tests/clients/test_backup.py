@@ -287,11 +287,13 @@ def test_a_replaced_value_leaves_the_bucket_only_after_a_point_without_it(start,
     blocker.begin_transaction()
     blocker.produce("other", b"v")
     blocker.flush()
+    time.sleep(0.5)
+    for _ in range(3):
+        produce(broker, "state", ["k:" + "x" * 600], "--transactional-id t")
     # As a new leader, it knows nothing of the last point.
     broker.kill()
     broker.start()
-    until(lambda: produce(broker, "state", ["k:" + "x" * 20_000], "--transactional-id t") or
-          "former-value" not in "".join(consume(broker, "state")), "the value is compacted away")
+    until(lambda: "former-value" not in "".join(consume(broker, "state")), "the value is compacted away")
     time.sleep(1)
     assert is_stored()
     blocker.abort_transaction()

@@ -180,7 +180,12 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
             let mut variables = aws_environment(key_id.is_some());
             match (key_id, settings.options.get(CREDENTIALS_FILE), settings.options.get(CREDENTIALS_PROVIDER)) {
                 (None, Some(path), _) => builder = builder.with_credentials(Arc::new(CredentialsFile::open(path)?)),
-                (None, None, Some(class)) => select_provider(class, &mut variables)?,
+                (None, None, Some(class)) => {
+                    // Release 0.3.0 starts with any class.
+                    if let Err(why) = select_provider(class, &mut variables) {
+                        tracing::warn!("using the default AWS identity: {why}");
+                    }
+                }
                 _ => {}
             }
             for (key, value) in variables.into_iter().chain(options(settings, &own)?) {

@@ -103,7 +103,7 @@ pub(super) fn select_provider(class: &str, variables: &mut Vec<(Key, String)>) -
     let choices: Vec<&[Key]> = PROVIDERS.iter().filter(|(known, _)| *known == name).map(|(_, keys)| *keys).collect();
     let Some(first) = choices.first() else {
         return Err(format!(
-            "kq cannot load the credentials provider {name}, and would use another identity (hint: replace it with \
+            "kq cannot load the credentials provider {name} (hint: replace it with \
              keys or remote.log.storage.option.credentials_file)"
         ));
     };

@@ -428,7 +428,7 @@ fn a_credentials_provider_selects_its_identity_or_is_refused() {
     assert_eq!(select("InstanceProfile").unwrap(), [Key::Region]);
     assert_eq!(select("WebIdentityTokenFile").unwrap(), [Key::Region, Key::WebIdentityTokenFile, Key::RoleArn]);
     assert!(select("Container").unwrap_err().contains("needs AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"));
-    assert!(select("Profile").unwrap_err().contains("another identity"));
+    assert!(select("Profile").unwrap_err().contains("cannot load"));
 }
 
 #[test]

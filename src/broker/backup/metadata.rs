@@ -209,7 +209,7 @@ async fn take_over(io: &Io, id: Uuid) -> Result<(PutMode, bool), Refusal> {
         let message = "the bucket has newer metadata than the cluster, which takes its settings; `kq restore --list` shows the \
                        topics that only the bucket has";
         io.with(|cx, _| cx.log(Level::Warn, message.to_owned())).await;
-        report_lost_partitions(io, TopicBackup::all(&newer.image).into_iter().collect()).await;
+        report_lost_partitions(io, TopicBackup::all(&newer.image).collect()).await;
     }
     if newer.is_some() || survived.is_some() {
         io.decide(move |controller| {

@@ -14,8 +14,8 @@ use kq::types::{Millis, Offset};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Defaults that would delete every record.
-pub(super) const SHORT_RETENTION: &str = "log.retention.ms=1\nlog.retention.bytes=1\n";
+/// Defaults that would delete every record. A size below `local.retention.bytes` would be refused.
+pub(super) const SHORT_RETENTION: &str = "log.retention.ms=1\nlog.retention.bytes=3000\n";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Disaster {
