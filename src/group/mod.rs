@@ -35,6 +35,7 @@ mod any;
 pub mod classic;
 pub mod command;
 pub mod consumer;
+mod counts;
 mod deprecated;
 mod load;
 pub mod offsets;

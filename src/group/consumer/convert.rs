@@ -6,9 +6,10 @@
 
 use super::member::{ClassicMetadata, Member, MemberState, Partitions, with_epoch};
 use super::record::{Current, Record};
-use super::state::{State, add};
+use super::state::State;
 use crate::error::ErrorCode;
 use crate::group::classic::{self, ClassicGroup};
+use crate::group::counts::add;
 use crate::group::{Cx, Refusal, Topics};
 use crate::types::{Epoch, Partition, TopicId};
 use crate::wire::consumer_protocol::{

@@ -55,12 +55,13 @@ pub use record::Record;
 pub(crate) use self::regex::compile_unicode;
 pub(super) use topics::metadata_hash;
 
+use super::counts::{sub, sub_all};
 use crate::group::classic::ClassicGroup;
 use crate::group::{Alarm, Cause, Cx};
 use crate::types::{Epoch, Millis};
 use convert::downgrade;
 use soft::{Deadlines, Overdue, SeenVersions, Timer};
-use state::{State, sub};
+use state::State;
 use std::collections::BTreeSet;
 use update::member_tombstones;
 
@@ -193,14 +194,23 @@ impl ConsumerGroup {
             return self.decided(cx, records, &[], Answer { reply, becomes });
         }
         let mut records: Vec<Record> = ids.iter().flat_map(|id| member_tombstones(id)).collect();
-        let (mut names, mut regexes) = (state.names.clone(), state.regexes.clone());
-        for member in ids.iter().filter_map(|id| state.members.get(id)) {
-            member.topic_names.iter().for_each(|name| sub(&mut names, name));
-            member.regex().into_iter().for_each(|regex| sub(&mut regexes, regex));
+        let members = || ids.iter().filter_map(|id| state.members.get(id));
+        let mut hash = state.metadata_hash;
+        if self.seen.metadata != Some(cx.topics.version())
+            || !members().all(|member| state.is_subscription_shared(member, ids.len()))
+        {
+            let (mut names, mut regexes) = (state.names.clone(), state.regexes.clone());
+            for member in members() {
+                sub_all(&mut names, &member.topic_names);
+                member.regex().into_iter().for_each(|regex| sub(&mut regexes, regex));
+            }
+            let unused = state.regexes.keys().filter(|regex| !regexes.contains_key(*regex));
+            records.extend(unused.map(|regex| Record::Regex(regex.clone(), None)));
+            hash = State::hash(&names, &regexes, &state.resolved, cx.topics);
+            if !state.has_partition_metadata {
+                self.seen.metadata = Some(cx.topics.version());
+            }
         }
-        let unused = state.regexes.keys().filter(|regex| !regexes.contains_key(*regex));
-        records.extend(unused.map(|regex| Record::Regex(regex.clone(), None)));
-        let hash = State::hash(&names, &regexes, &state.resolved, cx.topics);
         records.push(Record::Epoch(Some((state.epoch.saturating_add(1), hash))));
         let timers: Vec<_> = ids.iter().map(|id| (id.clone(), Timer::Removed)).collect();
         self.decided(cx, records, &timers, Answer::plain(reply))

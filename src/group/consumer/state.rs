@@ -4,11 +4,9 @@ use super::member::{Member, Partitions, held_partitions};
 use super::record::{Record, Resolved};
 use super::topics::metadata_hash;
 use crate::group::Topics;
+use crate::group::counts::{Counts, add, add_all, all_exceed, sub, sub_all};
 use crate::types::{Epoch, Millis, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Reference counts by name.
-pub(super) type Counts = BTreeMap<String, usize>;
 
 /// The state built from a group's records.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,24 +57,6 @@ impl Default for State {
     }
 }
 
-pub(super) fn add(counts: &mut Counts, key: &str) {
-    match counts.get_mut(key) {
-        Some(count) => *count += 1,
-        None => {
-            counts.insert(key.to_owned(), 1);
-        }
-    }
-}
-
-pub(super) fn sub(counts: &mut Counts, key: &str) {
-    match counts.get_mut(key) {
-        Some(count) if *count > 1 => *count -= 1,
-        _ => {
-            counts.remove(key);
-        }
-    }
-}
-
 impl State {
     /// Applies one record. Tolerates duplicates and any order that compaction can produce.
     pub fn replay(&mut self, record: &Record) {
@@ -104,13 +84,13 @@ impl State {
             Record::Target(id, None) => {
                 self.targets.remove(id);
             }
-            Record::Current(id, Some(current)) => self.change(id, |member| {
+            Record::Current(id, Some(current)) => self.change_assignment(id, |member| {
                 (member.epoch, member.previous_epoch, member.state) =
                     (current.epoch, current.previous_epoch, current.state);
                 member.assigned = current.assigned.clone();
                 member.revoking = current.revoking.clone();
             }),
-            Record::Current(id, None) if self.members.contains_key(id) => self.change(id, |member| {
+            Record::Current(id, None) if self.members.contains_key(id) => self.change_assignment(id, |member| {
                 (member.epoch, member.previous_epoch) = (-1, -1);
                 member.assigned.clear();
                 member.revoking.clear();
@@ -125,13 +105,20 @@ impl State {
         }
     }
 
+    /// Like [`State::change`], without counting the member's topic names again.
+    fn change_assignment(&mut self, id: &str, f: impl FnOnce(&mut Member)) {
+        let names = self.members.get_mut(id).map(|member| std::mem::take(&mut member.topic_names));
+        self.change(id, f);
+        self.members.get_mut(id).expect("a change keeps the member").topic_names = names.unwrap_or_default();
+    }
+
     fn change(&mut self, id: &str, f: impl FnOnce(&mut Member)) {
         let mut member = self.take(id).unwrap_or_else(|| Member::new(id));
         f(&mut member);
         if let Some(instance) = &member.instance_id {
             self.static_members.insert(instance.clone(), member.id.clone());
         }
-        member.topic_names.iter().for_each(|name| add(&mut self.names, name));
+        add_all(&mut self.names, &member.topic_names);
         member.regex().into_iter().for_each(|regex| add(&mut self.regexes, regex));
         member.assignor.iter().for_each(|name| add(&mut self.assignors, name));
         member.protocols().for_each(|name| add(&mut self.protocols, name));
@@ -149,7 +136,7 @@ impl State {
         if let Some(instance) = instance.filter(|instance| self.static_members.get(*instance) == Some(&member.id)) {
             self.static_members.remove(instance);
         }
-        member.topic_names.iter().for_each(|name| sub(&mut self.names, name));
+        sub_all(&mut self.names, &member.topic_names);
         member.regex().into_iter().for_each(|regex| sub(&mut self.regexes, regex));
         member.assignor.iter().for_each(|name| sub(&mut self.assignors, name));
         member.protocols().for_each(|name| sub(&mut self.protocols, name));
@@ -160,6 +147,12 @@ impl State {
             }
         }
         Some(member)
+    }
+
+    /// Whether more than `members` members have each topic name and the expression of this one.
+    pub fn is_subscription_shared(&self, member: &Member, members: usize) -> bool {
+        member.regex().is_none_or(|regex| self.regexes.get(regex).is_some_and(|count| *count > members))
+            && all_exceed(&self.names, &member.topic_names, members)
     }
 
     /// Looks up a static member by instance id.

@@ -6,9 +6,10 @@ use super::member::{JOIN_EPOCH, Member, Partitions, STATIC_LEAVE_EPOCH};
 use super::reconcile::Reconcile;
 use super::record::{Current, Record, Resolved};
 use super::soft::SeenVersions;
-use super::state::{State, add, sub};
+use super::state::State;
 use super::{regex, soft::Timer};
 use crate::error::ErrorCode;
+use crate::group::counts::{add, add_all, sub, sub_all};
 use crate::group::{Cx, Refusal, Topics};
 use crate::types::{Epoch, TopicId};
 use std::borrow::Cow;
@@ -173,12 +174,7 @@ impl<'a> MemberUpdate<'a> {
             return;
         }
         self.new_seen.metadata = Some(version);
-        let (mut names, mut regexes) = (self.state.names.clone(), self.state.regexes.clone());
-        self.base.topic_names.iter().for_each(|name| sub(&mut names, name));
-        self.member.topic_names.iter().for_each(|name| add(&mut names, name));
-        self.base.regex().into_iter().for_each(|regex| sub(&mut regexes, regex));
-        self.member.regex().into_iter().for_each(|regex| add(&mut regexes, regex));
-        let hash = State::hash(&names, &regexes, &self.resolved, self.cx.topics);
+        let hash = self.metadata_hash();
         if self.bump_epoch || hash != self.state.metadata_hash {
             self.epoch = self.state.epoch.saturating_add(1);
             self.records.push(Record::Epoch(Some((self.epoch, hash))));
@@ -186,6 +182,23 @@ impl<'a> MemberUpdate<'a> {
         if self.state.has_partition_metadata {
             self.records.push(Record::PartitionMetadata(false));
         }
+    }
+
+    /// The hash of the group's topics after this request. A member that joins others with its topics changes nothing.
+    fn metadata_hash(&self) -> i64 {
+        if self.seen.metadata == Some(self.cx.topics.version())
+            && matches!(self.resolved, Cow::Borrowed(_))
+            && self.old.is_none()
+            && self.state.is_subscription_shared(&self.member, 0)
+        {
+            return self.state.metadata_hash;
+        }
+        let (mut names, mut regexes) = (self.state.names.clone(), self.state.regexes.clone());
+        sub_all(&mut names, &self.base.topic_names);
+        add_all(&mut names, &self.member.topic_names);
+        self.base.regex().into_iter().for_each(|regex| sub(&mut regexes, regex));
+        self.member.regex().into_iter().for_each(|regex| add(&mut regexes, regex));
+        State::hash(&names, &regexes, &self.resolved, self.cx.topics)
     }
 
     /// Computes the target assignment for the group epoch, unless it exists or the assignment interval has not elapsed
@@ -248,7 +261,13 @@ impl<'a> MemberUpdate<'a> {
         if !self.subscription_changed && self.member.is_reconciled_to(target_epoch) {
             return Ok(());
         }
-        let topics = Subscriptions::new(self.cx.topics, &self.resolved).of(&self.member);
+        // Only the member's own topics matter, which are far fewer than a large subscription.
+        let matched = self.member.regex().and_then(|regex| self.resolved.get(regex));
+        let is_subscribed = |name: &str| {
+            self.member.topic_names.contains(name) || matched.is_some_and(|matched| matched.topics.contains(name))
+        };
+        let own = target.keys().chain(self.member.assigned.keys()).copied();
+        let topics = own.filter(|topic| self.cx.topics.name_of(*topic).is_some_and(is_subscribed)).collect();
         let is_taken = |topic: TopicId, partition: i32| {
             let owner = self.state.owners.get(&(topic, partition));
             owner.is_some_and(|owner| *owner != self.member.id && self.old.is_none_or(|old| old.id != *owner))
@@ -313,7 +332,7 @@ pub(super) fn preferred(votes: &BTreeMap<String, usize>, settings: &[String]) ->
 struct Subscriptions<'a> {
     topics: &'a dyn Topics,
     resolved: &'a BTreeMap<String, Resolved>,
-    sets: BTreeMap<(BTreeSet<String>, String), Rc<BTreeSet<TopicId>>>,
+    sets: BTreeMap<(&'a BTreeSet<String>, &'a str), Rc<BTreeSet<TopicId>>>,
     counts: BTreeMap<TopicId, i32>,
 }
 
@@ -322,8 +341,8 @@ impl<'a> Subscriptions<'a> {
         Subscriptions { topics, resolved, sets: BTreeMap::new(), counts: BTreeMap::new() }
     }
 
-    fn of(&mut self, member: &Member) -> Rc<BTreeSet<TopicId>> {
-        let key = (member.topic_names.clone(), member.topic_regex.clone());
+    fn of(&mut self, member: &'a Member) -> Rc<BTreeSet<TopicId>> {
+        let key = (&member.topic_names, member.topic_regex.as_str());
         if let Some(set) = self.sets.get(&key) {
             return Rc::clone(set);
         }

@@ -8,7 +8,7 @@ use crate::error::ErrorCode;
 use crate::group::consumer::{JOIN_EPOCH, LEAVE_EPOCH, Partitions};
 use crate::group::{Alarm, Cause, Cx, Refusal};
 use crate::types::{Epoch, Millis};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum length of a member id, in UTF-16 units: that of a UUID with hyphens.
 const MEMBER_ID_CHARS_MAX: usize = 36;
@@ -237,9 +237,12 @@ impl ShareGroup {
     fn compute_target(&mut self, cx: &Cx<'_>) {
         let assignable = self.assignable(cx);
         let mut subscribers = Vec::new();
+        let mut resolved: BTreeMap<&BTreeSet<String>, BTreeSet<_>> = BTreeMap::new();
         for (id, member) in &self.members {
-            let topics = member.subscription.topic_names.iter().filter_map(|name| cx.topics.id_of(name));
-            let topics = topics.filter(|topic| assignable.contains_key(topic)).collect();
+            let names = &member.subscription.topic_names;
+            let ids =
+                || names.iter().filter_map(|name| cx.topics.id_of(name)).filter(|topic| assignable.contains_key(topic));
+            let topics = resolved.entry(names).or_insert_with(|| ids().collect()).clone();
             subscribers.push(Subscriber { topics, previous: self.targets.get(id) });
         }
         let targets = self.members.keys().zip(assign(&subscribers, &assignable));

@@ -28,12 +28,13 @@ pub use partitions::Initialization;
 pub use record::Record;
 
 use super::consumer::{Partitions, metadata_hash};
+use super::counts::{Counts, add_all, sub_all};
 use super::{Alarm, Cause, Cx, GroupId, Refusal};
 use crate::error::ErrorCode;
 use crate::types::{Epoch, Millis, Partition, TopicId};
 use partitions::Attempt;
 use record::{Current, StatePartitions, Subscription};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The group epoch and assignment epoch of a new group.
 const INITIAL_EPOCH: Epoch = 1;
@@ -70,7 +71,7 @@ pub struct ShareGroup {
     metadata_hash: i64,
     members: BTreeMap<String, Member>,
     /// The number of members that subscribe to each topic.
-    subscribed: BTreeMap<String, usize>,
+    subscribed: Counts,
     assignment_epoch: Epoch,
     /// When the target assignment was computed; 0 if never.
     assigned_at: Millis,
@@ -88,6 +89,10 @@ pub struct ShareGroup {
     initializing_until: Millis,
     /// Calls that delete state may be in flight until this time.
     deleting_until: Millis,
+    /// The hash of the subscribed topics, at a version of the metadata.
+    cached_hash: Option<(u64, i64)>,
+    /// The subscribed topics with uninitialized partitions and their partition counts, at a version of the metadata.
+    uninitialized: Option<(u64, Vec<(TopicId, i32)>)>,
     rebalance: Option<Cause>,
     outcome: Outcome,
 }
@@ -101,15 +106,13 @@ impl ShareGroup {
     pub fn replay(&mut self, record: Record) {
         match record {
             Record::Member(id, Some(subscription)) => {
-                for name in &subscription.topic_names {
-                    *self.subscribed.entry(name.clone()).or_default() += 1;
-                }
+                self.count_topics(add_all, &subscription);
                 let old = std::mem::replace(&mut self.members.entry(id).or_default().subscription, subscription);
-                self.unsubscribe(&old);
+                self.count_topics(sub_all, &old);
             }
             Record::Member(id, None) => {
                 if let Some(member) = self.members.remove(&id) {
-                    self.unsubscribe(&member.subscription);
+                    self.count_topics(sub_all, &member.subscription);
                 }
             }
             Record::Epoch(value) => (self.epoch, self.metadata_hash) = value.unwrap_or((INITIAL_EPOCH, 0)),
@@ -128,7 +131,9 @@ impl ShareGroup {
                     member.current = Current::default();
                 }
             }
-            Record::State(value) => (self.state, self.is_target_checked) = (value.unwrap_or_default(), false),
+            Record::State(value) => {
+                (self.state, self.is_target_checked, self.uninitialized) = (value.unwrap_or_default(), false, None)
+            }
         }
     }
 
@@ -182,8 +187,10 @@ impl ShareGroup {
         self.replay(record);
     }
 
-    fn current_hash(&self, cx: &Cx<'_>) -> i64 {
-        metadata_hash(self.subscribed.keys().map(String::as_str), cx.topics)
+    fn current_hash(&mut self, cx: &Cx<'_>) -> i64 {
+        self.cached_hash.take_if(|(version, _)| *version != cx.topics.version());
+        let names = self.subscribed.keys().map(String::as_str);
+        self.cached_hash.get_or_insert_with(|| (cx.topics.version(), metadata_hash(names, cx.topics))).1
     }
 
     fn bump_epoch(&mut self, cx: &Cx<'_>) {
@@ -191,14 +198,11 @@ impl ShareGroup {
         self.write(record);
     }
 
-    fn unsubscribe(&mut self, subscription: &Subscription) {
-        for name in &subscription.topic_names {
-            match self.subscribed.get_mut(name) {
-                Some(count) if *count > 1 => *count -= 1,
-                _ => {
-                    self.subscribed.remove(name);
-                }
-            }
+    fn count_topics(&mut self, change: fn(&mut Counts, &BTreeSet<String>), subscription: &Subscription) {
+        let before = self.subscribed.len();
+        change(&mut self.subscribed, &subscription.topic_names);
+        if self.subscribed.len() != before {
+            (self.cached_hash, self.uninitialized) = (None, None);
         }
     }
 

@@ -150,10 +150,15 @@ impl ShareGroup {
     /// Begins to initialize the subscribed partitions that have no state and no call in progress.
     pub(super) fn initialize_subscribed(&mut self, cx: &Cx<'_>, retry_ms: Millis) -> Option<Initialization> {
         let mut start_offsets = BTreeMap::new();
-        for name in self.subscribed.keys() {
-            let (Some(topic), Some(count)) = (cx.topics.id_of(name), cx.topics.partitions_of(name)) else { continue };
-            let initialized = self.state.initialized.get(&topic).map_or(0, BTreeSet::len);
-            if initialized >= usize::try_from(count).unwrap_or(0) || self.is_deleting(cx.now, topic) {
+        if self.uninitialized.as_ref().is_none_or(|(version, _)| *version != cx.topics.version()) {
+            let topics =
+                self.subscribed.keys().filter_map(|name| cx.topics.id_of(name).zip(cx.topics.partitions_of(name)));
+            let initialized = |topic: &TopicId| self.state.initialized.get(topic).map_or(0, BTreeSet::len);
+            let topics = topics.filter(|(topic, count)| initialized(topic) < usize::try_from(*count).unwrap_or(0));
+            self.uninitialized = Some((cx.topics.version(), topics.collect()));
+        }
+        for &(topic, count) in self.uninitialized.iter().flat_map(|(_, topics)| topics) {
+            if self.is_deleting(cx.now, topic) {
                 continue;
             }
             for partition in 0..count {

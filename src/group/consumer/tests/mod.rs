@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::group) struct TopicTable {
     version: u64,
+    /// The number of lookups by name.
+    pub lookups: std::cell::Cell<usize>,
     by_name: BTreeMap<String, (TopicId, i32)>,
 }
 
@@ -36,6 +38,7 @@ impl TopicTable {
 
 impl Topics for TopicTable {
     fn id_of(&self, name: &str) -> Option<TopicId> {
+        self.lookups.set(self.lookups.get() + 1);
         self.by_name.get(name).map(|(id, _)| *id)
     }
     fn name_of(&self, id: TopicId) -> Option<&str> {

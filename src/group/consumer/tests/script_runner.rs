@@ -95,7 +95,7 @@ impl ScriptRunner {
         let _ = writeln!(self.out, "{text}");
     }
 
-    fn command(&mut self, line: &str) {
+    pub fn command(&mut self, line: &str) {
         let mut parts = line.split_whitespace();
         let verb = parts.next().unwrap_or_default();
         let (mut args, mut options) = (Vec::new(), BTreeMap::new());

@@ -376,3 +376,16 @@ fn empty_subscription_is_valid() {
     "#]],
     );
 }
+
+#[test]
+fn members_with_the_groups_subscription_join_and_leave_without_a_topic_lookup() {
+    for subscription in ["t,u", "regex=[tu]"] {
+        let mut runner = super::script_runner::ScriptRunner::default();
+        ["topic t 1", "topic u 1", "set interval=1000"].into_iter().for_each(|line| runner.command(line));
+        runner.command(&format!("join a {subscription}"));
+        assert!(runner.topics.lookups.take() > 0);
+        runner.command(&format!("join b {subscription}"));
+        runner.command("leave b");
+        assert_eq!(runner.topics.lookups.take(), 0, "{subscription}");
+    }
+}
