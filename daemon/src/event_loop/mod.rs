@@ -8,6 +8,7 @@ mod config_reload;
 mod peers;
 mod requests;
 mod scrapes;
+mod slow_steps;
 mod startup_topics;
 
 pub use acceptor::is_reserved_for_logs;
@@ -27,6 +28,7 @@ use requests::Staged;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::OwnedFd;
 use scrapes::Scrapes;
+use slow_steps::StepTimer;
 use startup_topics::StartupTopics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -289,9 +291,11 @@ impl EventLoop {
 
     fn step_all(&mut self, inputs: Vec<Input<'static>>) {
         let mut effects: Vec<Effect<'static>> = Vec::new();
+        let (timer, is_tick) = (StepTimer::start(), matches!(inputs[..], [Input::Tick]));
         for input in inputs {
             self.node.step(self.executor.now, input, &mut effects);
         }
+        timer.finish(if is_tick { "timers" } else { "completions" });
         self.executor.perform(&mut self.node, effects);
     }
 

@@ -1,5 +1,6 @@
 //! Event loop handling of connections to other nodes ([`crate::net::peers`]): requests, responses and disconnects.
 
+use super::slow_steps::StepTimer;
 use super::{EventLoop, PEER};
 use crate::executor::EffectExecutor;
 use crate::net::network::Network;
@@ -50,6 +51,7 @@ impl EventLoop {
     pub(super) fn step_responses(&mut self, frames: &Frames) {
         let EventLoop { node, executor, .. } = self;
         let (now, mut effects) = (executor.now, Vec::new());
+        let timer = StepTimer::start();
         for frame in &frames.frames {
             let bytes = frames.bytes(frame);
             let Some((from, channel)) = executor.peers.on_response(now, frames.conn, bytes, frames.is_last) else {
@@ -63,6 +65,7 @@ impl EventLoop {
         let mut pass = Pass::default();
         pass.share(&frames.buffer);
         executor.perform_in(pass, node, effects);
+        timer.finish("responses");
     }
 }
 

@@ -3,6 +3,7 @@
 //! The requests that have arrived together are stepped together, so their appends become one write per log.
 
 use super::EventLoop;
+use super::slow_steps::StepTimer;
 use crate::logging::{self, LogLimit};
 use crate::net::admission::Admission;
 use crate::net::peers::is_peer;
@@ -106,6 +107,7 @@ impl EventLoop {
         let mut effects = Vec::with_capacity(std::mem::take(&mut self.staged_requests) * 2);
         let mut pass = Pass::default();
         let is_measured = node.measures_request_time();
+        let mut timer = StepTimer::start();
         for Staged { frames, peer } in &stage {
             pass.share(&frames.buffer);
             for (slot, frame) in (frames.first_slot..).zip(&frames.frames) {
@@ -117,12 +119,14 @@ impl EventLoop {
                     }
                     _ => node.step(now, Input::Frame { conn, slot, peer, bytes }, &mut effects),
                 }
+                timer.after_request(peer, bytes);
                 if let Some(started) = started {
                     node.record_request_time(conn, frame.check_micros + started.elapsed().as_micros() as u64);
                 }
             }
         }
         self.executor.perform_in(pass, node, effects);
+        timer.finish("requests");
         let is_pinning = self.account_for_copies();
         for Staged { frames, .. } in stage.drain(..) {
             self.after_requests(frames.conn);
