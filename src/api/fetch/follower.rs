@@ -99,10 +99,7 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
                 }
             }
             Err(code) => {
-                // The follower no longer waits for its earlier fetch, which may be from another epoch.
-                if let Ok(log) = broker.cache().log_of(position.topic, position.partition) {
-                    broker.fetch.followers.complete(fetch.request.node, log);
-                }
+                broker.fetch.followers.forget(fetch.request.node, &position);
                 fetch.refused.push((position, code));
             }
         }

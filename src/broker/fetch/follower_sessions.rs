@@ -68,6 +68,8 @@ struct FollowerSession {
     conn: ConnId,
     broker_epoch: i64,
     pending: BTreeMap<LogId, PendingFetch>,
+    /// The keys of `pending` by partition. A reassignment can remove a log, or give its partition another one.
+    logs: BTreeMap<(TopicId, Partition), LogId>,
     /// Pending fetches that may have something to return.
     due: BTreeSet<LogId>,
     last_order: u64,
@@ -97,6 +99,7 @@ impl FollowerFetchSessions {
             conn: request.to.conn,
             broker_epoch: request.broker_epoch,
             pending: BTreeMap::new(),
+            logs: BTreeMap::new(),
             due: BTreeSet::new(),
             last_order: 0,
             waiting: None,
@@ -127,7 +130,10 @@ impl FollowerFetchSessions {
 
     /// Records a follower's position.
     pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition) {
+        self.forget(node, &position);
+        self.complete(node, log);
         let Some(follower) = self.by_node.get_mut(&node) else { return };
+        follower.logs.insert((position.topic, position.partition), log);
         follower.last_order += 1;
         follower.pending.insert(log, PendingFetch { position, order: follower.last_order });
         follower.due.insert(log);
@@ -160,7 +166,18 @@ impl FollowerFetchSessions {
 
     /// Completes a pending fetch.
     pub fn complete(&mut self, node: NodeId, log: LogId) {
-        if let Some(follower) = self.by_node.get_mut(&node) {
+        if let Some(follower) = self.by_node.get_mut(&node)
+            && let Some(PendingFetch { position, .. }) = follower.pending.remove(&log)
+        {
+            follower.logs.remove(&(position.topic, position.partition));
+        }
+    }
+
+    /// Drops the pending fetch that a new position replaces. The follower expects only one response for both.
+    pub(crate) fn forget(&mut self, node: NodeId, position: &FetchPosition) {
+        if let Some(follower) = self.by_node.get_mut(&node)
+            && let Some(log) = follower.logs.remove(&(position.topic, position.partition))
+        {
             follower.pending.remove(&log);
         }
     }
@@ -301,4 +318,40 @@ pub fn is_prefix_of_leader(leader: &Leader, position: &FetchPosition) -> bool {
     (diverging_epoch(leader, position).is_none() || Flaw::EarlierFetchCounted.is_planted())
         && position.offset >= leader.start()
         && position.offset <= leader.appended()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_has_one_pending_fetch_when_its_log_changes_or_goes() {
+        let mut sessions = FollowerFetchSessions::default();
+        let to = ReplyTo { conn: ConnId(1), slot: 0, version: 18, correlation_id: 0 };
+        sessions.begin(&FollowerFetchRequest {
+            to,
+            node: 2,
+            broker_epoch: 1,
+            session: (0, 0),
+            positions: Vec::new(),
+            deadline: 0,
+            min_bytes: 1,
+            max_bytes: 1,
+        });
+        let position = FetchPosition {
+            topic: TopicId::default(),
+            partition: 0,
+            offset: 0,
+            last_epoch: -1,
+            epoch: 0,
+            start: 0,
+            known_offsets: (0, 0),
+            max_bytes: 1,
+        };
+        sessions.set_position(2, LogId(1), position);
+        sessions.set_position(2, LogId(5), position);
+        assert_eq!(sessions.take_due(2).iter().map(|(log, _)| *log).collect::<Vec<_>>(), [LogId(5)]);
+        sessions.forget(2, &position);
+        assert!(sessions.positions_for(LogId(5)).is_empty());
+    }
 }

@@ -395,6 +395,9 @@ impl Cluster {
             if let Effect::Note { message, .. } = &effect {
                 process.misses_logs |= message.contains("--accept-lost-logs");
                 process.share_unloads += u64::from(message.contains("share-partition unloaded"));
+                if message.contains("was not requested") {
+                    self.oracle.violated(format!("n{}: {message}", h + 1));
+                }
             }
             match process.store.submit(now, effect) {
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.replied(h, conn.0, slot, chunks),

@@ -436,7 +436,8 @@ impl SharePartitionManager {
         // Share consumers treat most other codes as fatal.
         let code = match error.code {
             ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => ErrorCode::NotLeaderOrFollower,
-            ErrorCode::UnknownTopicOrPartition => ErrorCode::UnknownTopicOrPartition,
+            // The coordinator calls a request invalid if the group has not initialized the partition yet.
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidRequest => ErrorCode::UnknownTopicOrPartition,
             _ => ErrorCode::UnknownServerError,
         };
         let message =
