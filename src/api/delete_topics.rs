@@ -9,7 +9,7 @@ use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::meta::{Command, Refusal, Reply};
+use crate::meta::{Command, Refusal, Reply, ResourceType};
 use crate::types::Uuid;
 use crate::wire::{Message, Str};
 
@@ -96,10 +96,12 @@ pub(super) fn handle(
                 let refusal = Refusal::new(ErrorCode::InvalidRequest, "The topic is named twice in this request.");
                 responses.push(refused(name, id, refusal));
             }
-            Ok(found) => match throttle::admit_deletion(broker, cx.to, found) {
-                Ok(()) => ids.push(found),
-                Err(refusal) => responses.push(refused(name, id, refusal)),
-            },
+            Ok(found) => {
+                match check_registry(broker, found).and_then(|()| throttle::admit_deletion(broker, cx.to, found)) {
+                    Ok(()) => ids.push(found),
+                    Err(refusal) => responses.push(refused(name, id, refusal)),
+                }
+            }
             // Clients know this error code only from v3.
             Err(refusal) if refusal.code == ErrorCode::TopicDeletionDisabled && cx.to.version < 3 => {
                 responses.push(refused(name, id, Refusal::new(ErrorCode::InvalidRequest, refusal.message)));
@@ -162,6 +164,26 @@ fn find(broker: &Broker, name: Option<&str>, id: Uuid) -> Result<Uuid, Refusal> 
             .map(|topic| topic.id)
             .ok_or_else(|| Refusal::new(ErrorCode::UnknownTopicId, "This server does not host this topic ID.")),
     }
+}
+
+/// Refuses the topic that the schema registry writes to, which it does only while the topic is compacted.
+fn check_registry(broker: &Broker, id: Uuid) -> Result<(), Refusal> {
+    let (settings, image) = (&broker.state.settings, &broker.state.image);
+    let name = settings.value("schema.registry.topic").unwrap_or_default().trim();
+    let policy = image.overrides(ResourceType::Topic, name).get("cleanup.policy");
+    // A dedicated controller does not know whether the brokers serve the registry.
+    let is_in_use = image.topic(name).is_some_and(|topic| topic.id == id)
+        && (settings.schema_registry().is_some() || !settings.cluster.roles.broker)
+        && policy.is_some_and(|policy| policy.trim() == "compact")
+        && !image.is_mirrored(name);
+    if !is_in_use {
+        return Ok(());
+    }
+    let message = format!(
+        "Topic '{name}' holds the schema registry, without which records cannot be decoded. To delete it anyway, first \
+         run `kq topic alter {name} --set cleanup.policy=delete --set retention.ms=-1`."
+    );
+    Err(Refusal::new(ErrorCode::PolicyViolation, message))
 }
 
 fn refused(name: Option<String>, topic_id: Uuid, refusal: Refusal) -> DeletableTopicResult<'static> {

@@ -73,6 +73,7 @@ def test_a_topic_that_arrives_later_is_taken_over(server):
         assert registry.register("newer", avro_record("D")) == 91
         # Only the registry's own client may ask for a conditional append.
         assert raw.produce(connection, TOPIC, raw.batch(records), acks=-2)["error"] == INVALID_REQUIRED_ACKS
+        server.kq(*server.kq("topic", "delete", TOPIC, "-y", code=1).partition("`kq ")[2].partition("`")[0].split())
         assert raw.delete(connection, TOPIC) == 0
     secured.eventually([server], "the subjects are gone", lambda: registry.get("/subjects") == [])
     assert registry.register("old", B) == 92, "records may still have the earlier IDs"

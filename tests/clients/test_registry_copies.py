@@ -72,9 +72,11 @@ def test_a_restored_registry_keeps_its_ids_and_skips_those_that_the_backup_may_l
         assert server.registry.get("/subjects") == [], "a read must not take the topic's name"
         server.kq("restore", "--all", "-y")
     else:
+        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=delete")
         server.kq("topic", "delete", TOPIC, "-y")
         assert f"`kq restore {TOPIC}`" in refusal(server)
         await_backup("deleted.at")
         server.kq("restore", TOPIC, "-y")
+        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=compact")
     assert server.registry.get("/subjects") == ["a", "b"]
     assert [server.registry.register("b", B), server.registry.register("c", C)] == [2, 3 + SKIPPED_IDS]
