@@ -100,8 +100,50 @@ impl Schema {
         fields.insert("schema".into(), self.text.as_str().into());
     }
 
-    /// The MD5 digest of the text, the references, the metadata and the rules.
+    /// Puts the references that name no context into that of `subject`, if it names one.
+    #[doc(hidden)]
+    pub fn qualify_references(&mut self, subject: &str) {
+        let Some((context, _)) = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')) else { return };
+        for reference in self.references.iter_mut().filter(|it| !it.subject.starts_with(":.")) {
+            reference.subject = format!(":.{context}:{}", reference.subject);
+        }
+    }
+
+    /// The MD5 digest of the text, the references, the metadata and the rules, as Confluent's registry computes it.
     pub fn guid(&self) -> Guid {
+        let mut digest = self.digest_text();
+        if let Some(metadata) = self.metadata.as_deref() {
+            digest.consume([1_u8]);
+            for name in ["tags", "properties", "sensitive"] {
+                digest_sorted(&mut digest, &metadata[name]);
+            }
+        }
+        if self.rule_set.is_some() {
+            digest.consume([1_u8]);
+        }
+        for rule in self.rules() {
+            for name in ["name", "doc", "kind", "mode", "type", "tags", "params", "expr", "onSuccess", "onFailure"] {
+                match (name, &rule[name]) {
+                    ("kind", Value::Null) => digest.consume("TRANSFORM"),
+                    ("mode", Value::Null) => digest.consume("WRITEREAD"),
+                    (_, value) => digest_sorted(&mut digest, value),
+                }
+            }
+            if rule["disabled"] == true {
+                digest.consume([1_u8]);
+            }
+        }
+        Guid(digest.compute().0)
+    }
+
+    /// The rules of every phase.
+    #[doc(hidden)]
+    pub fn rules(&self) -> impl Iterator<Item = &Value> {
+        let phases = ["migrationRules", "domainRules", "encodingRules"].into_iter();
+        phases.filter_map(move |phase| self.rule_set.as_deref()?.get(phase)?.as_array()).flatten()
+    }
+
+    fn digest_text(&self) -> md5::Context {
         let mut digest = md5::Context::new();
         digest.consume(&self.text);
         for reference in &self.references {
@@ -109,12 +151,42 @@ impl Schema {
             digest.consume(&reference.subject);
             digest.consume(reference.version.to_be_bytes());
         }
+        digest
+    }
+
+    /// The GUID that kq 0.3.0 gave a schema with metadata or rules. Records may carry it.
+    pub(crate) fn former_guid(&self) -> Option<Guid> {
+        self.metadata.as_ref().or(self.rule_set.as_ref())?;
+        let mut digest = self.digest_text();
         for value in [&self.metadata, &self.rule_set].into_iter().flatten() {
             let mut value = Value::clone(value);
             value.sort_all_objects();
             digest.consume(value.to_string());
         }
-        Guid(digest.compute().0)
+        Some(Guid(digest.compute().0))
+    }
+}
+
+/// Adds the strings of a value in the order of Java's sorted maps and sets.
+fn digest_sorted(digest: &mut md5::Context, value: &Value) {
+    match value {
+        Value::Null => {}
+        Value::String(text) => digest.consume(text),
+        Value::Array(items) => {
+            let mut items: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
+            items.sort_by(|one, other| one.encode_utf16().cmp(other.encode_utf16()));
+            items.dedup();
+            digest.consume(items.concat());
+        }
+        Value::Object(fields) => {
+            let mut fields: Vec<(&String, &Value)> = fields.iter().collect();
+            fields.sort_by(|one, other| one.0.encode_utf16().cmp(other.0.encode_utf16()));
+            for (name, value) in fields {
+                digest.consume(name);
+                digest_sorted(digest, value);
+            }
+        }
+        other => digest.consume(other.to_string()),
     }
 }
 

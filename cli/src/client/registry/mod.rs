@@ -55,9 +55,22 @@ fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Failure> {
     serde_json::from_value(value).map_err(bad_answer)
 }
 
-fn subject_version(value: Value) -> Result<SubjectVersion, Failure> {
+/// The schema in the response about the subject `asked`. Its references get the context in which they are meant.
+fn take_schema(fields: &mut Map<String, Value>, asked: &str) -> Result<Schema, Failure> {
+    let mut schema = Schema::take_from(fields).map_err(bad_answer)?;
+    schema.qualify_references(fields.get("subject").and_then(Value::as_str).unwrap_or_default());
+    schema.qualify_references(asked);
+    Ok(schema)
+}
+
+/// `orders` for `:.sales:orders`.
+fn without_context(subject: &str) -> &str {
+    subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')).map_or(subject, |(_, name)| name)
+}
+
+fn subject_version(value: Value, asked: &str) -> Result<SubjectVersion, Failure> {
     let mut fields: Map<String, Value> = typed(value)?;
-    let schema = Schema::take_from(&mut fields).map_err(bad_answer)?;
+    let schema = take_schema(&mut fields, asked)?;
     let mut take = |name: &str| fields.shift_remove(name).unwrap_or_default();
     Ok(SubjectVersion {
         subject: typed(take("subject"))?,
@@ -94,12 +107,12 @@ impl Registry {
         let mut query: Vec<(&str, &str)> = flag("deleted", deleted);
         query.extend((!prefix.is_empty()).then_some(("subjectPrefix", prefix)));
         let mut subjects: Vec<String> = typed(self.get(&["subjects"], &query)?)?;
-        subjects.retain(|subject| subject.starts_with(prefix));
+        subjects.retain(|subject| subject.starts_with(prefix) || without_context(subject).starts_with(prefix));
         subjects.sort();
         // Some registries lack this route or limit its result, so it only saves requests.
         query.push(("latestOnly", "true"));
         let listed: Vec<Value> = self.get(&["schemas"], &query).and_then(typed).unwrap_or_default();
-        let listed = listed.into_iter().filter_map(|item| subject_version(item).ok());
+        let listed = listed.into_iter().filter_map(|item| subject_version(item, "").ok());
         let mut listed: BTreeMap<String, SubjectVersion> = listed.map(|it| (it.subject.clone(), it)).collect();
         let latest = |subject: &String| match listed.remove(subject) {
             Some(version) => Some(Ok(version)),
@@ -116,6 +129,7 @@ impl Registry {
     pub fn version(&self, subject: &str, version: Option<i32>, deleted: bool) -> Result<SubjectVersion, Failure> {
         subject_version(
             self.get(&["subjects", subject, "versions", &version_name(version)], &flag("deleted", deleted))?,
+            subject,
         )
     }
 
@@ -123,7 +137,7 @@ impl Registry {
     pub fn schema(&self, id: SchemaId, subject: Option<&str>) -> Result<Schema, Failure> {
         let kind = if matches!(id, SchemaId::Id(_)) { "ids" } else { "guids" };
         let query = Vec::from_iter(subject.map(|subject| ("subject", subject)));
-        Schema::take_from(&mut typed(self.get(&["schemas", kind, &id.to_string()], &query)?)?).map_err(bad_answer)
+        take_schema(&mut typed(self.get(&["schemas", kind, &id.to_string()], &query)?)?, subject.unwrap_or_default())
     }
 
     /// The subjects and versions that have the schema with an ID.

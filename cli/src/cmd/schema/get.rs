@@ -23,7 +23,7 @@ pub struct Args {
     #[arg(long, value_name = "N", value_parser = parse_version)]
     version: Option<i32>,
     /// Schema ID, as in records
-    #[arg(long, value_name = "N", conflicts_with_all = ["subject", "version"])]
+    #[arg(long, value_name = "N", conflicts_with = "version")]
     id: Option<i32>,
     #[command(flatten)]
     pub(super) target: TargetArgs,
@@ -53,7 +53,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let registry = args.target.open(ui, ctx)?;
     let row = match args.id {
-        Some(id) => Row { version: None, id, schema: registry.schema(SchemaId::Id(id), None)? },
+        Some(id) => Row { version: None, id, schema: registry.schema(SchemaId::Id(id), args.subject.as_deref())? },
         None => {
             let subject = args.subject.as_deref().unwrap_or_default();
             let found = registry.version(subject, args.version, args.version.is_some())?;

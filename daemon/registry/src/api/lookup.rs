@@ -7,7 +7,6 @@ use crate::format::{Origin, Parsed, REFERENCES_MAX};
 use crate::schema::{Guid, Reference, Schema};
 use crate::store::{Entry, Setting, State};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// A schema from a request, in the form in which it would be stored.
 pub(super) struct Candidate {
@@ -20,7 +19,7 @@ impl Call<'_> {
     /// Parses a schema of a subject.
     pub(super) fn parse(&self, subject: &str, schema: &Schema, origin: Origin) -> Result<Parsed, Error> {
         Parsed::new(schema, origin, |reference| {
-            self.referenced(subject, reference, true).map(|entry| Arc::clone(&entry.stored.schema))
+            self.referenced(subject, reference, true).map(|entry| entry.schema_for(subject))
         })
     }
 

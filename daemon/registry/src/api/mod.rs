@@ -145,8 +145,9 @@ impl Operation {
     /// # Errors
     /// Fails on an unknown route or a malformed body.
     pub fn parse(request: &Request<'_>) -> Result<Operation, Error> {
-        let action = route::action(request)?;
-        Ok(Operation { action, query: Query::parse(request.query), accepts_new_fields: request.accepts_new_fields })
+        let mut query = Query::parse(request.query);
+        let action = route::action(request, &mut query)?;
+        Ok(Operation { action, query, accepts_new_fields: request.accepts_new_fields })
     }
 
     /// Whether the operation may return records.

@@ -42,6 +42,12 @@ impl Call<'_> {
         prefix.strip_prefix(":*:").or_else(|| prefix.strip_prefix(":.:")).unwrap_or(prefix)
     }
 
+    /// Whether `subjectPrefix` selects a subject.
+    fn has_prefix(&self, subject: &str) -> bool {
+        let is_default_only = self.query.get("subjectPrefix").is_some_and(|prefix| prefix.starts_with(":.:"));
+        subject.starts_with(self.prefix()) && !(is_default_only && subject.starts_with(":."))
+    }
+
     pub(super) fn list_contexts(&self) -> Result<Outcome, Error> {
         let subjects: Vec<Arc<str>> = self.registry.read().subjects(":.").cloned().collect();
         let subjects = self.readable(subjects, |subject| subject)?;
@@ -53,15 +59,15 @@ impl Call<'_> {
         let subjects: Vec<Arc<str>> = {
             let state = self.registry.read();
             let is_selected = |subject: &&Arc<str>| self.query.selects(state.versions(subject).all(|it| it.is_deleted));
-            state.subjects(self.prefix()).filter(is_selected).cloned().collect()
+            state.subjects(self.prefix()).filter(|it| self.has_prefix(it)).filter(is_selected).cloned().collect()
         };
         let subjects = self.query.page(self.readable(subjects, |subject| subject)?);
         Ok(subjects.iter().map(|subject| &**subject).collect::<Value>().into())
     }
 
     pub(super) fn list_schemas(&self) -> Result<Outcome, Error> {
-        let (prefix, latest_only) = (self.prefix(), self.query.flag("latestOnly"));
-        let is_selected = |entry: &&Entry| entry.subject.starts_with(prefix) && self.query.selects(entry.is_deleted);
+        let latest_only = self.query.flag("latestOnly");
+        let is_selected = |entry: &&Entry| self.has_prefix(&entry.subject) && self.query.selects(entry.is_deleted);
         let mut entries: Vec<Entry> = self.registry.read().all().filter(is_selected).cloned().collect();
         if latest_only {
             entries = entries
@@ -84,22 +90,17 @@ impl Call<'_> {
 
     pub(super) fn by_id(&self, id: i32, view: IdView) -> Result<Outcome, Error> {
         let subject = self.query.get("subject").unwrap_or_default();
-        let in_context = |entry: &&Entry| context_of(&entry.subject) == context_of(subject);
-        let all = || self.registry.read().with_id(id).filter(in_context).cloned().collect::<Vec<Entry>>();
+        let first = self.registry.read().resolve_id(id, subject).cloned().ok_or_else(|| no_schema(id))?;
+        let (owner, schema) = (Arc::clone(&first.subject), Arc::clone(&first.stored.schema));
+        let is_same = |it: &&Entry| context_of(&it.subject) == context_of(&owner) && it.stored.schema == schema;
         // One ID can have many subjects, so they are listed only if the sender may not read the first.
-        let first = {
-            let state = self.registry.read();
-            // A deserializer knows only the topic's subject, which may be in any context.
-            let is_namesake = |entry: &&Entry| *entry.subject == State::qualify(subject, &entry.subject);
-            let first = state.with_id(id).find(in_context).or_else(|| state.with_id(id).find(is_namesake));
-            first.cloned().ok_or_else(|| no_schema(id))?
-        };
+        let all = || self.registry.read().with_id(id).filter(is_same).cloned().collect::<Vec<Entry>>();
         if matches!(view, IdView::Schema | IdView::Text) {
             let entry = self.choose_readable(first, all)?;
             return if view == IdView::Text {
                 self.text(&entry)
             } else {
-                self.schema(&entry).map(|it| Value::from(it).into())
+                self.schema(&entry, subject).map(|it| Value::from(it).into())
             };
         }
         self.choose_readable(first, all)?;
@@ -116,9 +117,16 @@ impl Call<'_> {
     }
 
     pub(super) fn by_guid(&self, guid: Guid) -> Result<Outcome, Error> {
-        let first = self.registry.read().with_guid(guid).next().cloned().ok_or_else(|| no_schema(guid))?;
+        let subject = self.query.get("subject").unwrap_or_default();
+        let first = {
+            let state = self.registry.read();
+            // The same references stand for other schemas in another context.
+            let own = state.versions(subject).find(|it| it.stored.guid == guid);
+            let near = own.or_else(|| state.with_guid(guid).find(|it| context_of(&it.subject) == context_of(subject)));
+            near.or_else(|| state.with_guid(guid).next()).cloned().ok_or_else(|| no_schema(guid))?
+        };
         let entry = self.choose_readable(first, || self.registry.read().with_guid(guid).cloned().collect())?;
-        Ok(Value::from(self.schema(&entry)?).into())
+        Ok(Value::from(self.schema(&entry, subject)?).into())
     }
 
     /// A version with the same schema as `first`, in a subject that the sender may read.
@@ -159,20 +167,21 @@ impl Call<'_> {
         fields.insert("subject".into(), Value::from(&*entry.subject));
         fields.insert("version".into(), entry.version.into());
         fields.insert("id".into(), entry.id.into());
-        fields.extend(self.schema(entry)?);
+        fields.extend(self.schema(entry, &entry.subject)?);
         if self.accepts_new_fields {
             fields.insert("deleted".into(), entry.is_deleted.into());
         }
         Ok(fields.into())
     }
 
-    fn schema(&self, entry: &Entry) -> Result<Map<String, Value>, Error> {
+    /// The fields of a schema, for a request in the context of `subject`.
+    fn schema(&self, entry: &Entry, subject: &str) -> Result<Map<String, Value>, Error> {
         let mut fields = Map::new();
         if self.accepts_new_fields {
             fields.insert("guid".into(), entry.stored.guid.to_string().into());
             fields.insert("schemaType".into(), entry.stored.schema.schema_type.name().into());
         }
-        entry.stored.schema.write_to(&mut fields);
+        entry.schema_for(subject).write_to(&mut fields);
         if let Some(serialized) = self.serialized(entry)? {
             fields.insert("schema".into(), serialized.into());
         }

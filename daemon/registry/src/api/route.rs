@@ -15,25 +15,58 @@ const CONTENT_TYPES: [&str; 4] = [
     "application/octet-stream",
 ];
 
-pub(super) fn action(request: &Request<'_>) -> Result<Action, Error> {
+pub(super) fn action(request: &Request<'_>, query: &mut Query) -> Result<Action, Error> {
     let decode = |segment: &str| percent_decode_str(segment).decode_utf8().map(String::from);
     let segments: Result<Vec<String>, _> = request.path.split('/').filter(|it| !it.is_empty()).map(decode).collect();
     let segments = segments.map_err(|_| Error::new(400, "The path is not UTF-8."))?;
     let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
     let method = if request.method == "HEAD" { "GET" } else { request.method };
-    if let Some(action) = find(method, &segments, request)? {
+    let (context, segments) = match segments.as_slice() {
+        ["contexts", context, rest @ ..] if !rest.is_empty() => (Some(*context), rest),
+        all => (None, all),
+    };
+    if let Some(mut action) = find(method, segments, request, context)? {
+        if let Some(context) = context {
+            enter_context(context, &mut action, query)?;
+        }
         return Ok(action);
     }
-    let is_known = |method| !matches!(find(method, &segments, &Request::default()), Ok(None));
+    let is_known = |method| !matches!(find(method, segments, &Request::default(), None), Ok(None));
     Err(match ["GET", "POST", "PUT", "DELETE"].into_iter().any(is_known) {
         true => Error::new(405, "HTTP 405 Method Not Allowed"),
         false => Error::new(404, "HTTP 404 Not Found"),
     })
 }
 
-fn find(method: &str, path: &[&str], request: &Request<'_>) -> Result<Option<Action>, Error> {
+/// A subject under `/contexts/CONTEXT`. One that names its own context keeps it.
+fn qualified(context: Option<&str>, subject: &str) -> String {
+    match context.filter(|_| !subject.starts_with(":.")).map(|it| it.trim_matches(':')) {
+        Some(context) => format!(":.{}:{subject}", context.strip_prefix('.').unwrap_or(context)),
+        None => subject.to_owned(),
+    }
+}
+
+/// Confines a request without a subject in its path to the context of its URL.
+fn enter_context(context: &str, action: &mut Action, query: &mut Query) -> Result<(), Error> {
+    for name in ["subject", "subjectPrefix"] {
+        let value = qualified(Some(context), query.get(name).unwrap_or_default().trim_start_matches(":*:"));
+        query.0.insert(0, (name.to_owned(), value));
+    }
+    let whole = subject_name(&qualified(Some(context), ""))?;
+    if let Action::GetSetting(_, scope) | Action::PutSetting(_, scope, _) | Action::DeleteSetting(_, scope) = action
+        && scope.is_none()
+        && whole != ":.:"
+    {
+        *scope = Some(whole);
+        query.0.push(("defaultToGlobal".to_owned(), "true".to_owned()));
+    }
+    Ok(())
+}
+
+fn find(method: &str, path: &[&str], request: &Request<'_>, context: Option<&str>) -> Result<Option<Action>, Error> {
+    let full_name = |subject: &str| subject_name(&qualified(context, subject));
     let schema = || Schema::take_from(&mut body(request)?);
-    let on = |subject: &str, action: SubjectAction| subject_name(subject).map(|it| Action::OnSubject(it, action));
+    let on = |subject: &str, action: SubjectAction| full_name(subject).map(|it| Action::OnSubject(it, action));
     Ok(Some(match (method, path) {
         ("GET", []) => Action::Constant(json!({})),
         ("GET", ["schemas", "types"]) => Action::Constant(SchemaType::ALL.into_iter().map(SchemaType::name).collect()),
@@ -61,7 +94,7 @@ fn find(method: &str, path: &[&str], request: &Request<'_>) -> Result<Option<Act
         }
         (_, [name @ ("config" | "mode"), subject @ ..]) if subject.len() <= 1 => {
             let setting = if *name == "config" { Setting::Config } else { Setting::Mode };
-            let subject = subject.first().copied().map(subject_name).transpose()?;
+            let subject = subject.first().copied().map(full_name).transpose()?;
             match method {
                 "GET" => Action::GetSetting(setting, subject),
                 "PUT" => Action::PutSetting(setting, subject, body(request)?),

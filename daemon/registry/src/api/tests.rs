@@ -455,3 +455,23 @@ fn a_closed_json_object_may_gain_a_pattern_that_its_names_match() {
         assert_eq!(server.register("s", body(new.clone())), expected, "{new}");
     }
 }
+
+#[test]
+fn a_context_in_the_url_holds_subjects_references_and_settings() {
+    let mut server = Server::default();
+    server.call("POST /contexts/.eu/subjects/r/versions", record("x"));
+    assert_eq!(server.call("POST /contexts/eu/subjects/s/versions", referring("r", 1))["id"], 2);
+    let outer = json!({ "schema": "\"R\"", "references": [{ "name": "s", "subject": ":.eu:s", "version": 1 }] });
+    assert_eq!(server.register("outer", outer), 3);
+    server.call("PUT /contexts/.eu/config", json!({ "compatibility": "NONE" }));
+    for (path, expected) in [
+        ("/contexts/.eu/subjects", json!([":.eu:r", ":.eu:s"])),
+        ("/contexts/:.:/subjects", json!(["outer"])),
+        ("/contexts/.eu/schemas/ids/2", referring("r", 1)),
+        ("/schemas/ids/2?subject=s", referring(":.eu:r", 1)),
+        ("/config/:.eu:", json!({ "compatibilityLevel": "NONE" })),
+        ("/contexts/.us/config", json!({ "compatibilityLevel": "BACKWARD" })),
+    ] {
+        assert_eq!(server.ask(&format!("GET {path}")), expected, "{path}");
+    }
+}

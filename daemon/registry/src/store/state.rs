@@ -64,6 +64,19 @@ impl Entry {
         (Arc::clone(&self.subject), self.version)
     }
 
+    fn guids(&self) -> impl Iterator<Item = Guid> {
+        std::iter::once(self.stored.guid).chain(self.stored.schema.former_guid())
+    }
+
+    /// The schema for a reader in the context of `subject`. Its references name their context if that is another.
+    pub fn schema_for(&self, subject: &str) -> Arc<Schema> {
+        let (mut schema, context) = (Arc::clone(&self.stored.schema), context_of(&self.subject));
+        if context != context_of(subject) && !schema.references.is_empty() {
+            Arc::make_mut(&mut schema).qualify_references(&format!(":{context}:"));
+        }
+        schema
+    }
+
     fn referenced(&self) -> impl Iterator<Item = Position> {
         let references = self.stored.schema.references.iter();
         references.map(|reference| (State::qualify(&reference.subject, &self.subject).into(), reference.version))
@@ -141,7 +154,9 @@ impl State {
         self.remove(&(Arc::clone(&subject), version));
         let other = self.with_id(id).find(|other| context_of(&other.subject) == context_of(&subject)).cloned();
         let (same, conflict) = match other {
-            Some(other) if *other.stored.schema == schema => (Some(other.stored), None),
+            Some(other) if *other.stored.schema == schema => {
+                ((other.stored.guid == guid).then_some(other.stored), None)
+            }
             other => (None, other),
         };
         let stored =
@@ -150,7 +165,7 @@ impl State {
         let entry = Entry { subject, version, id, is_deleted, stored, other_fields };
         let position = entry.position();
         self.by_id.insert((id, position.clone()));
-        self.by_guid.insert((entry.stored.guid, position.clone()));
+        self.by_guid.extend(entry.guids().map(|guid| (guid, position.clone())));
         self.referrers.extend(entry.referenced().map(|referenced| (referenced, position.clone())));
         let warning = conflict.map(|other| {
             let (one, other) = (excerpt(&entry.subject), excerpt(&other.subject));
@@ -163,7 +178,9 @@ impl State {
     fn remove(&mut self, position: &Position) {
         let Some(entry) = self.versions.remove(position) else { return };
         self.by_id.remove(&(entry.id, position.clone()));
-        self.by_guid.remove(&(entry.stored.guid, position.clone()));
+        for guid in entry.guids() {
+            self.by_guid.remove(&(guid, position.clone()));
+        }
         for referenced in entry.referenced() {
             self.referrers.remove(&(referenced, position.clone()));
         }
@@ -216,6 +233,19 @@ impl State {
     pub fn with_id(&self, id: i32) -> impl Iterator<Item = &Entry> {
         let found = self.by_id.range((id, first_position())..).take_while(move |(other, _)| *other == id);
         found.map(|(_, position)| &self.versions[position])
+    }
+
+    /// The version that an ID stands for in the records of a subject, which may be empty or only a context.
+    pub fn resolve_id(&self, id: i32, subject: &str) -> Option<&Entry> {
+        let own = self.versions(&State::qualify(subject, "")).find(|entry| entry.id == id);
+        // A deserializer knows only the topic's subject, which may be in any context.
+        let namesake = || {
+            let found =
+                self.by_id.range((id, (Arc::<str>::from(":."), i32::MIN))..(id, (Arc::<str>::from(":/"), i32::MIN)));
+            let mut positions = found.map(|(_, position)| position);
+            self.versions.get(positions.find(|it| !subject.is_empty() && it.0.splitn(3, ':').nth(2) == Some(subject))?)
+        };
+        own.or_else(namesake).or_else(|| self.with_id(id).find(|it| context_of(&it.subject) == context_of(subject)))
     }
 
     pub fn with_guid(&self, guid: Guid) -> impl Iterator<Item = &Entry> {

@@ -175,3 +175,32 @@ fn an_id_that_already_has_two_schemas_is_reported_and_not_spread() {
     assert_eq!(warning, "the subjects a and b have different schemas with ID 1");
     assert_eq!(server.register("c", json!({ "schema": "\"long\"" })), 2);
 }
+
+#[test]
+fn an_id_follows_the_subject_of_the_request() {
+    let mut server = replay([version("a", 1, 1, "\"int\""), version(":.eu:c", 1, 1, "\"null\"")]);
+    server.append(version("b", 1, 1, "\"long\"")).unwrap_err();
+    for (subject, expected) in [("a", "int"), ("b", "long"), ("c", "null"), (":.:c", "int"), (":.eu:", "null")] {
+        assert_eq!(server.ask(&format!("GET /schemas/ids/1/schema?subject={subject}")), expected, "{subject}");
+    }
+}
+
+#[test]
+fn confluents_guid_and_the_former_one_are_served() {
+    let metadata = json!({ "properties": { "b": "2", "a": "1" } });
+    let rules = json!({ "domainRules": [{ "name": "n", "type": "CEL" }] });
+    let body = json!({ "schema": "\"int\"", "metadata": metadata, "ruleSet": rules });
+    let mut server = Server::default();
+    server.register("s", body.clone());
+    let former = r#""int"{"properties":{"a":"1","b":"2"}}{"domainRules":[{"name":"n","type":"CEL"}]}"#;
+    let lines = ["\"int\"\x01a1b2\x01nTRANSFORMWRITEREADCEL", former]
+        .map(|it| format!("GET /schemas/guids/{:x}", md5::compute(it)));
+    for line in &lines {
+        assert_eq!(server.ask(line), body);
+    }
+    server.ask("DELETE /subjects/s");
+    server.ask("DELETE /subjects/s?permanent=true");
+    for line in &lines {
+        server.refuses(line, Value::Null, 40403);
+    }
+}
