@@ -18,6 +18,7 @@ pub(super) struct Candidate {
 impl Call<'_> {
     /// Parses a schema of a subject.
     pub(super) fn parse(&self, subject: &str, schema: &Schema, origin: Origin) -> Result<Parsed, Error> {
+        self.check_time()?;
         Parsed::new(schema, origin, |reference| {
             self.referenced(subject, reference, true).map(|entry| entry.schema_for(subject))
         })

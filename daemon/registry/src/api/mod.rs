@@ -19,6 +19,7 @@ use crate::schema::{Guid, Schema};
 use crate::store::{Record, Registry, Setting};
 use route::Query;
 use serde_json::{Map, Value};
+use std::cell::Cell;
 use std::sync::Arc;
 
 /// The parts of an HTTP request that the registry uses.
@@ -138,6 +139,9 @@ struct Call<'a> {
     registry: &'a Registry,
     access: &'a dyn Access,
     query: &'a Query,
+    is_late: &'a dyn Fn() -> bool,
+    /// Whether work was left out for lack of time, so that the result cannot be trusted.
+    has_timed_out: Cell<bool>,
     accepts_new_fields: bool,
 }
 
@@ -173,8 +177,20 @@ impl Operation {
     /// # Errors
     /// Returns the error to respond with.
     pub fn execute(&self, registry: &Registry, access: &dyn Access) -> Result<Outcome, Error> {
-        let call = Call { registry, access, query: &self.query, accepts_new_fields: self.accepts_new_fields };
-        match &self.action {
+        self.execute_until(registry, access, &|| false)
+    }
+
+    /// Like [`Operation::execute`], but parses no further schema once `is_late` returns true.
+    #[doc(hidden)]
+    pub fn execute_until(
+        &self,
+        registry: &Registry,
+        access: &dyn Access,
+        is_late: &dyn Fn() -> bool,
+    ) -> Result<Outcome, Error> {
+        let (query, accepts_new_fields) = (&self.query, self.accepts_new_fields);
+        let call = Call { registry, access, query, is_late, has_timed_out: Cell::new(false), accepts_new_fields };
+        let result = match &self.action {
             Action::Constant(body) => Ok(body.clone().into()),
             Action::ListContexts => call.list_contexts(),
             Action::ListSubjects => call.list_subjects(),
@@ -185,11 +201,17 @@ impl Operation {
             Action::GetSetting(setting, subject) => call.get_setting(*setting, subject.as_deref()),
             Action::PutSetting(setting, subject, fields) => call.put_setting(*setting, subject.as_deref(), fields),
             Action::DeleteSetting(setting, subject) => call.delete_setting(*setting, subject.as_deref()),
-        }
+        };
+        if call.has_timed_out.get() { Err(timed_out()) } else { result }
     }
 }
 
 impl Call<'_> {
+    fn check_time(&self) -> Result<(), Error> {
+        self.has_timed_out.set(self.has_timed_out.get() || (self.is_late)());
+        if self.has_timed_out.get() { Err(timed_out()) } else { Ok(()) }
+    }
+
     fn on_subject(&self, subject: &str, action: &SubjectAction) -> Result<Outcome, Error> {
         let right = match action {
             SubjectAction::Register { .. } => Right::Register,
@@ -228,6 +250,11 @@ impl Call<'_> {
 
 fn subject_not_found(subject: &str) -> Error {
     Error::new(Error::SUBJECT_NOT_FOUND, format!("Subject '{subject}' not found."))
+}
+
+fn timed_out() -> Error {
+    let hint = "list with offset and limit, delete old versions, or use a level that is not transitive";
+    Error::new(Error::TIMEOUT, format!("The request takes too long, and has changed nothing (hint: {hint})."))
 }
 
 fn not_permitted(message: String) -> Error {

@@ -1,7 +1,7 @@
 //! Lists of subjects and versions, and schemas by version, ID and GUID.
 
 use super::route::no_schema;
-use super::{Call, IdView, Outcome, Right, Version, subject_not_found};
+use super::{Call, IdView, Outcome, Right, Version, not_permitted, subject_not_found};
 use crate::error::Error;
 use crate::format::Origin;
 use crate::schema::{Guid, SchemaType};
@@ -9,6 +9,9 @@ use crate::store::{Entry, State, context_of};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// The size limit of a listing. Versions share their schema in memory, so a listing can be far larger than the state.
+const LISTING_BYTES_MAX: usize = 32 << 20;
 
 /// The versions of a subject, with or without the soft-deleted ones.
 pub(super) fn versions_of(state: &State, subject: &str, with_deleted: bool) -> Result<Vec<Entry>, Error> {
@@ -62,7 +65,7 @@ impl Call<'_> {
             state.subjects(self.prefix()).filter(|it| self.has_prefix(it)).filter(is_selected).cloned().collect()
         };
         let subjects = self.query.page(self.readable(subjects, |subject| subject)?);
-        Ok(subjects.iter().map(|subject| &**subject).collect::<Value>().into())
+        self.listing(subjects.iter().map(|subject| Ok(Value::from(&**subject))))
     }
 
     pub(super) fn list_schemas(&self) -> Result<Outcome, Error> {
@@ -76,10 +79,27 @@ impl Call<'_> {
                 .cloned()
                 .collect();
         }
-        // Each item is printed at once, because a tree of all of them takes several times the memory.
         let entries = self.query.page(self.readable(entries, |entry| &entry.subject)?);
-        let items = entries.iter().map(|entry| self.describe(entry).map(|item| item.to_string()));
-        Ok(Outcome { body: format!("[{}]", items.collect::<Result<Vec<_>, _>>()?.join(",")), records: Vec::new() })
+        self.listing(entries.iter().map(|entry| self.describe(entry)))
+    }
+
+    /// Prints each item at once, because a tree of all of them takes several times the memory.
+    fn listing(&self, items: impl Iterator<Item = Result<Value, Error>>) -> Result<Outcome, Error> {
+        let mut body = String::from("[");
+        for item in items {
+            self.check_time()?;
+            let item = item?.to_string();
+            if body.len() + item.len() > LISTING_BYTES_MAX {
+                let hint = "use subjectPrefix, or offset and limit";
+                return Err(not_permitted(format!("The list exceeds {LISTING_BYTES_MAX} bytes (hint: {hint}).")));
+            }
+            if body.len() > 1 {
+                body.push(',');
+            }
+            body.push_str(&item);
+        }
+        body.push(']');
+        Ok(Outcome { body, records: Vec::new() })
     }
 
     pub(super) fn list_versions(&self, subject: &str) -> Result<Outcome, Error> {
@@ -113,7 +133,7 @@ impl Call<'_> {
             IdView::Subjects => Value::from(&*entry.subject),
             _ => json!({ "subject": &*entry.subject, "version": entry.version }),
         };
-        Ok(Value::from(self.query.page(entries.iter().map(item))).into())
+        self.listing(self.query.page(&entries).into_iter().map(item).map(Ok))
     }
 
     pub(super) fn by_guid(&self, guid: Guid) -> Result<Outcome, Error> {

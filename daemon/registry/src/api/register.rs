@@ -9,6 +9,9 @@ use crate::schema::{Guid, Schema, SchemaType};
 use crate::store::{Entry, Key, Record, Settings, context_of};
 use serde_json::json;
 
+/// The highest new ID in a subject's own IMPORT mode. Later IDs count on from it, so its owner must leave enough.
+const SUBJECT_IMPORT_ID_MAX: i32 = 1 << 30;
+
 /// The record of a version.
 pub(super) fn version_record(subject: &str, version: i32, id: i32, schema: &Schema, rest: Settings) -> Record {
     let mut fields = Settings::new();
@@ -122,6 +125,12 @@ impl Call<'_> {
         id: i32,
         version: i32,
     ) -> Result<(), Error> {
+        let (highest, context) = (self.registry.highest_id(), format!(":{}:", context_of(subject)));
+        if id > SUBJECT_IMPORT_ID_MAX.max(highest) && self.mode(Some(&context)) != Mode::Import {
+            return Err(not_permitted(format!(
+                "An ID above {SUBJECT_IMPORT_ID_MAX} needs IMPORT mode for the whole registry or context."
+            )));
+        }
         let (same_id, same_version) = {
             let state = self.registry.read();
             let same_id = state.with_id(id).find(|entry| context_of(&entry.subject) == context_of(subject)).cloned();

@@ -8,6 +8,8 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
 
 const SUBJECT_BYTES_MAX: usize = 1024;
+/// The most JSON values in a body. Parsed, a value of two bytes takes dozens. A schema's text counts as one.
+const BODY_VALUES_MAX: usize = 20_000;
 const CONTENT_TYPES: [&str; 4] = [
     "application/vnd.schemaregistry.v1+json",
     "application/vnd.schemaregistry+json",
@@ -113,8 +115,26 @@ fn body(request: &Request<'_>) -> Result<Map<String, Value>, Error> {
             return Err(Error::new(415, format!("HTTP 415 Unsupported Media Type (hint: send {})", CONTENT_TYPES[0])));
         }
     }
+    if count_values(request.body) > BODY_VALUES_MAX {
+        return Err(Error::new(413, format!("The request body has more than {BODY_VALUES_MAX} JSON values.")));
+    }
     serde_json::from_slice(request.body)
         .map_err(|error| Error::new(400, format!("The request body is not a JSON object: {}", excerpt(error))))
+}
+
+/// An upper bound on the members of all arrays and objects.
+fn count_values(json: &[u8]) -> usize {
+    let (mut count, mut in_string, mut is_escaped) = (0, false, false);
+    for byte in json {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => in_string = !in_string,
+            b',' | b'[' | b'{' if !in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 fn registration(mut fields: Map<String, Value>) -> Result<SubjectAction, Error> {

@@ -475,3 +475,34 @@ fn a_context_in_the_url_holds_subjects_references_and_settings() {
         assert_eq!(server.ask(&format!("GET {path}")), expected, "{path}");
     }
 }
+
+#[test]
+fn one_subject_cannot_use_up_the_ids() {
+    let mut server = Server::default();
+    server.call("PUT /mode/s", json!({ "mode": "IMPORT" }));
+    let high = with(record("x"), "id", i32::MAX.into());
+    assert_eq!([server.register("s", high.clone()), server.register("t", record("y"))], [42205, 1]);
+    server.call("PUT /mode?force=true", json!({ "mode": "IMPORT" }));
+    assert_eq!(server.register("s", high), i32::MAX);
+}
+
+#[test]
+fn a_request_over_its_budget_gets_an_error_and_no_verdict() {
+    let mut server = Server::default();
+    server.register("s", record("x"));
+    server.register("s", record("x y?"));
+    server.refuses("POST /subjects/s", with(record("x"), "metadata", vec![0_i32; 20_000].into()), 413);
+    let body = record("x z?").to_string();
+    for (method, path) in [
+        ("GET", "/schemas"),
+        ("POST", "/subjects/s"),
+        ("POST", "/subjects/s/versions"),
+        ("POST", "/compatibility/subjects/s/versions"),
+    ] {
+        let operation = Operation::parse(&Request { method, path, body: body.as_bytes(), ..Request::default() });
+        // There is time for one step.
+        let is_late = std::cell::Cell::new(false);
+        let result = operation.unwrap().execute_until(&server.registry, &Unrestricted, &|| is_late.replace(true));
+        assert_eq!(result.unwrap_err().code, Error::TIMEOUT, "{path}");
+    }
+}

@@ -27,8 +27,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use store::{Append, Position, Snapshot, Store};
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
-use tokio::time::{sleep, timeout};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::time::{Instant, sleep, timeout};
 pub use topic::TopicSettings;
 
 pub const LIMITS: Limits = Limits { connections_max: 1024, time_max: Duration::from_secs(60), keep_alive: true };
@@ -38,6 +38,10 @@ const BODY_BYTES_MAX: usize = 2 * kq_registry::SCHEMA_BYTES_MAX;
 /// The memory for the bodies of all requests, apart from small ones, which large ones must not hold up.
 const BODIES_BYTES_MAX: usize = 64 << 20;
 const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
+/// The memory for all responses that clients have yet to read, apart from small ones.
+const RESPONSES_BYTES_MAX: usize = 96 << 20;
+/// The time after which a worker gives up an operation.
+const WORK_TIME_MAX: Duration = Duration::from_secs(5);
 const BODY_TIME_MAX: Duration = Duration::from_secs(10);
 /// The time for an operation. It outlasts the election that follows a broker's crash.
 const OPERATION_TIME_MAX: Duration = Duration::from_secs(20);
@@ -57,6 +61,7 @@ struct Service {
     authorizer: Option<LoopHandle>,
     workers: Arc<Semaphore>,
     body_bytes: Semaphore,
+    response_bytes: Arc<Semaphore>,
     /// Held by the change that is being written, so that this broker's changes do not conflict with each other.
     writer: Mutex<()>,
 }
@@ -67,6 +72,18 @@ struct Call {
     acls: Option<Acls>,
 }
 
+/// A response's body, which counts against [`RESPONSES_BYTES_MAX`] until it is sent or its connection closes.
+struct CountedBody {
+    text: Box<str>,
+    _memory: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for CountedBody {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
+}
+
 /// Starts following the topic, and returns the routes.
 pub fn start(topic: TopicSettings, logins: Authenticator, event_loop: LoopHandle) -> io::Result<Router> {
     let service = Service {
@@ -75,6 +92,7 @@ pub fn start(topic: TopicSettings, logins: Authenticator, event_loop: LoopHandle
         logins,
         workers: Arc::new(Semaphore::new(WORKERS_MAX)),
         body_bytes: Semaphore::new(BODIES_BYTES_MAX),
+        response_bytes: Arc::new(Semaphore::new(RESPONSES_BYTES_MAX)),
         writer: Mutex::new(()),
     };
     Ok(Router::new().fallback(handle).with_state(Arc::new(service)))
@@ -113,7 +131,7 @@ fn parse(parts: &Parts, body: &[u8]) -> Result<Operation, Error> {
 }
 
 impl Service {
-    async fn answer(&self, parts: Parts, body: Body, principal: Principal, host: String) -> Result<String, Error> {
+    async fn answer(&self, parts: Parts, body: Body, principal: Principal, host: String) -> Result<Bytes, Error> {
         let too_slow = |_| Error::new(408, format!("The request's body took more than {} s.", BODY_TIME_MAX.as_secs()));
         let (body, _memory) = timeout(BODY_TIME_MAX, self.read_body(body)).await.map_err(too_slow)??;
         let (method, uri) = (parts.method.clone(), parts.uri.clone());
@@ -134,7 +152,13 @@ impl Service {
                 LogMessage::new("changed the schema registry").field("principal", &principal).field("host", host);
             tracing::info!("{}", message.field("request", format!("{method} {uri}")).finish());
         }
-        Ok(body)
+        if body.len() <= SMALL_BODY_BYTES_MAX || !records.is_empty() {
+            return Ok(body.into());
+        }
+        let memory =
+            Arc::clone(&self.response_bytes).try_acquire_many_owned(body.len().min(RESPONSES_BYTES_MAX) as u32);
+        let memory = memory.map_err(|_| Error::new(503, "Too many large responses are being sent. Try again."))?;
+        Ok(Bytes::from_owner(CountedBody { text: body.into(), _memory: memory }))
     }
 
     async fn read_body(&self, body: Body) -> Result<(Bytes, Option<SemaphorePermit<'_>>), Error> {
@@ -220,7 +244,8 @@ impl Service {
                 Some(acls) => acls,
                 None => &Unrestricted,
             };
-            call.operation.execute(&registry, access)
+            let start = Instant::now();
+            call.operation.execute_until(&registry, access, &|| start.elapsed() > WORK_TIME_MAX)
         };
         self.compute(work).await
     }
