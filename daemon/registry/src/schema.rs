@@ -190,6 +190,28 @@ fn digest_sorted(digest: &mut md5::Context, value: &Value) {
     }
 }
 
+/// A value without its members that are null, false or empty, which clients add freely. `None` if nothing is left.
+pub(crate) fn pruned(value: &Value) -> Option<Value> {
+    match value {
+        Value::Null | Value::Bool(false) => None,
+        Value::Array(items) => {
+            let items: Vec<Value> = items.iter().filter_map(pruned).collect();
+            (!items.is_empty()).then_some(Value::Array(items))
+        }
+        Value::Object(fields) => {
+            let fields: Map<String, Value> =
+                fields.iter().filter_map(|(name, value)| Some((name.clone(), pruned(value)?))).collect();
+            (!fields.is_empty()).then_some(Value::Object(fields))
+        }
+        other => Some(other.clone()),
+    }
+}
+
+/// Whether a field of a request or config asks for anything.
+pub(crate) fn is_set(value: Option<&Value>) -> bool {
+    value.and_then(pruned).is_some_and(|value| value.as_str() != Some(""))
+}
+
 fn read_reference(value: &Value) -> Option<Reference> {
     Some(Reference {
         name: value["name"].as_str()?.to_owned(),

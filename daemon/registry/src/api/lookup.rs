@@ -4,7 +4,7 @@ use super::read::{find_version, versions_of};
 use super::{Call, Outcome, Right, Version};
 use crate::error::{Error, excerpt};
 use crate::format::{Origin, Parsed, REFERENCES_MAX};
-use crate::schema::{Guid, Reference, Schema};
+use crate::schema::{Guid, Reference, Schema, SchemaType, pruned};
 use crate::store::{Entry, Setting, State};
 use std::collections::BTreeSet;
 
@@ -64,24 +64,27 @@ impl Call<'_> {
     /// The latest of these versions that has the candidate's schema, however another registry has spelled it.
     pub(super) fn find_same<'e>(&self, versions: &'e [Entry], candidate: &Candidate) -> Option<&'e Entry> {
         let Candidate { schema, parsed, normalize } = candidate;
-        let digest = |parsed: &Parsed| Guid(md5::compute(parsed.reprint(true)).0);
-        let wanted = digest(parsed);
+        let digest = |parsed: &Parsed| Guid(md5::compute(parsed.meaning()).0);
+        let (wanted, has_attributes) = (digest(parsed), attribute_filter(schema));
         versions.iter().rfind(|entry| {
             let stored = &entry.stored;
             let mut references = stored.schema.references.clone();
             if *normalize {
                 references.sort();
             }
-            if references != schema.references || !has_same_attributes(&stored.schema, schema) {
+            // A class that is generated from Avro files carries its schema with the referenced types written out.
+            let may_be_inlined = schema.schema_type == SchemaType::Avro && !references.is_empty();
+            let has_references = references == schema.references || (may_be_inlined && schema.references.is_empty());
+            if !has_references || !has_attributes(&stored.schema) {
                 return false;
             }
             // The digest saves parsing every version on every request.
-            if stored.normalized.get().is_some_and(|known| *known != wanted) {
+            if stored.meaning.get().is_some_and(|known| *known != wanted) {
                 return false;
             }
             self.parse(&entry.subject, &stored.schema, Origin::Stored).is_ok_and(|other| {
-                stored.normalized.get_or_init(|| digest(&other));
-                other.reprint(*normalize) == schema.text
+                *stored.meaning.get_or_init(|| digest(&other)) == wanted
+                    && (may_be_inlined || other.reprint(*normalize) == schema.text)
             })
         })
     }
@@ -99,15 +102,20 @@ impl Call<'_> {
 
 /// The latest of these versions that has exactly this text. That needs no parsing.
 pub(super) fn find_identical<'e>(versions: &'e [Entry], schema: &Schema) -> Option<&'e Entry> {
+    let has_attributes = attribute_filter(schema);
     versions.iter().rfind(|entry| {
         let stored = &entry.stored.schema;
-        stored.text == schema.text && stored.references == schema.references && has_same_attributes(stored, schema)
+        stored.text == schema.text && stored.references == schema.references && has_attributes(stored)
     })
 }
 
-/// A serializer sends no metadata or rules, and must find the version that has them.
-fn has_same_attributes(stored: &Schema, wanted: &Schema) -> bool {
-    stored.schema_type == wanted.schema_type
-        && (wanted.metadata.is_none() || wanted.metadata == stored.metadata)
-        && (wanted.rule_set.is_none() || wanted.rule_set == stored.rule_set)
+/// Tests whether a stored schema has the type, metadata and rules of a request. A serializer sends no rules and no or
+/// empty metadata, and must find the version that has them. An empty rule set asks for a version without rules.
+fn attribute_filter(wanted: &Schema) -> impl Fn(&Schema) -> bool {
+    let (metadata, rules) = (wanted.metadata.as_deref().and_then(pruned), wanted.rule_set.as_deref().map(pruned));
+    move |stored: &Schema| {
+        stored.schema_type == wanted.schema_type
+            && (metadata.is_none() || metadata == stored.metadata.as_deref().and_then(pruned))
+            && rules.as_ref().is_none_or(|rules| *rules == stored.rule_set.as_deref().and_then(pruned))
+    }
 }

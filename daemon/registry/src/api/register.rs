@@ -5,7 +5,7 @@ use super::settings::Mode;
 use super::{Call, Outcome, not_permitted};
 use crate::error::Error;
 use crate::format::Origin;
-use crate::schema::{Guid, Schema, SchemaType};
+use crate::schema::{Guid, Schema, SchemaType, is_set};
 use crate::store::{Entry, Key, Record, Settings, context_of};
 use serde_json::json;
 
@@ -101,6 +101,9 @@ impl Call<'_> {
             return Err(Error::new(Error::INCOMPATIBLE, message));
         }
         let schema = &mut candidate.schema;
+        if !is_set(schema.metadata.as_deref()) {
+            schema.metadata = None;
+        }
         // Rules may encrypt fields, so a serializer that registers a version must not drop them.
         if let Some(latest) = live.last().map(|entry| &entry.stored.schema) {
             schema.metadata = schema.metadata.take().or_else(|| latest.metadata.clone());

@@ -506,3 +506,20 @@ fn a_request_over_its_budget_gets_an_error_and_no_verdict() {
         assert_eq!(result.unwrap_err().code, Error::TIMEOUT, "{path}");
     }
 }
+
+#[test]
+fn inlined_references_and_empty_metadata_find_their_version() {
+    let mut server = Server::default();
+    server.register("r", record("x"));
+    server.register("s", referring("r", 1));
+    let inlined = |fields: &str| {
+        let text = format!(r#"["null",{}]"#, record(fields)["schema"].as_str().unwrap());
+        json!({ "schema": text })
+    };
+    assert_eq!(server.call("POST /subjects/s", inlined("x"))["id"], 2);
+    assert_eq!(server.register("s", inlined("x")), 2);
+    server.refuses("POST /subjects/s", inlined("y"), 40403);
+    let empty = with(record("x"), "metadata", json!({ "tags": {}, "properties": null, "sensitive": [] }));
+    assert_eq!(server.call("POST /subjects/r", empty.clone())["id"], 1);
+    assert_eq!(server.register("t", empty), 1);
+}

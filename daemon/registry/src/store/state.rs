@@ -15,8 +15,8 @@ const DEFAULT_CONTEXT: &str = ".";
 pub(crate) struct Stored {
     pub schema: Arc<Schema>,
     pub guid: Guid,
-    /// The digest of its normalized text, once a lookup has needed it.
-    pub normalized: OnceLock<Guid>,
+    /// The digest of its meaning, once a lookup has needed it.
+    pub meaning: OnceLock<Guid>,
 }
 
 /// A version of a subject.
@@ -160,7 +160,7 @@ impl State {
             other => (None, other),
         };
         let stored =
-            same.unwrap_or_else(|| Arc::new(Stored { schema: Arc::new(schema), guid, normalized: OnceLock::new() }));
+            same.unwrap_or_else(|| Arc::new(Stored { schema: Arc::new(schema), guid, meaning: OnceLock::new() }));
         let other_fields = (!other_fields.is_empty()).then(|| Arc::new(other_fields));
         let entry = Entry { subject, version, id, is_deleted, stored, other_fields };
         let position = entry.position();
