@@ -26,6 +26,25 @@ pub struct SubjectVersion {
     pub schema: Schema,
 }
 
+impl SubjectVersion {
+    /// Checks that records can be written without running a rule, such as field encryption.
+    ///
+    /// # Errors
+    /// The schema has an enabled rule that applies on write.
+    pub fn check_rules(&self) -> Result<(), Failure> {
+        let applies = |rule: &&Value| {
+            rule["disabled"] != true
+                && !matches!(rule["mode"].as_str(), Some("READ" | "UPGRADE" | "DOWNGRADE" | "UPDOWN"))
+        };
+        let Some(rule) = self.schema.rules().find(applies) else { return Ok(()) };
+        let message = format!("{}@{} has a rule that kq does not apply", self.subject, self.version);
+        let why = format!("the rule {} of type {} must run on write", rule["name"], rule["type"]);
+        Err(Failure::new("UNSUPPORTED_RULE", message)
+            .because(kq::config::excerpt(&why))
+            .hint("produce with a serializer that runs the rule"))
+    }
+}
+
 /// The settings in effect for a subject or for the registry.
 pub struct Config {
     pub compatibility: String,
@@ -260,5 +279,36 @@ impl Registry {
             None => optional(self.set_mode(None, "READWRITE", false)).map(drop)?,
         }
         delete("config")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn version_with(name: &str, value: Value) -> SubjectVersion {
+        let mut body = json!({ "subject": ":.eu:s", "version": 1, "id": 1, "schema": "\"int\"" });
+        body[name] = value;
+        subject_version(body, "s").unwrap()
+    }
+
+    #[test]
+    fn only_enabled_rules_on_write_are_refused() {
+        for (rules, is_refused) in [
+            (json!({ "domainRules": [{ "type": "ENCRYPT" }] }), true),
+            (json!({ "encodingRules": [{ "mode": "WRITE" }] }), true),
+            (json!({ "domainRules": [{ "mode": "READ" }, { "disabled": true }] }), false),
+            (json!({ "migrationRules": [{ "mode": "UPGRADE" }] }), false),
+        ] {
+            assert_eq!(version_with("ruleSet", rules.clone()).check_rules().is_err(), is_refused, "{rules}");
+        }
+    }
+
+    #[test]
+    fn a_reference_is_in_the_context_of_its_schema() {
+        for (subject, expected) in [("r", ":.eu:r"), (":.:r", ":.:r")] {
+            let found = version_with("references", json!([{ "name": "R", "subject": subject, "version": 1 }]));
+            assert_eq!(found.schema.references[0].subject, expected);
+        }
     }
 }

@@ -15,7 +15,7 @@ pub(crate) mod tests;
 pub use compatibility::Level;
 
 use crate::error::{Error, excerpt};
-use crate::schema::{Guid, Schema};
+use crate::schema::{Guid, Schema, is_set};
 use crate::store::{Record, Registry, Setting};
 use route::Query;
 use serde_json::{Map, Value};
@@ -250,6 +250,12 @@ impl Call<'_> {
 
 fn subject_not_found(subject: &str) -> Error {
     Error::new(Error::SUBJECT_NOT_FOUND, format!("Subject '{subject}' not found."))
+}
+
+/// Refuses a request that sets a field which the registry would ignore.
+fn refuse_fields(body: &Map<String, Value>, names: &[&str]) -> Result<(), Error> {
+    let Some(name) = names.iter().find(|name| is_set(body.get(**name))) else { return Ok(()) };
+    Err(not_permitted(format!("This registry does not support `{name}`.")))
 }
 
 fn timed_out() -> Error {

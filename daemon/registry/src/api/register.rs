@@ -93,6 +93,7 @@ impl Call<'_> {
 
     /// Checks a new version's compatibility, and returns its ID.
     fn admit(&self, subject: &str, live: &[Entry], candidate: &mut Candidate) -> Result<i32, Error> {
+        self.require_supported_config(subject)?;
         let level = self.level(Some(subject));
         let conflicts = self.conflicts(level, live, &candidate.parsed);
         if !conflicts.is_empty() {

@@ -1,6 +1,6 @@
 //! Maps a request's method, path and body to an action, and reads its query.
 
-use super::{Action, IdView, Request, SubjectAction, Version};
+use super::{Action, IdView, Request, SubjectAction, Version, refuse_fields};
 use crate::error::{Error, excerpt};
 use crate::schema::{Guid, Schema, SchemaType, read_int};
 use crate::store::Setting;
@@ -138,6 +138,7 @@ fn count_values(json: &[u8]) -> usize {
 }
 
 fn registration(mut fields: Map<String, Value>) -> Result<SubjectAction, Error> {
+    refuse_fields(&fields, &["schemaTagsToAdd", "schemaTagsToRemove", "propagateSchemaTags"])?;
     let schema = Schema::take_from(&mut fields)?;
     // Clients send 0 or -1 for a number that they leave to the registry.
     let number = |name: &str| match fields.get(name).filter(|value| !value.is_null()).map(read_int) {

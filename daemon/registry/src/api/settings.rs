@@ -1,11 +1,15 @@
 //! `/config` and `/mode`, for a subject or for the whole registry.
 
-use super::{Call, Level, Outcome, Right, not_permitted};
+use super::{Call, Level, Outcome, Right, not_permitted, refuse_fields};
 use crate::error::Error;
+use crate::schema::is_set;
 use crate::store::{Key, Setting, Settings, context_of};
 use serde_json::Value;
 
 const LEVEL: &str = "compatibilityLevel";
+/// Config fields with which Confluent's registry changes a new version or its subject. kq does not apply them.
+const REWRITING_FIELDS: [&str; 5] =
+    ["alias", "defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
 
 /// The changes that a subject accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,6 +55,16 @@ impl Call<'_> {
         }
         let scope = subject.map_or_else(|| "The registry".to_owned(), |subject| format!("Subject '{subject}'"));
         Err(not_permitted(format!("{scope} is in read-only mode.")))
+    }
+
+    /// Refuses a new version that would lack the rules or metadata that another registry's config demands.
+    pub(super) fn require_supported_config(&self, subject: &str) -> Result<(), Error> {
+        let state = self.registry.read();
+        let found =
+            REWRITING_FIELDS.into_iter().find(|name| is_set(state.inherited(Setting::Config, Some(subject), name)));
+        let Some(name) = found else { return Ok(()) };
+        let hint = "delete that config, and send metadata and rules with the schema";
+        Err(not_permitted(format!("The config for '{subject}' has `{name}`, which kq does not apply (hint: {hint}).")))
     }
 
     pub(super) fn get_setting(&self, setting: Setting, subject: Option<&str>) -> Result<Outcome, Error> {
@@ -145,6 +159,8 @@ fn is_context(subject: &str) -> bool {
 
 /// The fields of a request that the registry applies.
 fn read_config(body: &Settings) -> Result<Settings, Error> {
+    refuse_fields(body, &REWRITING_FIELDS)?;
+    refuse_fields(body, &["compatibilityGroup", "compatibilityPolicy", "validateFields", "validateRules"])?;
     let mut accepted = Settings::new();
     if let Some(normalize) = body.get("normalize").and_then(Value::as_bool) {
         accepted.insert("normalize".into(), normalize.into());

@@ -204,3 +204,16 @@ fn confluents_guid_and_the_former_one_are_served() {
         server.refuses(line, Value::Null, 40403);
     }
 }
+
+#[test]
+fn rules_and_tags_that_would_be_dropped_are_refused() {
+    let config = json!({ "defaultRuleSet": { "domainRules": [{ "type": "ENCRYPT" }] } });
+    let key = json!({ "keytype": "CONFIG", "subject": "s", "magic": 0 });
+    let mut server = replay([version("s", 1, 1, "\"int\""), foreign(key, config.clone())]);
+    assert_eq!(server.register("s", json!({ "schema": "\"int\"" })), 1);
+    assert_eq!(server.register("s", json!({ "schema": "\"long\"" })), 42205);
+    server.refuses("PUT /config", with(config, "compatibility", json!("NONE")), 42205);
+    assert_eq!(server.register("t", with(record("x"), "schemaTagsToAdd", json!([{ "tags": ["PII"] }]))), 42205);
+    server.ask("DELETE /config/s");
+    assert_eq!(server.register("s", json!({ "schema": "\"long\"" })), 2);
+}
