@@ -8,6 +8,7 @@ use crate::net::listener::{SocketSizes, bind_all};
 use crate::tls::Contexts;
 use kq::broker::Endpoint;
 use kq::config::BrokerSettings;
+use kq::config::security::Mechanism;
 use kq::security::sasl::TokenValidator;
 use rustix::fd::OwnedFd;
 use std::io;
@@ -48,6 +49,18 @@ impl Ports {
             }
             Err(why) => return Err(format!("http.listener: {why}")),
         };
+        for (name, listener) in [
+            ("schema.registry", settings.schema_registry().and_then(|registry| registry.security_listener)),
+            ("http", settings.http_security_listener().filter(|_| admin.is_some())),
+        ] {
+            let sasl = listener.and_then(|index| settings.security.listeners.get(index)?.sasl.as_ref());
+            if sasl.is_some_and(|sasl| !has_http_login(&sasl.mechanisms, sasl.plain_users.len())) {
+                warnings.push(format!(
+                    "nobody can log in to {name}.listener: HTTP needs PLAIN users, SCRAM or OAUTHBEARER \
+                     (hint: set {name}.security.listener to a listener that has one of them)"
+                ));
+            }
+        }
         Ok(Ports { admin, registry })
     }
 
@@ -96,5 +109,22 @@ impl Ports {
             servers.push(Server::start(port.sockets, router, registry::LIMITS, tls(listener))?);
         }
         Ok(servers)
+    }
+}
+
+/// Whether a SASL listener has a login that works over HTTP. SCRAM users can be added while the broker runs.
+fn has_http_login(mechanisms: &[Mechanism], plain_users: usize) -> bool {
+    plain_users > 0 || mechanisms.iter().any(|it| it.is_scram() || *it == Mechanism::OAuthBearer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Mechanism, has_http_login};
+
+    #[test]
+    fn kerberos_alone_gives_no_http_login() {
+        assert!(!has_http_login(&[Mechanism::Gssapi], 0));
+        assert!(has_http_login(&[Mechanism::Gssapi, Mechanism::Plain], 1));
+        assert!(has_http_login(&[Mechanism::Gssapi, Mechanism::ScramSha256], 0));
     }
 }
