@@ -1,37 +1,63 @@
 //! Decodes and encodes Protobuf records with the standard JSON mapping, and the index path that names their message.
 
-use super::Protobuf;
+use super::{Protobuf, all_messages, from_json, to_json};
 use crate::error::excerpt;
-use crate::format::{TOO_LARGE, decoded_bytes_max};
+use crate::format::decoded_bytes_max;
 use crate::frame::{Framed, read_zigzag, write_zigzag};
 use prost_reflect::prost::Message;
-use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
-use std::io;
+use serde_json::value::RawValue;
 
 const NO_MESSAGE: &str = "the schema has no message";
+/// The nesting limit of Protobuf's decoders.
+pub(super) const DEPTH_MAX: usize = 100;
 
-struct Limited {
-    bytes: Vec<u8>,
-    limit: usize,
+/// How the JSON mapping writes a message type.
+pub(super) enum Form {
+    Fields,
+    /// As the value of its only field.
+    Wrapper(FieldDescriptor),
+    /// As any JSON value.
+    Json,
+    /// As a fixed notation that the library reads and writes.
+    Text,
+    Any,
 }
 
-impl io::Write for Limited {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.bytes.len() + bytes.len() > self.limit {
-            return Err(io::Error::other(TOO_LARGE));
+impl Form {
+    pub(super) fn of(message: &MessageDescriptor) -> Form {
+        match message.full_name().strip_prefix("google.protobuf.").unwrap_or_default() {
+            "Any" => Form::Any,
+            "Value" => Form::Json,
+            "Timestamp" | "Duration" | "FieldMask" | "Empty" => Form::Text,
+            "Struct" | "ListValue" | "FloatValue" | "DoubleValue" | "Int32Value" | "Int64Value" | "UInt32Value"
+            | "UInt64Value" | "BoolValue" | "StringValue" | "BytesValue" => {
+                // A schema can define its own type of this name, which may contain itself.
+                let field =
+                    message.get_field(1).filter(|it| it.is_list() || it.is_map() || it.kind().as_message().is_none());
+                field.map_or(Form::Fields, Form::Wrapper)
+            }
+            _ => Form::Fields,
         }
-        self.bytes.extend_from_slice(bytes);
-        Ok(bytes.len())
     }
+}
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+pub(super) fn is_null(kind: &Kind) -> bool {
+    kind.as_enum().is_some_and(|it| it.full_name() == "google.protobuf.NullValue")
+}
+
+/// The message that the type URL of an `Any` names.
+pub(super) fn any_type(any: &MessageDescriptor, url: &str) -> Option<MessageDescriptor> {
+    any.parent_pool().get_message_by_name(url.rsplit_once('/')?.1)
 }
 
 impl Protobuf {
     pub(in crate::format) fn decode(&self, framed: &Framed<'_>) -> Result<Value, String> {
+        serde_json::from_str(&self.decode_text(framed)?).map_err(excerpt)
+    }
+
+    pub(in crate::format) fn decode_text(&self, framed: &Framed<'_>) -> Result<String, String> {
         let mut payload = framed.payload;
         let named = match framed.header {
             Some(mut path) => self.read_path(&mut path),
@@ -41,15 +67,9 @@ impl Protobuf {
         let first = || self.file.messages().next().map(|message| (message, framed.payload));
         let (message, payload) = named.map(|message| (message, payload)).or_else(first).ok_or(NO_MESSAGE)?;
         let decoded = DynamicMessage::decode(message, payload).map_err(excerpt)?;
-        let print = |skip_defaults: bool| {
-            let options = SerializeOptions::new().use_proto_field_name(true).skip_default_fields(skip_defaults);
-            let mut output = Limited { bytes: Vec::new(), limit: decoded_bytes_max(payload) };
-            let printed = decoded.serialize_with_options(&mut serde_json::Serializer::new(&mut output), &options);
-            printed.map(|()| output.bytes)
-        };
+        let print = |with_defaults: bool| to_json::write(&decoded, with_defaults, decoded_bytes_max(payload));
         // A field at its default is not on the wire, but it has a value. It is shown if the output stays small enough.
-        let json = print(false).or_else(|_| print(true)).map_err(excerpt)?;
-        serde_json::from_slice(&json).map_err(excerpt)
+        print(true).or_else(|_| print(false))
     }
 
     /// A path is a count and that many indexes. A count of 0 stands for the first message.
@@ -65,7 +85,18 @@ impl Protobuf {
     }
 
     pub(in crate::format) fn encode(&self, name: Option<&str>, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+        self.encode_text(name, &value.to_string(), out)
+    }
+
+    pub(in crate::format) fn encode_text(
+        &self,
+        name: Option<&str>,
+        text: &str,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         let message = self.find_message(name)?;
+        let json: &RawValue = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
+        let value = from_json::read(&message, json.get(), 0)?;
         // A descriptor's path alternates between field numbers and indexes.
         let path: Vec<i32> = message.path().iter().copied().skip(1).step_by(2).collect();
         if path == [0] {
@@ -74,8 +105,13 @@ impl Protobuf {
             write_zigzag(path.len() as i64, out);
             path.into_iter().for_each(|index| write_zigzag(index.into(), out));
         }
-        out.extend(DynamicMessage::deserialize(message, value).map_err(excerpt)?.encode_to_vec());
+        out.extend(value.encode_to_vec());
         Ok(())
+    }
+
+    /// The full names of the messages that a record can have, the default first.
+    pub(in crate::format) fn messages(&self) -> Vec<String> {
+        all_messages(&self.file).iter().filter(|it| !it.is_map_entry()).map(|it| it.full_name().to_owned()).collect()
     }
 
     /// The message with this name, with or without its package, or else the first.

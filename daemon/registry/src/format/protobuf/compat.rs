@@ -1,9 +1,12 @@
 //! Protobuf's compatibility rules. Messages are matched by name, and fields by number.
 
 use super::{Protobuf, all_messages};
-use crate::format::{INCOMPATIBILITIES_MAX, Incompatibility};
+use crate::format::{COMPARISON_STEPS_MAX, INCOMPATIBILITIES_MAX, Incompatibility};
 use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor};
 use std::collections::{HashMap, HashSet, VecDeque};
+
+/// The steps that stand for the memory of each message in a queued pair.
+const PAIR_STEPS: usize = 32;
 
 #[derive(Default)]
 struct Comparison {
@@ -11,6 +14,7 @@ struct Comparison {
     queue: VecDeque<(MessageDescriptor, MessageDescriptor)>,
     queued: HashSet<(String, String)>,
     found: Vec<Incompatibility>,
+    steps: usize,
 }
 
 impl Protobuf {
@@ -28,6 +32,9 @@ impl Protobuf {
             }
         }
         while let Some((read, written)) = comparison.queue.pop_front() {
+            if comparison.steps > COMPARISON_STEPS_MAX {
+                return vec![Incompatibility::too_complex()];
+            }
             comparison.compare_fields(&read, &written);
             comparison.compare_oneofs(&read, &written);
         }
@@ -38,6 +45,13 @@ impl Protobuf {
 impl Comparison {
     fn add(&mut self, read: MessageDescriptor, written: MessageDescriptor) {
         if self.queued.insert((read.full_name().to_owned(), written.full_name().to_owned())) {
+            // Only a message that changes its package can be in many pairs.
+            if read.package_name() != written.package_name() {
+                self.steps += [&read, &written]
+                    .iter()
+                    .map(|it| PAIR_STEPS + it.full_name().len() + it.fields().len())
+                    .sum::<usize>();
+            }
             self.queue.push_back((read, written));
         }
     }
@@ -73,9 +87,9 @@ impl Comparison {
         let is_repeated = |field: &FieldDescriptor| field.cardinality() == Cardinality::Repeated;
         let rule = match (read.kind(), written.kind()) {
             _ if read.is_group() != written.is_group() => "FIELD_KIND_CHANGED",
-            // The name of a map's entry follows from the field's name, which may change.
+            // The name of a map's entry follows from the field's name, which may change. So may a type's package.
             (Kind::Message(one), Kind::Message(other))
-                if one.full_name() == other.full_name() || (one.is_map_entry() && other.is_map_entry()) =>
+                if local_name(&one) == local_name(&other) || (one.is_map_entry() && other.is_map_entry()) =>
             {
                 return self.add(one, other);
             }

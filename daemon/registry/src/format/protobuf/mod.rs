@@ -3,21 +3,25 @@
 mod builtin;
 mod codec;
 mod compat;
+mod from_json;
 mod limits;
 mod options;
 mod print;
+mod sample;
 #[cfg(test)]
 mod tests;
+mod to_json;
 
 use super::{Dependency, Origin, in_reference};
 use crate::error::excerpt;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost_reflect::prost::Message;
-use prost_reflect::prost_types::{FileDescriptorProto, SourceCodeInfo};
+use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto, SourceCodeInfo};
 use prost_reflect::{
     DescriptorError, DescriptorPool, DynamicMessage, FileDescriptor, Kind, MessageDescriptor, ReflectMessage, Value,
 };
+use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The file name that Confluent's registry gives a schema.
@@ -25,6 +29,8 @@ const FILE_NAME: &str = "default";
 
 pub(super) struct Protobuf {
     file: FileDescriptor,
+    /// The full names of the map entries that are printed as `message` blocks.
+    explicit_entries: HashSet<String>,
 }
 
 impl Protobuf {
@@ -43,7 +49,7 @@ impl Protobuf {
         while pool.get_file_by_name(&name).is_some() {
             name.push('_');
         }
-        let protobuf = Protobuf { file: add_file(&mut pool.clone(), &name, text, origin)? };
+        let protobuf = add_file(&mut pool.clone(), &name, text, origin)?;
         if origin == Origin::New {
             // The reprint is stored, and a descriptor can hold what no text can.
             let reprinted = add_file(&mut pool, &name, &protobuf.reprint(false), origin);
@@ -58,7 +64,7 @@ impl Protobuf {
 }
 
 /// Compiles a file into the pool, after the built-in files that it imports.
-fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -> Result<FileDescriptor, String> {
+fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -> Result<Protobuf, String> {
     // Text with any statement has a character that base64 lacks.
     let binary = STANDARD.decode(text.trim()).ok();
     let mut file = match &binary {
@@ -71,7 +77,10 @@ fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -
                 .span()
                 .and_then(|span| text.split_at_checked(span.start))
                 .is_some_and(|(before, rest)| before.trim_end().ends_with("import") && rest.starts_with(['"', '\'']));
+            let is_edition =
+                error.span().and_then(|span| text.get(span)) == Some("edition") && !text.contains("syntax");
             match is_import_path {
+                _ if is_edition => at_line(line, &"editions are not supported (hint: use proto2 or proto3)"),
                 true => at_line(line, &"an import must be a relative path without . or .."),
                 false => at_line(line, &error),
             }
@@ -81,6 +90,10 @@ fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -
     let locations = file.source_code_info.take();
     file.name = Some(name.to_owned());
     limits::check(&mut file)?;
+    let mut implicit = HashSet::new();
+    if binary.is_none() {
+        implicit_entries(&file.message_type, file.package(), &mut implicit);
+    }
     for import in &file.dependency {
         builtin::add(pool, import);
     }
@@ -104,8 +117,27 @@ fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -
     }
     result?;
     let file = pool.get_file_by_name(name).ok_or("the file is missing after its compilation")?;
-    all_messages(&file).iter().try_for_each(check_message)?;
-    Ok(file)
+    let mut explicit_entries = HashSet::new();
+    for message in all_messages(&file) {
+        check_message(&message)?;
+        // Entries after the last other message affect no index.
+        let children: Vec<MessageDescriptor> = message.child_messages().collect();
+        let counted = children.iter().rev().skip_while(|it| it.is_map_entry());
+        let entries = counted.filter(|it| it.is_map_entry() && !implicit.contains(it.full_name()));
+        explicit_entries.extend(entries.map(|it| it.full_name().to_owned()));
+    }
+    Ok(Protobuf { file, explicit_entries })
+}
+
+/// Collects the entries that the parser has made for `map` fields. An option in the text is still uninterpreted.
+fn implicit_entries(messages: &[DescriptorProto], scope: &str, found: &mut HashSet<String>) {
+    for message in messages {
+        let name = if scope.is_empty() { message.name().to_owned() } else { format!("{scope}.{}", message.name()) };
+        implicit_entries(&message.nested_type, &name, found);
+        if message.options.as_ref().is_some_and(|options| options.map_entry()) {
+            found.insert(name);
+        }
+    }
 }
 
 fn describe(error: &DescriptorError, locations: Option<&SourceCodeInfo>) -> String {

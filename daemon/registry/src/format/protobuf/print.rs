@@ -1,6 +1,8 @@
-//! Prints a compiled file as text, so that every spelling of a schema, and its descriptor, give the same text.
+//! Prints a compiled file as text, so that spellings of a schema with the same message indexes give the same text.
 //!
-//! A record names its message by index, so messages keep their positions, also among the entries of maps.
+//! A record names its message by index. Some clients count the messages of the descriptor, which include map entries,
+//! and Java counts the `message` blocks of the text. Printing keeps both: messages keep their positions, and an entry
+//! that precedes a message is printed as a block, unless the source has a `map` field for it.
 
 use super::{Protobuf, options};
 use prost_reflect::prost_types::FieldDescriptorProto;
@@ -21,6 +23,7 @@ struct Printer<'a> {
     package: &'a str,
     /// The names that the pool cannot look up, but that can hide a type.
     names: HashSet<String>,
+    explicit_entries: &'a HashSet<String>,
     is_proto3: bool,
     normalize: bool,
     text: String,
@@ -48,8 +51,9 @@ impl Protobuf {
     pub(in crate::format) fn reprint(&self, normalize: bool) -> String {
         let (file, pool) = (&self.file, self.file.parent_pool());
         let (package, is_proto3) = (file.package_name(), file.syntax() == Syntax::Proto3);
-        let names = names_in(pool);
-        let mut printer = Printer { pool, package, names, is_proto3, normalize, text: String::new(), depth: 0 };
+        let (names, explicit_entries) = (names_in(pool), &self.explicit_entries);
+        let mut printer =
+            Printer { pool, package, names, explicit_entries, is_proto3, normalize, text: String::new(), depth: 0 };
         printer.line(&format!("syntax = \"proto{}\";", if is_proto3 { 3 } else { 2 }));
         if !package.is_empty() {
             printer.line(&format!("package {package};"));
@@ -96,6 +100,11 @@ impl Field {
         }
         let is_repeated = self.proto.label() == Label::Repeated && self.proto.extendee.is_none();
         is_repeated && message.is_map_entry() && message.name() == camel_case(self.proto.name(), true) + "Entry"
+    }
+
+    /// The index of the message that the field defines.
+    fn defined_index(&self) -> Option<i32> {
+        self.defines.as_ref()?.path().last().copied()
     }
 
     /// The index of the field's oneof, unless that only marks a proto3 field as optional.
@@ -198,7 +207,10 @@ impl Printer<'_> {
             fields.sort_by_key(|field| field.proto.number());
         }
         let mut extensions: Vec<Field> = message.child_extensions().map(Field::of_extension).collect();
-        let mut scope = Scope::new(name, message.child_messages(), fields.iter_mut().chain(&mut extensions));
+        let is_explicit =
+            |kind: &Kind| kind.as_message().is_some_and(|it| self.explicit_entries.contains(it.full_name()));
+        let defining = fields.iter_mut().chain(&mut extensions).filter(|field| !is_explicit(&field.kind));
+        let mut scope = Scope::new(name, message.child_messages(), defining);
         let mut oneofs: Vec<_> = message.oneofs().map(|oneof| (oneof, Vec::<&Field>::new())).collect();
         for field in &fields {
             if let Some((_, members)) = field.oneof().and_then(|index| oneofs.get_mut(usize::try_from(index).ok()?)) {
@@ -209,6 +221,18 @@ impl Printer<'_> {
         if self.normalize {
             oneofs.sort_by_key(|(_, members)| members[0].proto.number());
         }
+        let plain = fields.iter().filter(|field| field.oneof().is_none()).map(|field| (None, vec![field]));
+        let mut declarations: Vec<_> =
+            plain.chain(oneofs.into_iter().map(|(oneof, members)| (Some(oneof), members))).collect();
+        // Map entries may trade places, but a record can name a group.
+        let is_in_order =
+            declarations.iter().flat_map(|it| &it.1).filter_map(|field| field.defined_index()).is_sorted();
+        if !is_in_order && fields.iter().any(|field| field.proto.r#type() == Type::Group) {
+            for (_, members) in &mut declarations {
+                members.sort_by_key(|field| field.defined_index());
+            }
+            declarations.sort_by_cached_key(|(_, members)| members.iter().find_map(|field| field.defined_index()));
+        }
         self.block(head, |printer| {
             printer.options(&message.options(), name);
             let reserved = proto.reserved_range.iter().map(|range| (range.start(), range.end().saturating_sub(1)));
@@ -216,12 +240,12 @@ impl Printer<'_> {
             if !printer.text.ends_with("{\n") && fields.iter().any(|field| field.oneof().is_none()) {
                 printer.blank_line();
             }
-            for field in fields.iter().filter(|field| field.oneof().is_none()) {
-                printer.make_room([field], &mut scope);
-                printer.field(field, name);
-            }
-            for (oneof, members) in &oneofs {
+            for (oneof, members) in &declarations {
                 printer.make_room(members.iter().copied(), &mut scope);
+                let Some(oneof) = oneof else {
+                    printer.field(members[0], name);
+                    continue;
+                };
                 printer.block(&format!("oneof {}", oneof.name()), |printer| {
                     printer.options(&oneof.options(), name);
                     members.iter().for_each(|field| printer.field(field, name));

@@ -34,14 +34,14 @@ message Order {
     bytes price = 1 [(confluent.field_meta) = { params: { key: "a", value: "1" }, params: { key: "b", value: "2" } }];
   }
 
+  message Last {}
+
   map<string, Line> lines = 3;
 
   oneof payer {
     string name = 4;
     Status status = 5;
   }
-
-  message Last {}
 }
 
 enum Status {
@@ -200,4 +200,88 @@ fn the_index_path_names_the_message() {
     let header = [&[1u8; 17][..], &[4, 2, 2]].concat();
     assert_eq!(decode(&[8, 1], Some(header.as_slice())), json!({ "c_c": "1" }));
     assert_eq!(schema.check_message(Some("D")).unwrap_err(), "the schema has no message D; it has A, B");
+}
+
+#[test]
+fn printing_keeps_every_index() {
+    let parts = [
+        "map<string, int32> m = 4;",
+        "repeated XEntry x = 3; message XEntry { option map_entry = true; optional string key = 1; optional M value = 2; }",
+        "message A {}",
+        "oneof o { group G = 2 {} group H = 1 {} }",
+    ];
+    let paths = |schema: &Parsed| ["M.A", "M.G", "M.H"].map(|name| schema.encode(1, Some(name), &json!({})).unwrap());
+    let blocks_before = |text: &str| text.split_once("message A").unwrap().0.matches("message ").count();
+    let orders = (0..256usize).map(|n| [n % 4, n / 4 % 4, n / 16 % 4, n / 64]);
+    for order in orders.filter(|order| (0..4).all(|part| order.contains(&part))) {
+        let text = format!("message M {{ {} }}", order.map(|part| parts[part]).concat());
+        let schema = parse(&text);
+        for normalize in [false, true] {
+            let printed = schema.reprint(normalize);
+            assert_eq!(paths(&parse(&printed)), paths(&schema), "{text}");
+            assert_eq!(blocks_before(&printed), blocks_before(&text), "{text}");
+            assert_eq!(parse(&printed).reprint(normalize), printed);
+        }
+    }
+    let from_text = proto3("message M { map<string, int32> m = 1; message A {} }");
+    let from_descriptor = parse(&from_text.serialized().unwrap());
+    assert_eq!(blocks_before(&from_descriptor.reprint(false)), 2);
+    assert_eq!(summary(&from_descriptor, &from_text), "");
+}
+
+#[test]
+fn every_value_is_shown_as_it_was_written() {
+    let imports =
+        ["any", "struct", "timestamp", "wrappers"].map(|it| format!("import 'google/protobuf/{it}.proto';")).concat();
+    for (of, values) in [
+        ("double", r#"0.30000000000000004,"NaN","-Infinity""#),
+        ("float", "0.1"),
+        ("uint64", r#""18446744073709551615""#),
+        ("bytes", r#""/w==""#),
+        ("E", r#""X",7"#),
+        ("google.protobuf.DoubleValue", r#""NaN",1.5"#),
+        ("google.protobuf.Struct", r#"{"a":[null,1.5,{}],"b":"{"}"#),
+        ("google.protobuf.Timestamp", r#""9999-12-31T00:00:00Z",{"seconds":"1700000000000","nanos":0}"#),
+        ("google.protobuf.Any", r#"{"@type":"t/M","v":[]},{"type_url":"t/Unknown","value":"CAE="}"#),
+    ] {
+        let schema = proto3(&format!("{imports} message M {{ repeated {of} v = 1; }} enum E {{ X = 0; }}"));
+        let text = format!("{{\"v\":[{values}]}}");
+        let bytes = schema.encode_text(1, None, &text).unwrap();
+        assert_eq!(schema.decode_text(&Framed::parse(&bytes, None).unwrap()).unwrap(), text);
+        schema.encode(1, None, &schema.sample(None).unwrap()).unwrap();
+    }
+}
+
+#[test]
+fn input_that_fails_the_schema_is_refused() {
+    let schema = parse(
+        "message M { required int64 n = 1; repeated M m = 2; oneof o { float f = 3; E e = 4; } enum E { X = 0; } }",
+    );
+    let encode = |text: &str| schema.encode_text(1, None, text);
+    assert_eq!(encode(r#"{"n":9.007199254740993e15}"#).unwrap(), encode(r#"{"n":"9007199254740993"}"#).unwrap());
+    for (text, expected) in [
+        (r#"{"n":1,"m":[{"n":null}]}"#, "m: the required field n is missing"),
+        (r#"{"n":-9223372036854775809}"#, "n: expected int64"),
+        (r#"{"n":1.00000000000000000001}"#, "n: expected int64"),
+        (r#"{"n":1,"f":"1e39"}"#, "f: expected float"),
+        (r#"{"n":1,"e":7}"#, "e: expected"),
+        (r#"{"n":1,"e":0,"f":0}"#, "o has more than one value"),
+        (r#"{"n":1} x"#, "invalid JSON"),
+    ] {
+        assert!(encode(text).unwrap_err().contains(expected), "{text}");
+    }
+    assert_eq!(schema.sample(None).unwrap(), json!({ "n": 0, "m": [], "f": 0 }));
+    assert!(parse("message M { required M m = 1; }").sample(None).is_err());
+    assert_eq!(parse(PROTO3).messages(), ["shop.Order", "shop.Order.Line", "shop.Order.Last"]);
+}
+
+#[test]
+fn an_imported_type_may_change_its_package() {
+    let with = |package: &str, of: &str| {
+        let imported = format!("package {package}; message B {{ optional {of} b = 1; }}");
+        let text = format!("import 'b.proto'; message A {{ optional {package}.B b = 1; }}");
+        parse_with(SchemaType::Protobuf, &text, &[("b.proto", imported.as_str())]).unwrap()
+    };
+    assert_eq!(summary(&with("v2", "int64"), &with("v1", "int32")), "");
+    assert_eq!(summary(&with("v2", "string"), &with("v1", "int32")), "FIELD_SCALAR_KIND_CHANGED B.b");
 }
