@@ -2,8 +2,8 @@
 
 use super::{Protobuf, all_messages};
 use crate::format::{COMPARISON_STEPS_MAX, INCOMPATIBILITIES_MAX, Incompatibility};
-use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor};
-use std::collections::{HashMap, HashSet, VecDeque};
+use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
+use std::collections::{HashSet, VecDeque};
 
 /// The steps that stand for the memory of each message in a queued pair.
 const PAIR_STEPS: usize = 32;
@@ -109,12 +109,15 @@ impl Comparison {
     }
 
     fn compare_oneofs(&mut self, read: &MessageDescriptor, written: &MessageDescriptor) {
-        let oneofs: HashMap<String, OneofDescriptor> =
-            read.oneofs().filter(|oneof| !oneof.is_synthetic()).map(|it| (it.name().to_owned(), it)).collect();
+        let names: HashSet<String> =
+            read.oneofs().filter(|it| !it.is_synthetic()).map(|it| it.name().to_owned()).collect();
+        let is_in_oneof = |field: FieldDescriptor| {
+            read.get_field(field.number()).and_then(|it| it.containing_oneof()).is_some_and(|it| !it.is_synthetic())
+        };
         for oneof in written.oneofs().filter(|oneof| !oneof.is_synthetic()) {
-            let Some(same) = oneofs.get(oneof.name()) else { continue };
-            for field in oneof.fields() {
-                if read.get_field(field.number()).and_then(|it| it.containing_oneof()).as_ref() != Some(same) {
+            // A reader that keeps the oneof, under any name, would take a member that it lacks for no value.
+            if names.contains(oneof.name()) || oneof.fields().any(is_in_oneof) {
+                for field in oneof.fields().filter(|field| read.get_field(field.number()).is_none()) {
                     let detail = format!("is in the writer's oneof {}, but not in the reader's", oneof.name());
                     self.report_field("ONEOF_FIELD_REMOVED", &field, &detail);
                 }

@@ -8,6 +8,10 @@ use prost_reflect::prost_types::{
 
 /// The depth limit of an option's name and of its value. Both are processed recursively.
 const OPTION_DEPTH_MAX: usize = 16;
+/// The limit of [`range_steps`].
+pub(super) const RANGE_STEPS_MAX: usize = 20_000_000;
+/// The steps that stand for the memory of one error of the compiler.
+const ERROR_STEPS: usize = 1000;
 
 /// Receives the length of a scope's full name, and the options in it.
 type Visit<'a> = dyn FnMut(usize, Option<&mut Vec<UninterpretedOption>>) + 'a;
@@ -37,6 +41,34 @@ pub(super) fn check(file: &mut FileDescriptorProto) -> Result<(), String> {
         return Err(format!("an option is nested more than {OPTION_DEPTH_MAX} levels deep"));
     }
     Ok(())
+}
+
+/// The compiler compares each field and enum value with each range, and keeps an error for each match.
+pub(super) fn range_steps(messages: &[DescriptorProto], enums: &[EnumDescriptorProto]) -> usize {
+    let steps = |members: usize, mut ranges: Vec<(i32, i32)>| {
+        ranges.sort_unstable();
+        let overlap = ranges.windows(2).any(|pair| pair[1].0 <= pair[0].1);
+        members * ranges.len() * if overlap { ERROR_STEPS } else { 1 }
+    };
+    let mut total = 0;
+    for one in enums {
+        total += steps(one.value.len(), one.reserved_range.iter().map(|it| (it.start(), it.end())).collect());
+    }
+    for message in messages {
+        let reserved = message.reserved_range.iter().map(|it| (it.start(), it.end().saturating_sub(1)));
+        total += steps(message.field.len(), reserved.collect()) + message.field.len() * message.extension_range.len();
+        total += range_steps(&message.nested_type, &message.enum_type);
+    }
+    total
+}
+
+/// Removes the reserved numbers, which do not affect the encoding.
+pub(super) fn remove_reserved(messages: &mut [DescriptorProto], enums: &mut [EnumDescriptorProto]) {
+    enums.iter_mut().for_each(|one| one.reserved_range.clear());
+    for message in messages {
+        message.reserved_range.clear();
+        remove_reserved(&mut message.nested_type, &mut message.enum_type);
+    }
 }
 
 /// Removes the missing imports, and the options that do not affect the encoding.

@@ -66,7 +66,7 @@ impl Protobuf {
 /// Compiles a file into the pool, after the built-in files that it imports.
 fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -> Result<Protobuf, String> {
     // Text with any statement has a character that base64 lacks.
-    let binary = STANDARD.decode(text.trim()).ok();
+    let mut binary = STANDARD.decode(text.trim()).ok();
     let mut file = match &binary {
         Some(bytes) => FileDescriptorProto::decode(bytes.as_slice())
             .map_err(|error| format!("it is neither a .proto file nor a descriptor in base64: {error}"))?,
@@ -93,6 +93,15 @@ fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -
     let mut implicit = HashSet::new();
     if binary.is_none() {
         implicit_entries(&file.message_type, file.package(), &mut implicit);
+    }
+    if limits::range_steps(&file.message_type, &file.enum_type) > limits::RANGE_STEPS_MAX {
+        if origin == Origin::New {
+            return Err(
+                "it has too many reserved or extension ranges (hint: merge adjacent and overlapping ranges)".to_owned()
+            );
+        }
+        limits::remove_reserved(&mut file.message_type, &mut file.enum_type);
+        binary = None;
     }
     for import in &file.dependency {
         builtin::add(pool, import);

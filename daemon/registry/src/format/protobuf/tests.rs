@@ -133,6 +133,21 @@ fn an_invalid_file_is_explained() {
 }
 
 #[test]
+fn reserved_ranges_cannot_take_quadratic_time() {
+    let values: Vec<String> = (0..200).map(|n| format!("V{n} = {n}; reserved 1000 to 2000;")).collect();
+    let text = format!("enum E {{ {} }}", values.concat());
+    let schema = Schema::new(SchemaType::Protobuf, text.as_str());
+    assert!(Parsed::new(&schema, Origin::New, |_| unreachable!()).err().unwrap().message.contains("too many reserved"));
+    assert!(Parsed::new(&schema, Origin::Stored, |_| unreachable!()).is_ok());
+}
+
+#[test]
+fn editions_are_refused_by_name() {
+    let refusal = parse_with(SchemaType::Protobuf, "edition = '2023';", &[]).err().unwrap();
+    assert!(refusal.message.contains("editions are not supported"), "{refusal}");
+}
+
+#[test]
 fn a_stored_schema_may_have_options_that_nothing_defines() {
     let text = "syntax = \"proto3\"; import \"lost.proto\"; message A { int32 a = 1 [(lost.rule) = 1]; }";
     let schema = Schema::new(SchemaType::Protobuf, text);
@@ -154,6 +169,9 @@ fn fields_are_compared_by_number() {
         ("optional int32 a = 1;", "int32 a = 1;", ""),
         ("oneof o { int32 a = 1; int32 new = 3; }", "int32 a = 1; int32 b = 2;", ""),
         ("", oneof, ""),
+        ("oneof o { int32 a = 1; } int32 b = 2;", oneof, ""),
+        ("oneof o { int32 a = 1; } oneof other { int32 b = 2; }", oneof, ""),
+        ("oneof renamed { int32 a = 1; }", oneof, "ONEOF_FIELD_REMOVED M.b"),
         ("sint32 a = 1;", "int32 a = 1;", "FIELD_SCALAR_KIND_CHANGED M.a"),
         ("fixed64 a = 1;", "fixed32 a = 1;", "FIELD_SCALAR_KIND_CHANGED M.a"),
         ("map<string, int32> a = 1;", "map<string, string> a = 1;", "FIELD_SCALAR_KIND_CHANGED M.AEntry.value"),
@@ -206,7 +224,8 @@ fn the_index_path_names_the_message() {
 fn printing_keeps_every_index() {
     let parts = [
         "map<string, int32> m = 4;",
-        "repeated XEntry x = 3; message XEntry { option map_entry = true; optional string key = 1; optional M value = 2; }",
+        "repeated XEntry x = 3;
+         message XEntry { option map_entry = true; optional string key = 1; optional M value = 2; }",
         "message A {}",
         "oneof o { group G = 2 {} group H = 1 {} }",
     ];
