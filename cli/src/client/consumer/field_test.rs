@@ -119,15 +119,46 @@ fn unquoted(text: &str) -> String {
 }
 
 fn compare_numbers(left: &str, right: &str) -> Option<Ordering> {
-    match (left.parse::<i128>(), right.parse::<i128>()) {
-        (Ok(left), Ok(right)) => Some(left.cmp(&right)),
-        _ => left.parse::<f64>().ok()?.partial_cmp(&right.parse::<f64>().ok()?),
+    let ((left_sign, left), (right_sign, right)) = (parse_number(left)?, parse_number(right)?);
+    Some(left_sign.cmp(&right_sign).then(if left_sign < 0 { right.cmp(&left) } else { left.cmp(&right) }))
+}
+
+/// The sign of a number, and its exact magnitude as the power of ten and the digits of `0.DIGITS`.
+fn parse_number(text: &str) -> Option<(i8, (i128, String))> {
+    // The float only checks the syntax.
+    text.parse::<f64>().ok().filter(|number| !number.is_nan())?;
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    let text = text.trim_start_matches(['-', '+']);
+    if text.starts_with(['i', 'I']) {
+        return Some((sign, (i128::MAX, String::new())));
     }
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let digits = [whole, fraction].concat();
+    let digits = digits.trim_start_matches('0');
+    if digits.is_empty() {
+        return Some((0, (0, String::new())));
+    }
+    let power = i128::from(exponent.parse::<i64>().ok()?) + digits.len() as i128 - fraction.len() as i128;
+    Some((sign, (power, digits.trim_end_matches('0').to_owned())))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_are_compared_with_all_their_digits() {
+        let ascending =
+            ["-Infinity", "-1e999", "-2", "-1.5", "0", "1e-999", "0.1", "0.10000000000000000001", "9", "10"];
+        for pair in ascending.windows(2) {
+            assert_eq!(compare_numbers(pair[0], pair[1]), Some(Ordering::Less), "{pair:?}");
+        }
+        for (left, right) in [("-0.0", "0"), ("1200", "+1.20E3"), (".05", "5e-2")] {
+            assert_eq!(compare_numbers(left, right), Some(Ordering::Equal), "{left}");
+        }
+        assert_eq!(compare_numbers("NaN", "1"), None);
+    }
 
     #[test]
     fn fields_are_found_and_compared() {
