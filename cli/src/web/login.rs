@@ -10,7 +10,7 @@ use kq::config::security::Secret;
 use reqwest::Url;
 use subtle::ConstantTimeEq;
 
-/// Failed logins are not limited, because a limit would let anyone lock the user out. The length has to stop guessing.
+/// Failed logins are limited only by address, so the length has to stop guessing from many addresses.
 const PASSWORD_CHARS_MIN: usize = 12;
 
 /// The credentials of a console, and its address in the browser.

@@ -9,6 +9,7 @@ mod format;
 mod guard;
 mod lag_history;
 mod login;
+mod login_limit;
 mod overview;
 mod pages;
 mod paging;

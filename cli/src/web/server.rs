@@ -4,6 +4,7 @@ use super::clients::{Clients, is_broker_lost};
 use super::guard::{Guard, Refusal};
 use super::lag_history::LagHistory;
 use super::login::Login;
+use super::login_limit::LoginLimit;
 use super::overview::{self, Monitor};
 use super::pages;
 use super::request::{NOTICE, Request};
@@ -12,17 +13,17 @@ use super::templates::{asset, environment, internal_failure, template_failure};
 use crate::client::Settings;
 use crate::failure::{Failure, Kind};
 use axum::Router;
-use axum::extract::{self, DefaultBodyLimit, Form, FromRequest, Query, State};
+use axum::extract::{self, ConnectInfo, DefaultBodyLimit, Form, FromRequest, Query, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use minijinja::value::merge_maps;
 use minijinja::{Environment, Value, context};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{SocketAddr, TcpListener};
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 /// Enough for a record of Kafka's default maximum size, with every byte percent-encoded.
 const BODY_BYTES_MAX: usize = 4 << 20;
@@ -57,6 +58,7 @@ pub struct Server {
 /// The state that all requests share.
 struct Console {
     guard: Guard,
+    login_limit: Mutex<LoginLimit>,
     clients: Clients,
     monitor: Arc<Monitor>,
     lag_history: Arc<LagHistory>,
@@ -84,7 +86,14 @@ impl Server {
         let guard = Guard::new(login, read_only)?;
         let templates = environment(&settings, &guard.root(), read_only)?;
         let clients = Clients::new(settings);
-        let console = Console { guard, clients, monitor: Arc::default(), lag_history: Arc::default(), templates };
+        let console = Console {
+            guard,
+            login_limit: Mutex::default(),
+            clients,
+            monitor: Arc::default(),
+            lag_history: Arc::default(),
+            templates,
+        };
         Ok(Server { listener, origin, console: Arc::new(console) })
     }
 
@@ -131,22 +140,34 @@ async fn serve(listener: TcpListener, console: Arc<Console>, stop: &AtomicBool) 
     // There is one axum handler, so no route can miss the guard.
     let router: Router =
         Router::new().fallback(handle).layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).with_state(console);
-    tokio::spawn(axum::serve(listener, router).into_future());
+    let service = router.into_make_service_with_connect_info::<SocketAddr>();
+    tokio::spawn(axum::serve(listener, service).into_future());
     while !stop.load(Ordering::Relaxed) {
         tokio::time::sleep(STOP_POLL_INTERVAL).await;
     }
     Ok(())
 }
 
-async fn handle(State(console): State<Arc<Console>>, request: extract::Request) -> Response {
-    let mut response = respond(console, request).await;
+async fn handle(
+    State(console): State<Arc<Console>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    request: extract::Request,
+) -> Response {
+    let mut response = respond(console, peer.ip(), request).await;
     for (name, value) in RESPONSE_HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     response
 }
 
-async fn respond(console: Arc<Console>, request: extract::Request) -> Response {
+async fn respond(console: Arc<Console>, peer: IpAddr, request: extract::Request) -> Response {
+    // The right password is refused too, or the response would still confirm a guess.
+    let wait = console.login_limit().wait(peer, Instant::now());
+    if let Some(wait) = wait {
+        let seconds = wait.as_millis().div_ceil(1000).to_string();
+        let message = format!("too many failed logins from {peer}; try again in {seconds} s");
+        return (StatusCode::TOO_MANY_REQUESTS, [(header::RETRY_AFTER, seconds)], message).into_response();
+    }
     let method = if request.method() == Method::HEAD { Method::GET } else { request.method().clone() };
     let admitted = console.guard.admit(&method, request.uri().path(), request.headers());
     let path = match admitted.map(|rest| rest.strip_prefix('/').map(str::to_owned)) {
@@ -157,6 +178,10 @@ async fn respond(console: Arc<Console>, request: extract::Request) -> Response {
             return console.error_page(&method, "", &Failure::new("READ_ONLY", Refusal::ReadOnly.message()));
         }
         Err(Refusal::Login) => {
+            // A browser's first request has no credentials.
+            if request.headers().contains_key(header::AUTHORIZATION) {
+                console.login_limit().record_failure(peer, Instant::now());
+            }
             let challenge = [(header::WWW_AUTHENTICATE, r#"Basic realm="kq", charset="UTF-8""#)];
             return (StatusCode::UNAUTHORIZED, challenge, Refusal::Login.message()).into_response();
         }
@@ -190,6 +215,10 @@ async fn read_params(request: extract::Request) -> Result<Params, Failure> {
 }
 
 impl Console {
+    fn login_limit(&self) -> MutexGuard<'_, LoginLimit> {
+        self.login_limit.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Runs the route's handler and renders its reply. Blocks.
     fn page(&self, method: &Method, path: &str, params: Params) -> Result<Response, Failure> {
         let mut routes = overview::ROUTES.iter().chain(pages::ROUTES);
