@@ -1,4 +1,5 @@
 """The records and schemas of `kq ui`, over plain HTTP. A browser runs only for KQ_UI_SCREENSHOTS."""
+import base64
 import contextlib
 import csv
 import html
@@ -11,7 +12,7 @@ import urllib.parse
 import uuid
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 from console import HTTP, MARKUP, SCREENSHOTS, chromium, fetch, running, until
 from registry import RegistryBroker, avro_record
 
@@ -50,8 +51,11 @@ class Console:
             return response.headers.get_filename(), response.read().decode("utf-8-sig")
 
     def produce(self, topic, **fields):
+        return self.post("record-produce", name=topic, **fields)
+
+    def post(self, action, **fields):
         origin = {"Origin": "http://" + urllib.parse.urlsplit(self.root).netloc}
-        return fetch(self.root + "record-produce", urllib.parse.urlencode({"name": topic} | fields).encode(), origin)
+        return fetch(self.root + action, urllib.parse.urlencode(fields).encode(), origin)
 
 
 @contextlib.contextmanager
@@ -166,6 +170,88 @@ def test_schemas(console, server, plain):
     for status, query in ((404, {"subject": "none"}), (404, {"id": 99}), (400, {"id": MARKUP})):
         console.get("schema", status, **query)
     assert "No schema registry is known" in plain.get("schemas", capture="schemas-none")
+
+
+def test_registering_and_setting_compatibility(console):
+    def register(field, **more):
+        schema = avro_record("F", field)
+        return console.post("schema-register", subject="form", format="AVRO", definition=schema, **more)
+
+    console.get("schema-new", capture="schema-new")
+    assert register("a", references="no separator")[0] == 400
+    assert register("a")[0] == 200
+    assert console.post("schema-compatibility", subject="form", level="NONE", confirm="other")[0] == 400
+    order = {"name": "order", "type": "Order"}
+    assert register(order, references="Order=orders-value")[0] == 422
+    assert console.post("schema-compatibility", subject="form", level="NONE", confirm="form")[0] == 200
+    assert register(order, references="Order=orders-value")[0] == 200
+    assert "Order=orders-value@2" in console.get("schema-new", capture="schema-new-version", subject="form")
+
+
+def test_a_sample_of_the_chosen_message_can_be_produced(console, server):
+    server.kq("topic", "create", "shapes", "-p", "1")
+    assert "has neither" in console.get("record-sample", name="shapes")
+    definition = 'syntax = "proto3"; package p; message A { int32 a = 1; } message B { string b = 1; }'
+    assert console.post("schema-register", subject="shapes-value", format="PROTOBUF", definition=definition)[0] == 200
+    page = console.get("record-sample", capture="record-sample", name="shapes", value_message="p.B")
+    assert texts(page, "<option.*?>(.*?)</option>") == ["p.A", "p.B"] and 'name="value_message" value="p.B"' in page
+    [sample] = texts(page, '<textarea name="value".*?>(.*?)</textarea>')
+    status, page = console.produce("shapes", encoding="schema", value=sample, value_message="p.B")
+    assert status == 200 and "Protobuf, " in page
+    assert console.previews("shapes", value_as="hex")[0].split()[5:7] == ["02", "02"]
+    console.get("record-sample", 400, name="shapes", value_message="p.C")
+
+
+def test_numbers_keep_their_digits(console, server):
+    server.kq("topic", "create", "digits", "-p", "1")
+    schema = '{"type":"object"}'
+    assert console.post("schema-register", subject="digits-value", format="JSON", definition=schema)[0] == 200
+    number = "0.10000000000000000001"
+    value = f'{{"n":{number}}}'
+    assert "JSON Schema, " in console.produce("digits", encoding="schema", value=value)[1]
+    assert console.previews("digits", q="v.n>0.1") == [value] and console.previews("digits", q="v.n=0.1") == []
+    assert all(number in console.export("digits", format=kind)[1] for kind in ("jsonl", "csv"))
+
+
+def test_sending_again_and_deleting_records(console, server):
+    headers = [("h", b"\xff\r\n"), ("h", None), ("empty", b"")] * 40
+    records = [(b"", b"\0\0\0\0\1\x0a\x06ann", headers), (None, b"\xff\r\n" * 9000, headers), (b"k", None, headers)]
+    server.kq("topic", "create", "again", "-p", "1")
+    write(server, "again", [{"key": key, "value": value, "headers": headers} for key, value, _ in records])
+    where = {"name": "again", "partition": 0}
+    assert [console.post("record-resend", offset=n, **where)[0] for n in (0, 1, 2, 99)] == [200, 200, 200, 404]
+    with contextlib.closing(Consumer({"bootstrap.servers": server.bootstrap, "group.id": "again"})) as consumer:
+        consumer.assign([TopicPartition("again", 0, 0)])
+        read = [(it.key(), it.value(), it.headers()) for it in consumer.consume(6, 60)]
+    assert len(read) == 6 and read[:3] == read[3:]
+    assert "topic-trim" in console.get("topic", capture="topic-trim", name="again")
+    assert console.post("topic-trim", before="end", confirm="other", **where)[0] == 400
+    for bound, left in (({"before": "time", "at": "-1h"}, 6), ({"before": "offset", "at": 2}, 4),
+                        ({"before": "end"}, 0)):
+        assert console.post("topic-trim", confirm="again", **bound, **where)[0] == 200
+        assert len(console.previews("again")) == left
+    assert console.post("record-resend", offset=0, **where)[0] == 404
+
+
+def test_changes_need_the_origin_and_a_writable_console(console, server):
+    with started(server, "--registry", server.registry.url, "--read-only") as read_only:
+        for action in ("schema-register", "schema-compatibility", "record-resend", "topic-trim"):
+            assert read_only.post(action)[0] == 403 and fetch(console.root + action, b"")[0] == 403
+        for page in ("schema", "schema-new", "record", "record-sample", "topic"):
+            text = read_only.get(page, name="orders", subject="orders-value", partition=0, offset=0)
+            assert 'method="post"' not in text
+
+
+def test_failed_logins_are_limited(broker):
+    password = "a long password"
+    env = {**os.environ, "KQ_CONFIG_HOME": str(broker.dir / "ui"), "KQ_UI_PASSWORD": password}
+    with running([BIN / "kq", "ui", "-b", broker.bootstrap, "--login", "ops"], r"(http://\S+)", env) as (_, root):
+        def log_in(text):
+            credentials = base64.b64encode(f"ops:{text}".encode()).decode()
+            return fetch(root + "style.css", headers={"Authorization": f"Basic {credentials}"})[0]
+
+        assert [fetch(root)[0] for _ in range(11)] == [401] * 11 and log_in(password) == 200
+        assert [log_in("wrong") for _ in range(11)] == [401] * 10 + [429] and log_in(password) == 429
 
 
 def test_decoders_and_export(plain, broker, topic):

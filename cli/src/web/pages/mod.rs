@@ -14,10 +14,12 @@ mod reassignments;
 mod record_decoding;
 mod record_export;
 mod records;
+mod schema_changes;
 mod schemas;
 mod settings;
 mod topic_consumers;
 mod topic_settings;
+mod topic_trim;
 mod topics;
 mod transactions;
 mod users;
@@ -44,6 +46,7 @@ pub const ROUTES: &[Route] = &[
     Route::get("topic-new", topics::creation_form),
     Route::post("topic-create", topics::create),
     Route::post("topic-grow", topics::add_partitions),
+    Route::post("topic-trim", topic_trim::trim),
     Route::post("topic-delete", topics::delete),
     Route::get("topic-consumers", topic_consumers::list),
     Route::get("topic-settings", topic_settings::list),
@@ -51,10 +54,15 @@ pub const ROUTES: &[Route] = &[
     Route::get("records", records::browse),
     Route::get("record", records::show),
     Route::post("record-produce", produce::produce),
+    Route::get("record-sample", produce::sample_form),
+    Route::post("record-resend", produce::resend),
     Route::get("records-export", record_export::export),
     Route::get("schemas", schemas::list),
     Route::get("schema", schemas::show),
     Route::get("schema-diff", schemas::compare),
+    Route::get("schema-new", schema_changes::form),
+    Route::post("schema-register", schema_changes::register),
+    Route::post("schema-compatibility", schema_changes::set_compatibility),
     Route::get("groups", groups::list),
     Route::get("group", groups::lag),
     Route::get("group-members", groups::members),
@@ -108,9 +116,11 @@ pub const TEMPLATES: &[(&str, &str)] = templates![
     "reassignments.html",
     "record.html",
     "record_parts.html",
+    "record_sample.html",
     "records.html",
     "schema.html",
     "schema_diff.html",
+    "schema_new.html",
     "schemas.html",
     "topic.html",
     "topic_consumers.html",

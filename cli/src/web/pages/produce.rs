@@ -1,14 +1,19 @@
-//! Produces one record from the form on the records page.
+//! Produces one record: from a form, which may start with a sample of the topic's schemas, or as a copy of another.
 
+use super::record_decoding::Decoding;
+use super::records::Selection;
+use super::schemas::required_registry;
 use crate::client::Kafka;
 use crate::client::producer::message::{Message, Text};
 use crate::client::producer::single::produce_one;
-use crate::client::registry::{Encoder, Part, Registry};
+use crate::client::registry::{Encoder, Part, Registry, is_not_found};
 use crate::failure::Failure;
 use crate::web::clients::registry;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::config::excerpt;
+use minijinja::{Value, context};
+use std::borrow::Cow;
 
 pub fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
@@ -17,8 +22,9 @@ pub fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     if request.get("encoding") == Some("schema")
         && let Some(registry) = registry(kafka)?
     {
-        schemas = encode(&registry, name, &mut message)
-            .map_err(|failure| failure.and_hint("nothing was produced; choose Text to send the text as it is"))?;
+        schemas = encode(request, &registry, name, &mut message).map_err(|failure| {
+            failure.and_hint("nothing was produced; choose Text under Records to send it as it is")
+        })?;
         kafka.reset_deadline();
     }
     let (partition, offset) = produce_one(kafka, name, &message)?;
@@ -26,12 +32,72 @@ pub fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::redirect("records", &[("name", name)], &notice))
 }
 
+/// Appends a record's key, value and headers to its partition again. The bytes never pass through the browser.
+pub fn resend(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+    let mut selection = Selection::new(request, kafka)?;
+    selection.decoding = Decoding::new(None, [None; 2])?;
+    let message = selection.read_one(request, kafka, |found| {
+        let record = found.fetched.record;
+        let copy = Message {
+            key: record.key.map(owned),
+            value: record.value.map(owned),
+            headers: record.headers.clone().map(|(name, value)| (owned(name), value.map(owned))).collect(),
+            partition: Some(found.fetched.partition),
+            // With the original time, retention could delete the copy at once.
+            timestamp: None,
+        };
+        (copy, 0)
+    })?;
+    kafka.reset_deadline();
+    let (partition, offset) = produce_one(kafka, selection.name, &message)?;
+    let notice = format!("Sent the record again, to partition {partition} at offset {offset}.");
+    Ok(Reply::redirect("records", &[("name", selection.name)], &notice))
+}
+
+pub fn sample_form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+    let name = request.require("name")?;
+    let registry = required_registry(kafka)?;
+    let samples = vec![sample(request, &registry, name, Part::Key)?, sample(request, &registry, name, Part::Value)?];
+    Ok(Reply::page("record_sample.html", context! { name, samples }))
+}
+
+/// A sample of the latest schema of the key or the value, with the Protobuf messages to choose from.
+fn sample(request: &Request, registry: &Registry, topic: &str, part: Part) -> Result<Value, Failure> {
+    let found = match registry.version(&format!("{topic}-{}", part.name()), None, false) {
+        Err(failure) if is_not_found(&failure) => return Ok(context! { part => part.name() }),
+        found => found?,
+    };
+    let parsed = registry.parse(&found.schema)?;
+    let messages = parsed.messages();
+    let message = chosen_message(request, part).or(messages.first().map(String::as_str));
+    parsed.check_message(message).map_err(|why| Failure::usage(format!("{}: {why}", found.subject)))?;
+    // The key's field has one line.
+    let text =
+        parsed.sample(message).map(|json| if part == Part::Key { json.to_string() } else { format!("{json:#}") });
+    Ok(context! {
+        message,
+        messages,
+        part => part.name(),
+        schema => format!("{}@{}", found.subject, found.version),
+        text => text.as_ref().ok(),
+        problem => text.as_ref().err(),
+    })
+}
+
+fn chosen_message(request: &Request, part: Part) -> Option<&str> {
+    request.get(if part == Part::Key { "key_message" } else { "value_message" })
+}
+
+fn owned(bytes: &[u8]) -> Cow<'static, [u8]> {
+    Cow::Owned(bytes.to_vec())
+}
+
 /// Encodes the key and the value if the topic has subjects for them. Returns a sentence about each schema used.
-fn encode(registry: &Registry, topic: &str, message: &mut Message<'_>) -> Result<String, Failure> {
+fn encode(request: &Request, registry: &Registry, topic: &str, message: &mut Message<'_>) -> Result<String, Failure> {
     let mut sentences = Vec::new();
     for (part, text) in [(Part::Key, &mut message.key), (Part::Value, &mut message.value)] {
         let Some(text) = text else { continue };
-        let Some(encoder) = Encoder::new(registry, topic, part, None, None)? else { continue };
+        let Some(encoder) = Encoder::new(registry, topic, part, None, chosen_message(request, part))? else { continue };
         let (part, schema) = (part.name(), &encoder.name);
         let unfit = |why: String| Failure::usage(format!("the {part} does not fit {schema}: {why}"));
         *text = encoder.encode(text).map_err(unfit)?.into();

@@ -6,8 +6,8 @@ use crate::client::registry::{Decoder, Part, Registry};
 use crate::failure::Failure;
 use kq::config::excerpt;
 use kq::record::Record;
-use kq_registry::Guid;
 use kq_registry::frame::SchemaId;
+use kq_registry::{Guid, SchemaType};
 use std::collections::BTreeSet;
 
 /// After this many different IDs that do not work, a page stops decoding the keys or the values. Numbers can look like
@@ -49,7 +49,7 @@ pub struct Reading {
     /// Whether that text is JSON.
     pub is_json: bool,
     pub style: Style,
-    /// The label of the chosen type, if the bytes are one.
+    /// The label of the chosen type or of the schema's format, if the bytes fit it.
     pub decoder: Option<&'static str>,
     pub schema: Option<SchemaId>,
     /// Why the bytes are not decoded.
@@ -123,8 +123,9 @@ impl Decoding {
                     self.unusable_ids[index].insert(found.id);
                 }
                 if self.unusable_ids[index].len() <= UNUSABLE_IDS_MAX {
-                    let text = found.json.map(|json| json.to_string().into_bytes());
-                    return Reading { schema: Some(found.id), is_json: true, ..Reading::of(text) };
+                    let text = found.json.map(String::into_bytes);
+                    let decoder = found.schema_type.filter(|_| text.is_ok()).map(format_label);
+                    return Reading { decoder, schema: Some(found.id), is_json: true, ..Reading::of(text) };
                 }
                 let part = part.name();
                 let message = format!("the {part}s name more than {UNUSABLE_IDS_MAX} schemas that cannot decode them");
@@ -138,13 +139,21 @@ impl Decoding {
     }
 }
 
+fn format_label(schema_type: SchemaType) -> &'static str {
+    match schema_type {
+        SchemaType::Avro => "Avro",
+        SchemaType::Json => "JSON Schema",
+        SchemaType::Protobuf => "Protobuf",
+    }
+}
+
 fn read_as(label: &'static str, deserializer: Deserializer, bytes: &[u8]) -> Reading {
     let mut text = Vec::new();
     if deserializer.write(bytes, &mut text).is_err() {
         return Reading::of(Err(format!("the bytes are not a valid {label}")));
     }
     // A UUID, NaN and infinity are not JSON.
-    let is_json = serde_json::from_slice::<serde_json::Number>(&text).is_ok();
+    let is_json = serde_json::from_slice::<serde::de::IgnoredAny>(&text).is_ok();
     Reading { decoder: Some(label), is_json, ..Reading::of(Ok(text)) }
 }
 

@@ -95,7 +95,7 @@ fn to_csv(lines: &[Vec<u8>]) -> Result<Vec<u8>, Box<dyn std::error::Error>> {
 /// Puts an apostrophe wherever a spreadsheet could start a formula: at the start of the cell, and after a character at
 /// which a spreadsheet that expects another delimiter splits it. A cell that is a number stays one.
 fn without_formula(cell: &str) -> String {
-    if cell.starts_with('-') && cell.parse::<serde_json::Number>().is_ok() {
+    if cell.starts_with('-') && serde_json::from_str::<&RawValue>(cell).is_ok() {
         return cell.to_owned();
     }
     let (mut safe, mut is_at_start) = (String::with_capacity(cell.len()), true);
@@ -125,6 +125,7 @@ mod tests {
             ("\u{ff1d}1", "'\u{ff1d}1"),
             ("a;=1;\"=2\n=3", "a;'=1;\"'=2\n'=3"),
             ("-12.5", "-12.5"),
+            ("-1e999", "-1e999"),
             ("a=b, c-d@e", "a=b, c-d@e"),
         ] {
             assert_eq!(without_formula(cell), expected);

@@ -165,6 +165,27 @@ impl<'a> Selection<'a> {
         Ok(Selection { name, mode, start, cursor, limit: Cursor::new(), filter, partitions, warning, decoding })
     }
 
+    /// Reads the record at the request's partition and offset.
+    pub fn read_one<T>(
+        &mut self,
+        request: &Request,
+        kafka: &mut Kafka,
+        keep: impl Fn(&Match<'_>) -> (T, usize),
+    ) -> Result<T, Failure> {
+        let (Some(partition), Some(offset)) = (request.number::<i32>("partition")?, request.number::<i64>("offset")?)
+        else {
+            return Err(Failure::usage("partition and offset are required"));
+        };
+        self.mode = "offset";
+        self.cursor = Cursor::from([(partition, offset)]);
+        self.limit = Cursor::from([(partition, offset.saturating_add(1))]);
+        let name = self.name;
+        self.read(kafka, 1, keep)?.records.pop().ok_or_else(|| {
+            Failure::new("RECORD_NOT_FOUND", format!("{name}-{partition} has no record at offset {offset}"))
+                .hint("the record may have been deleted or compacted, or the offset belongs to a transaction marker")
+        })
+    }
+
     /// Reads up to `records_max` records. `keep` returns what is needed of each, and its size in bytes.
     pub fn read<T>(
         &mut self,
@@ -297,21 +318,9 @@ pub fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 }
 
 pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let (Some(partition), Some(offset)) = (request.number::<i32>("partition")?, request.number::<i64>("offset")?)
-    else {
-        return Err(Failure::usage("partition and offset are required"));
-    };
-    let mut selection = Selection {
-        mode: "offset",
-        cursor: Cursor::from([(partition, offset)]),
-        limit: Cursor::from([(partition, offset.saturating_add(1))]),
-        ..Selection::new(request, kafka)?
-    };
+    let mut selection = Selection::new(request, kafka)?;
     let name = selection.name;
-    let row = selection.read(kafka, 1, |found| Row::copy(found, SINGLE_BYTES_MAX))?.records.pop().ok_or_else(|| {
-        Failure::new("RECORD_NOT_FOUND", format!("{name}-{partition} has no record at offset {offset}"))
-            .hint("the record may have been deleted or compacted, or the offset belongs to a transaction marker")
-    })?;
+    let row = selection.read_one(request, kafka, |found| Row::copy(found, SINGLE_BYTES_MAX))?;
     let page = context! {
         name,
         record => row.lay_out(),

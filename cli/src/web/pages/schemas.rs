@@ -11,6 +11,7 @@ use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::config::excerpt;
+use kq_registry::api::Level;
 use kq_registry::frame::SchemaId;
 use kq_registry::{Guid, SCHEMA_BYTES_MAX, Schema};
 use minijinja::{Value, context};
@@ -50,6 +51,7 @@ pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     });
     let page = context! {
         config,
+        levels => Level::ALL.map(Level::name),
         subject => subject.describe(),
         version => found.version,
         previous => subject.before(found.version),
@@ -86,7 +88,7 @@ pub fn compare(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("schema_diff.html", context! { older, newer, lines, omitted, subject => subject.describe() }))
 }
 
-fn required_registry(kafka: &Kafka) -> Result<Registry, Failure> {
+pub fn required_registry(kafka: &Kafka) -> Result<Registry, Failure> {
     registry(kafka)?.ok_or_else(|| {
         Failure::new("REGISTRY_NOT_FOUND", "no schema registry is known").hint("start kq ui with --registry URL")
     })
