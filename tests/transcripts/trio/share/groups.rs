@@ -180,3 +180,11 @@ fn a_group_is_deleted_only_after_its_state() {
     let group = Group::create(&mut world, group.id, &[EARLIEST]);
     assert_eq!(Consumer::new(&mut world, group, leader, "one").fetch_all(&mut world), [(0, 0, 1)]);
 }
+
+#[test]
+fn a_fetch_before_the_assignment_gets_a_retriable_error() {
+    let (mut world, group) = one_node("");
+    produce(&mut world, 1, 1);
+    let mut early = Consumer::new(&mut world, Group { id: "new", ..group }, 1, "one");
+    assert_eq!(early.fetch_with(&mut world, 1, &[]).code, ErrorCode::UnknownTopicOrPartition);
+}
