@@ -172,7 +172,8 @@ impl Controller {
     /// A topic's configs, and those of its former defaults that a broker of this cluster may not share.
     fn restored_configs(&self, source: &TopicBackup) -> Overrides {
         let is_only_broker = self.settings.cluster.roles.broker && self.state.brokers().count() <= 1;
-        let are_shared = is_only_broker || self.state.backup_field(DEFAULTS_AGREE).is_some();
+        let are_shared = is_only_broker
+            || (self.state.backup_field(DEFAULTS_AGREE).is_some() && self.state.brokers().all(|broker| !broker.fenced));
         let defaults = if are_shared { self.state.retention_defaults(&self.settings) } else { Overrides::new() };
         let differing = source.defaults.iter().filter(|(name, value)| defaults.get(*name) != Some(value));
         differing.chain(&source.configs).map(|(name, value)| (name.clone(), value.clone())).collect()

@@ -120,7 +120,9 @@ impl Board {
             brokers(cx).iter().map(|id| Some(&self.reports.get(id)?.1.defaults)).collect::<Option<_>>()?;
         let mut longest = (*all.first()?).clone();
         all.iter().for_each(|other| keep_longer(&mut longest, other));
-        let agree = (DEFAULTS_AGREE.to_owned(), all.iter().all(|other| **other == longest).then(String::new));
+        // A fenced broker may return with other defaults.
+        let agree = cx.image.brokers().all(|broker| !broker.fenced) && all.iter().all(|other| **other == longest);
+        let agree = (DEFAULTS_AGREE.to_owned(), agree.then(String::new));
         let fields = longest.into_iter().map(|(name, value)| (format!("{DEFAULT_PREFIX}{name}"), Some(value)));
         let changed = fields.chain([agree]).filter(|(name, value)| cx.image.backup_field(name) != value.as_deref());
         Some(changed.map(|(name, value)| set(&name, value)).collect())
