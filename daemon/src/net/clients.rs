@@ -1,7 +1,7 @@
 //! The event loop's table of accepted connections, with the connection limits. Their sockets belong to
 //! [processors](super::processor).
 
-use crate::net::admission::Admission;
+use crate::net::admission::{Admission, ByAddress};
 use kq::config::BrokerSettings;
 use kq::event::Peer;
 use kq::log_message::LogMessage;
@@ -55,6 +55,8 @@ pub struct ClientConnections {
     serial: u64,
     live: usize,
     per_ip: BTreeMap<IpAddr, i32>,
+    /// By listener for nodes, the connections that a client listener would have refused.
+    excess: BTreeMap<usize, ByAddress>,
 }
 
 /// A connection's index in the table.
@@ -104,6 +106,12 @@ impl ClientConnections {
         id
     }
 
+    /// Counts a connection as beyond the limits. Returns one that must be closed if its listener has too many of those.
+    pub fn mark_excess(&mut self, id: ConnId, count_max: usize) -> Option<ConnId> {
+        let (ip, listener) = self.peek(id).map(|link| (link.ip, link.peer.listener))?;
+        self.excess.entry(listener).or_default().insert(ip, id, count_max)
+    }
+
     /// Returns the connection if it is still open.
     pub fn get(&mut self, id: ConnId) -> Option<&mut ClientConnection> {
         self.table.get_mut(index_of(id))?.as_mut().filter(|link| link.id == id)
@@ -117,7 +125,10 @@ impl ClientConnections {
     /// Forgets a connection. Returns false if it was already closed.
     pub fn remove(&mut self, id: ConnId) -> bool {
         let Some(link) = self.get(id) else { return false };
-        let ip = link.ip;
+        let (ip, listener) = (link.ip, link.peer.listener);
+        if let Some(excess) = self.excess.get_mut(&listener) {
+            excess.remove(ip, id);
+        }
         let index = index_of(id);
         self.table[index] = None;
         self.free.push(index);
