@@ -1,8 +1,9 @@
 //! Connection limits, and the resource usage of many connections.
 
 use crate::broker::{Broker, eventually};
-use crate::client::Client;
-use std::io::{ErrorKind, Read};
+use crate::client::{Client, batch, frame, produce};
+use kq::api::produce::Produce;
+use std::io::{ErrorKind, Read, Write};
 use std::time::{Duration, Instant};
 
 #[test]
@@ -40,6 +41,27 @@ fn over_max_connections_per_ip_is_closed() {
     let mut only = broker.client();
     assert_eq!(only.create("d", 1, &[]), 0);
     assert!(broker.client().is_closed());
+}
+
+#[test]
+fn a_reset_keeps_the_acks_zero_requests_that_have_arrived() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), &[]);
+    let mut client = broker.client();
+    for (topic, version) in [("fixed", 7), ("flexible", 9)] {
+        assert_eq!(client.create(topic, 1, &[]), 0);
+        assert_eq!(client.produce_values(topic, &["first"]).0, 0);
+        let mut producer = broker.client();
+        // Closing a socket with an unread response resets the connection.
+        producer.send::<kq::api::api_versions::ApiVersions>(0, &Default::default()).unwrap();
+        producer.stream.read_exact(&mut [0]).unwrap();
+        let records = batch(&["v"]);
+        let request = frame::<Produce>(version, &produce(topic, 0, 0, &records), 2);
+        producer.stream.write_all(&request.repeat(200)).unwrap();
+        drop(producer);
+        eventually("every record is appended", || client.offset(topic, 0, -1) == 201);
+        eventually("the connection is closed", || broker.metric("kqd_connections") == Some(1.0));
+    }
 }
 
 #[test]

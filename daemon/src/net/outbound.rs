@@ -233,6 +233,12 @@ impl Outbound {
         (self.sent, self.unsent_bytes) = (0, 0);
     }
 
+    /// Discards the send queue. Requests in progress keep their slots, and so still limit reading.
+    pub fn discard_queued(&mut self) {
+        let queued: usize = self.queue.drain(..).map(|part| part.memory_bytes()).sum();
+        self.unsent_bytes -= queued - std::mem::take(&mut self.sent);
+    }
+
     /// Sends queued data, up to the per-pass limit. Returns the number of bytes sent and why writing stopped.
     pub fn write(&mut self) -> (u64, WriteEnd) {
         let (total, end) = self.write_queue();

@@ -68,6 +68,10 @@ pub struct Connection {
     is_cold: bool,
     /// The socket did not take everything, and epoll has not reported it as writable since.
     awaits_writable: bool,
+    /// The last Produce request had `acks=0`, so the client will not send its requests again.
+    pub(super) uses_acks_zero: bool,
+    /// The socket has failed. The requests that had arrived are read within the usual limits, and get no response.
+    is_draining: bool,
     /// End once the ready responses are sent.
     is_closing: bool,
     /// [`Event::Closed`] has been reported.
@@ -120,6 +124,8 @@ impl Connection {
             is_pushed_back: false,
             is_cold: false,
             awaits_writable: false,
+            uses_acks_zero: false,
+            is_draining: false,
             is_closing: false,
             has_ended: false,
             is_dirty: false,
@@ -190,7 +196,9 @@ impl Connection {
         if self.interest.contains(EventFlags::IN) {
             return has_failed || flags.contains(EventFlags::IN);
         }
-        if has_failed {
+        if has_failed && self.should_drain() {
+            self.begin_draining(cx);
+        } else if has_failed {
             // The other end is gone, and no read is pending that would detect it.
             self.end(CloseReason::Ended, cx);
         }
@@ -254,16 +262,22 @@ impl Connection {
         if self.belongs_on_thread(cx) {
             return cx.leaving.push(self.id);
         }
-        if !self.is_cold && !self.awaits_writable {
+        if self.is_draining {
+            self.out.discard_queued();
+        } else if !self.is_cold && !self.awaits_writable {
             self.write(cx);
         }
-        if self.is_closing && !self.out.has_unsent() {
+        if self.is_closing && (self.is_draining || !self.out.has_unsent()) {
             self.end(CloseReason::Ended, cx);
         }
         if self.has_backlog && self.accepts_frames(cx.now) {
             self.take_frames(false, cx);
         }
-        let wanted = self.desired_interest(cx.now);
+        let mut wanted = self.desired_interest(cx.now);
+        if self.is_draining && wanted.is_empty() {
+            // A hangup cannot be masked, but an edge-triggered one is reported only once.
+            wanted = EventFlags::ET;
+        }
         if wanted != self.interest && !self.has_ended {
             self.interest = wanted;
             if let Err(e) = epoll::modify(&cx.epoll, &self.out.socket, EventData::new_u64(self.id.0), wanted) {
@@ -274,7 +288,7 @@ impl Connection {
 
     /// Sends a client the ready responses that its socket takes, before it is closed.
     pub(super) fn write_last(&mut self, cx: &mut Context) {
-        if self.is_client() && !self.is_cold {
+        if self.is_client() && !self.is_cold && !self.is_draining {
             self.out.advance();
             let sent = self.out.write().0;
             cx.metrics().bytes_out += sent;
@@ -369,6 +383,19 @@ impl Connection {
         cx.events.push(Event::Closed(self.id, reason));
     }
 
+    /// Other clients retry on a new connection, where a late copy of a request could reorder their records.
+    fn should_drain(&self) -> bool {
+        self.uses_acks_zero && self.admission == Admission::Admitted
+    }
+
+    fn begin_draining(&mut self, cx: &mut Context) {
+        if !std::mem::replace(&mut self.is_draining, true) {
+            // Reads then end after the received bytes, even if the failure was on this side.
+            let _ = rustix::net::shutdown(&self.out.socket, rustix::net::Shutdown::Both);
+            self.mark_dirty(cx);
+        }
+    }
+
     fn write(&mut self, cx: &mut Context) {
         let (sent, end) = self.out.write();
         if sent > 0 && self.is_client() {
@@ -382,6 +409,7 @@ impl Connection {
                 self.is_cold = true;
                 cx.events.push(Event::Cold { conn: self.id, file, position, length });
             }
+            WriteEnd::Broken(_) if self.should_drain() => self.begin_draining(cx),
             WriteEnd::Broken(why) => {
                 self.out.discard_pending();
                 if let (Role::Peer { .. }, Transport::Tls(session)) = (self.role, &mut self.out.transport) {
@@ -402,7 +430,7 @@ impl Connection {
     fn desired_interest(&self, now: Millis) -> EventFlags {
         let mut wanted = EventFlags::empty();
         wanted.set(EventFlags::IN, self.may_read(now));
-        wanted.set(EventFlags::OUT, self.out.has_unsent() && !self.is_cold);
+        wanted.set(EventFlags::OUT, self.out.has_unsent() && !self.is_cold && !self.is_draining);
         wanted
     }
 

@@ -48,6 +48,7 @@ impl Connection {
                     let bytes = self.inbound.bytes(range.clone());
                     if self.is_client() {
                         self.out.reserve_slot(slot, api_key(bytes, is_logging_in), now_us);
+                        self.uses_acks_zero = has_acks_zero(bytes).unwrap_or(self.uses_acks_zero);
                     }
                     cx.received = (cx.received.0 + bytes.len(), cx.received.1 + 1);
                     // A shorter frame has no batch.
@@ -122,6 +123,19 @@ fn check(role: Role, frame: &[u8], budget: &mut usize) -> (Check, u64) {
 fn api_key(frame: &[u8], is_logging_in: bool) -> i16 {
     let key = frame.first_chunk::<2>().map_or(-1, |key| i16::from_be_bytes(*key));
     if is_logging_in && key != ApiVersions::KEY && key != SaslHandshake::KEY { SaslAuthenticate::KEY } else { key }
+}
+
+/// Whether a Produce request has `acks=0`, or `None` for any other frame.
+fn has_acks_zero(frame: &[u8]) -> Option<bool> {
+    let [0, 0, 0, version, _, _, _, _, high, low, rest @ ..] = frame else { return None };
+    let client_id_bytes = usize::try_from(i16::from_be_bytes([*high, *low])).unwrap_or(0);
+    // From v3 a null transactional id precedes `acks`, and from v9 the header ends with an empty list of tags.
+    let expected: &[u8] = match *version {
+        0..=2 => &[0, 0],
+        3..=8 => &[0xff, 0xff, 0, 0],
+        _ => &[0, 0, 0, 0],
+    };
+    Some(rest.get(client_id_bytes..)?.starts_with(expected))
 }
 
 /// A hint for the log message if the bytes look like another protocol.
