@@ -12,6 +12,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const JUMP_US: i64 = 365 * 24 * 3_600_000_000;
 /// The wall clock is trusted once it has been ahead for this long.
 const STEADY: Duration = Duration::from_secs(3_600);
+/// The difference from the wall clock that is logged, and how often.
+const DRIFT_WARNING_US: i64 = 60_000_000;
+const DRIFT_WARNING_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// A monotonic clock that slews towards the wall clock.
 #[derive(Debug)]
@@ -21,12 +24,14 @@ pub struct Clock {
     wall_us: i64,
     /// Time since boot at which the wall clock got ahead of this clock.
     ahead_since: Option<Duration>,
+    /// Time since boot of the last warning about drift.
+    warned_at: Option<Duration>,
 }
 
 impl Clock {
     /// Creates a clock set to the current wall-clock time.
     pub fn start() -> Clock {
-        Clock { last: since_boot(), now_us: wall_us(), wall_us: wall_us(), ahead_since: None }
+        Clock { last: since_boot(), now_us: wall_us(), wall_us: wall_us(), ahead_since: None, warned_at: None }
     }
 
     /// Advances the clock and returns the current time.
@@ -36,6 +41,9 @@ impl Clock {
         self.last = since_boot;
         self.wall_us = wall_us();
         self.advance(elapsed, self.wall_us);
+        if let Some(message) = self.drift_warning() {
+            tracing::warn!("{message}");
+        }
         self.now_us / 1000
     }
 
@@ -50,6 +58,20 @@ impl Clock {
     pub fn retention_time(&self) -> Millis {
         let is_steady = self.ahead_since.is_some_and(|since| self.last.saturating_sub(since) >= STEADY);
         if is_steady { self.wall_us / 1000 } else { self.now_us.min(self.wall_us) / 1000 }
+    }
+
+    fn drift_warning(&mut self) -> Option<String> {
+        let drift_us = self.wall_us - self.now_us;
+        let is_recent = self.warned_at.is_some_and(|at| self.last < at + DRIFT_WARNING_INTERVAL);
+        if drift_us.abs() < DRIFT_WARNING_US || is_recent {
+            return None;
+        }
+        self.warned_at = Some(self.last);
+        let (seconds, side) = (drift_us.abs() / 1_000_000, if drift_us < 0 { "behind" } else { "ahead of" });
+        Some(format!(
+            "the system clock was changed and is {seconds} s {side} the clock for timeouts, which follows gradually \
+             (hint: check NTP; a restart aligns the clocks)"
+        ))
     }
 
     fn advance(&mut self, elapsed: Duration, wall_us: i64) {
@@ -86,7 +108,8 @@ mod tests {
 
     #[test]
     fn a_wall_clock_set_back_slows_time_but_never_reverses_it() {
-        let mut clock = Clock { last: since_boot(), now_us: 1_000_000_000, wall_us: 0, ahead_since: None };
+        let mut clock =
+            Clock { last: since_boot(), now_us: 1_000_000_000, wall_us: 0, ahead_since: None, warned_at: None };
         clock.advance(Duration::from_secs(8), 1_000_000_000 - 60_000_000);
         assert_eq!(clock.now_us, 1_000_000_000 + 7_000_000);
         clock.advance(Duration::ZERO, 0);
@@ -96,7 +119,7 @@ mod tests {
     #[test]
     fn a_wall_clock_set_ahead_ends_no_lease() {
         let day_us = 24 * 3_600_000_000;
-        let mut clock = Clock { last: since_boot(), now_us: 0, wall_us: 0, ahead_since: None };
+        let mut clock = Clock { last: since_boot(), now_us: 0, wall_us: 0, ahead_since: None, warned_at: None };
         clock.advance(Duration::from_secs(8), day_us);
         assert_eq!(clock.now_us, 9_000_000);
     }
@@ -104,7 +127,7 @@ mod tests {
     #[test]
     fn record_age_uses_the_earlier_clock_until_a_forward_jump_has_persisted() {
         let (hour_us, hour) = (3_600_000_000, Duration::from_secs(3_600));
-        let mut clock = Clock { last: hour, now_us: 30 * hour_us, wall_us: 0, ahead_since: None };
+        let mut clock = Clock { last: hour, now_us: 30 * hour_us, wall_us: 0, ahead_since: None, warned_at: None };
         let mut pass = |elapsed: Duration, wall_us: i64| {
             clock.last += elapsed;
             clock.wall_us = wall_us;
@@ -119,15 +142,26 @@ mod tests {
     #[test]
     fn suspend_time_is_counted() {
         let day_us = 24 * 3_600_000_000;
-        let mut clock = Clock { last: since_boot(), now_us: 0, wall_us: 0, ahead_since: None };
+        let mut clock = Clock { last: since_boot(), now_us: 0, wall_us: 0, ahead_since: None, warned_at: None };
         clock.advance(Duration::from_secs(24 * 3600), day_us + 5);
         assert_eq!(clock.now_us, day_us + 5);
     }
 
     #[test]
     fn a_machine_that_booted_without_a_clock_is_corrected_immediately() {
-        let mut clock = Clock { last: since_boot(), now_us: 0, wall_us: 0, ahead_since: None };
+        let mut clock = Clock { last: since_boot(), now_us: 0, wall_us: 0, ahead_since: None, warned_at: None };
         clock.advance(Duration::from_secs(1), JUMP_US * 50);
         assert_eq!(clock.now_us, JUMP_US * 50);
+    }
+
+    #[test]
+    fn a_changed_wall_clock_is_logged_once_an_hour() {
+        let mut clock = Clock::start();
+        assert_eq!(clock.drift_warning(), None);
+        clock.wall_us = clock.now_us - 8 * 3_600_000_000;
+        assert!(clock.drift_warning().unwrap().contains("28800 s behind"));
+        assert_eq!(clock.drift_warning(), None);
+        clock.last += DRIFT_WARNING_INTERVAL;
+        assert!(clock.drift_warning().is_some());
     }
 }
