@@ -34,6 +34,8 @@ const BODY_BYTES_MAX: usize = 16 << 20;
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
 static FORWARDED: AtomicU64 = AtomicU64::new(0);
+static WARNINGS: LogLimit = LogLimit::new();
+static PARTIAL_SUCCESS: Drops = Drops::new("partial_success");
 static QUEUE_FULL: Drops = Drops::new("queue_full");
 static INVALID: Drops = Drops::new("invalid");
 static COLLECTOR_ERROR: Drops = Drops::new("collector_error");
@@ -100,7 +102,7 @@ pub fn add_metrics(page: &mut Page) {
     page.counter("kqd_telemetry_forwarded_total", "Pushes of client metrics that the collector has accepted.")
         .add(&[], FORWARDED.load(Ordering::Relaxed) as f64);
     let family = page.counter("kqd_telemetry_dropped_total", "Pushes of client metrics that were dropped, by reason.");
-    for drops in [&COLLECTOR_ERROR, &INVALID, &QUEUE_FULL] {
+    for drops in [&COLLECTOR_ERROR, &INVALID, &PARTIAL_SUCCESS, &QUEUE_FULL] {
         family.add(&[("reason", drops.reason)], drops.count.load(Ordering::Relaxed) as f64);
     }
 }
@@ -114,7 +116,7 @@ impl Collector {
             // No metric of the client has a subscribed prefix.
             Ok(body) if body.is_empty() => {}
             Ok(body) => match self.post(body) {
-                Ok(()) => _ = FORWARDED.fetch_add(1, Ordering::Relaxed),
+                Ok(response) => self.count_response(&response),
                 Err(why) => COLLECTOR_ERROR.record(|message| {
                     message.field("collector", self.url.origin().ascii_serialization()).field("error", why)
                 }),
@@ -126,13 +128,26 @@ impl Collector {
         }
     }
 
-    fn post(&self, body: Vec<u8>) -> Result<(), String> {
+    fn count_response(&self, response: &[u8]) {
+        if let Some((rejected, why)) = otlp::partial_success(response) {
+            let fields = |message: LogMessage| {
+                message.field("collector", self.url.origin().ascii_serialization()).field("error", why)
+            };
+            if rejected > 0 {
+                return PARTIAL_SUCCESS.record(|message| fields(message).field("rejected_data_points", rejected));
+            }
+            WARNINGS.log(Level::Warn, &fields(LogMessage::new("client metrics accepted with a warning")).finish());
+        }
+        FORWARDED.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn post(&self, body: Vec<u8>) -> Result<Vec<u8>, String> {
         let request = self.client.post(self.url.clone()).headers(self.headers.clone()).timeout(REQUEST_TIMEOUT);
         let response = request.body(body).send().map_err(|error| with_causes(&error.without_url()))?;
         let status = response.status();
         // The connection is reused only if the response has been read.
-        let _ = read_limited(response, RESPONSE_BYTES_MAX);
-        if status.is_success() { Ok(()) } else { Err(format!("HTTP status {status}")) }
+        let body = read_limited(response, RESPONSE_BYTES_MAX).unwrap_or_default();
+        if status.is_success() { Ok(body) } else { Err(format!("HTTP status {status}")) }
     }
 }
 

@@ -16,6 +16,10 @@ const KEY: u32 = 1;
 const VALUE: u32 = 2;
 /// `AnyValue.string_value`.
 const STRING_VALUE: u32 = 1;
+/// `ExportMetricsServiceResponse.partial_success` and its fields.
+const PARTIAL_SUCCESS: u32 = 1;
+const REJECTED_DATA_POINTS: u32 = 1;
+const ERROR_MESSAGE: u32 = 2;
 
 /// Protobuf's wire types.
 const VARINT: u32 = 0;
@@ -51,6 +55,21 @@ pub fn with_attributes(metrics: &[u8], attributes: &[(&str, String)], max_bytes:
         merged.last_mut().expect("the first entry has no predecessor, so it was added").extend(part);
     }
     Ok(merged.into_iter().flat_map(|entry| field(RESOURCE_METRICS, &entry)).collect())
+}
+
+/// The number of rejected data points and the message in a collector's response, if it has either.
+pub fn partial_success(response: &[u8]) -> Option<(u32, String)> {
+    let partial = last_field(response, PARTIAL_SUCCESS).ok()?;
+    let message = String::from_utf8_lossy(last_field(partial, ERROR_MESSAGE).ok()?).into_owned();
+    let (mut reader, mut rejected) = (Reader::new(partial), 0);
+    while let Ok(tag) = reader.uvarint() {
+        if (tag >> 3, tag & 7) == (REJECTED_DATA_POINTS, VARINT) {
+            rejected = reader.uvarint().ok()?;
+        } else {
+            read_content(&mut reader, tag)?;
+        }
+    }
+    (rejected > 0 || !message.is_empty()).then_some((rejected, message))
 }
 
 fn attributes_except(resource: &[u8], reserved: &[(&str, String)]) -> Result<Vec<u8>, String> {
@@ -101,6 +120,10 @@ fn last_field(message: &[u8], number: u32) -> Result<&[u8], String> {
 /// Returns a field's tag and content. A varint is skipped, and has no content.
 fn read_field<'a>(reader: &mut Reader<'a>) -> Option<(u32, &'a [u8])> {
     let tag = reader.uvarint().ok()?;
+    Some((tag, read_content(reader, tag)?))
+}
+
+fn read_content<'a>(reader: &mut Reader<'a>, tag: u32) -> Option<&'a [u8]> {
     let length = match tag & 7 {
         VARINT => reader.varlong().map(|_| 0).ok()?,
         FIXED_64 => 8,
@@ -108,7 +131,7 @@ fn read_field<'a>(reader: &mut Reader<'a>) -> Option<(u32, &'a [u8])> {
         FIXED_32 => 4,
         _ => return None,
     };
-    Some((tag, reader.take(length).ok()?))
+    reader.take(length).ok()
 }
 
 #[cfg(test)]
@@ -143,5 +166,14 @@ mod tests {
         let alternating = [one, entry(&[], &[])].concat().repeat(30);
         assert!(alternating.len() < 1000);
         assert!(label(&alternating).unwrap_err().contains("exceed 1000 bytes"));
+    }
+
+    #[test]
+    fn a_partial_success_has_a_count_or_a_message() {
+        let read = |content: &[u8]| partial_success(&field(PARTIAL_SUCCESS, content));
+        let message = field(ERROR_MESSAGE, b"too old");
+        assert_eq!(read(&message), Some((0, "too old".to_owned())));
+        assert_eq!(read(&[message, vec![0x08, 0xac, 0x02]].concat()), Some((300, "too old".to_owned())));
+        assert_eq!([read(b""), partial_success(b""), partial_success(b"{}")], [None, None, None]);
     }
 }
