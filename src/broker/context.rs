@@ -28,7 +28,7 @@ use std::sync::Arc;
 pub struct NodeState {
     /// The time of the current step.
     pub now: Millis,
-    /// Wall-clock time; 0 if unknown. Only client-supplied timestamps are compared with it.
+    /// Wall-clock time; 0 if unknown. It is for timestamps, never for deadlines.
     pub wall_clock: Millis,
     pub node: NodeId,
     /// Identifies this process.

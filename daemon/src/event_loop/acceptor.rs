@@ -7,6 +7,7 @@ use crate::net::peers::configure_peer_socket;
 use crate::net::processor::Connection;
 use kq::config::BrokerSettings;
 use kq::event::Level;
+use kq::types::ConnId;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::io::Errno;
@@ -23,9 +24,13 @@ const CONNECTIONS_GUARANTEED: usize = 64;
 const LOG_FD_RESERVE_DIVISOR: u64 = 8;
 /// Maximum number of file descriptors reserved for logs.
 const LOG_FD_RESERVE_MAX: u64 = 4_096;
+/// A listener for nodes cannot tell a node from a client, so it refuses neither. The log reserve divided by this number
+/// is how many connections it keeps beyond the limits.
+const EXCESS_DIVISOR: u64 = 4;
 /// Delay before accepting again after running out of file descriptors.
 const ACCEPT_PAUSE_MS: i64 = 100;
 
+static EXCESS_CLOSES: LogLimit = LogLimit::new();
 static ACCEPT_PAUSES: LogLimit = LogLimit::new();
 
 impl EventLoop {
@@ -86,7 +91,12 @@ impl EventLoop {
                 }
                 Ok((client, address)) => {
                     let Some(address) = address.and_then(|any| SocketAddr::try_from(any).ok()) else { continue };
+                    let closing = self.disconnected.len();
                     self.admit(client, address.ip().to_canonical(), address.port(), listener);
+                    // A displaced connection keeps its descriptor until the end of the pass.
+                    if !limited && self.disconnected.len() > closing {
+                        return;
+                    }
                 }
                 Err(Errno::AGAIN) => return,
                 Err(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => return self.handle_fd_exhaustion(),
@@ -111,7 +121,12 @@ impl EventLoop {
     fn admit(&mut self, client: OwnedFd, ip: IpAddr, port: u16, listener: usize) {
         let executor = &mut self.executor;
         let node = executor.settings.is_controller_listener(listener);
-        if !executor.settings.is_for_nodes(listener) && !executor.connections.admits(ip, &executor.settings) {
+        let is_for_nodes = executor.settings.is_for_nodes(listener);
+        let is_over_ip_limit = !executor.connections.admits(ip, &executor.settings);
+        let is_excess = is_for_nodes
+            && executor.connections.len() >= CONNECTIONS_GUARANTEED
+            && (is_over_ip_limit || is_reserved_for_logs(&client));
+        if !is_for_nodes && is_over_ip_limit {
             executor.metrics.connections_refused += 1;
             let message = format!("refused a connection from {ip}: max.connections.per.ip reached");
             tracing::debug!("{message}");
@@ -131,6 +146,21 @@ impl EventLoop {
         executor.metrics.connections_accepted += 1;
         self.node.set_client_port(id, port);
         self.begin_admission(id);
+        if is_excess {
+            self.limit_excess(id);
+        }
+    }
+
+    fn limit_excess(&mut self, id: ConnId) {
+        let reserve = getrlimit(Resource::Nofile).current.map_or(LOG_FD_RESERVE_MAX, log_reserve);
+        let connections = &mut self.executor.connections;
+        let Some(displaced) = connections.mark_excess(id, (reserve / EXCESS_DIVISOR) as usize) else { return };
+        if let Some(client) = connections.peek(displaced) {
+            let reason = "max.connections.per.ip or the nofile limit is reached (hint: look for a connection leak)";
+            EXCESS_CLOSES.log(Level::Warn, &client.close_message(reason));
+        }
+        self.executor.metrics.connections_refused += 1;
+        self.disconnected.push(displaced);
     }
 }
 
@@ -139,7 +169,7 @@ impl EventLoop {
 enum ListenerKind {
     /// Controller listeners, which accept even when the node is not ready.
     Controller,
-    /// A dedicated inter-broker listener. It accepts only while this broker is serving, but ignores connection limits.
+    /// A dedicated inter-broker listener. It accepts only while this broker is serving, but ignores `max.connections`.
     Broker,
     Client,
 }
@@ -157,6 +187,9 @@ impl ListenerKind {
 /// Whether the socket got one of the descriptors reserved for logs. The kernel assigns the lowest free number.
 pub fn is_reserved_for_logs(client: &impl AsRawFd) -> bool {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return false };
-    let left = (limit / LOG_FD_RESERVE_DIVISOR).min(LOG_FD_RESERVE_MAX);
-    u64::try_from(client.as_raw_fd()).is_ok_and(|number| number >= limit - left)
+    u64::try_from(client.as_raw_fd()).is_ok_and(|number| number >= limit - log_reserve(limit))
+}
+
+fn log_reserve(limit: u64) -> u64 {
+    (limit / LOG_FD_RESERVE_DIVISOR).min(LOG_FD_RESERVE_MAX)
 }

@@ -18,6 +18,7 @@ use std::sync::Arc;
 /// Minimum time until a delayed connection is checked against the quota again.
 const RETRY_MS_MIN: Millis = 50;
 
+static EVICTIONS: LogLimit = LogLimit::new();
 static UNMAPPED_SUBJECTS: LogLimit = LogLimit::new();
 
 impl EventLoop {
@@ -29,7 +30,7 @@ impl EventLoop {
         };
         let timeout_ms = self.executor.settings.security.authentication_timeout_ms;
         self.timers.add(self.executor.now.saturating_add(timeout_ms), Timer::Admission(id));
-        let evicted = self.pending.entry(listener).or_default().insert(ip, id);
+        let evicted = self.pending.entry(listener).or_default().insert(self.executor.now, ip, id);
         self.evict(evicted);
     }
 
@@ -142,7 +143,7 @@ impl EventLoop {
 
     fn evict(&mut self, id: Option<ConnId>) {
         if let Some(id) = id {
-            tracing::debug!("closed a connection: too many on its listener have not logged in");
+            EVICTIONS.log(Level::Warn, "closed a connection: too many on its listener have not logged in");
             self.executor.metrics.connections_refused += 1;
             self.disconnected.push(id);
         }

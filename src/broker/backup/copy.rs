@@ -121,7 +121,7 @@ fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Step {
 /// No coordinator knows the copied producers, so nothing else would end their transactions.
 fn abort_open_transactions(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
     for marker in open_transactions(replicas, log) {
-        replicas.append_internal(cx, log, marker.encode(cx.state.clocks().1)).expect("this node leads the log");
+        replicas.append_internal(cx, log, marker.encode(cx.state.wall_time())).expect("this node leads the log");
     }
 }
 

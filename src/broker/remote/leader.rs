@@ -461,7 +461,7 @@ fn end_transactions(
             commit: !txn.is_aborted,
         };
         // If the append fails, the log is reopened and claimed again.
-        let _ = replicas.append_internal(cx, log, marker.encode(cx.state.clocks().1));
+        let _ = replicas.append_internal(cx, log, marker.encode(cx.state.wall_time()));
     }
 }
 

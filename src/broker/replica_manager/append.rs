@@ -104,6 +104,7 @@ impl ReplicaManager {
         let now = cx.now;
         let next_producer_id = cx.image.next_producer_id();
         let (earliest, latest) = cx.state.clocks();
+        let wall_time = cx.state.wall_time();
         let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let settings = hosted.settings.clone();
         if hosted.is_read_only() {
@@ -148,7 +149,7 @@ impl ReplicaManager {
             ));
         }
         let validation = validation.unwrap_or_else(|| rules.validate(&bytes, &mut 0));
-        let (bytes, header) = prepare(latest, &settings, bytes, header, validation)?;
+        let (bytes, header) = prepare(wall_time, &settings, bytes, header, validation)?;
         // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
         if header.producer_id < next_producer_id
             && let Some(code) = hosted.check_first_batch_order(now, &header)

@@ -74,7 +74,7 @@ impl ReplicaManager {
         };
         let open = leader.producers().iter().filter(|producer| producer.txn_first_offset.is_some());
         for marker in open.take(count).map(abort).collect::<Vec<_>>() {
-            let batch = marker.encode(cx.state.clocks().1);
+            let batch = marker.encode(cx.state.wall_time());
             self.append_internal(cx, log, batch).expect("the partition is led here");
         }
     }

@@ -146,6 +146,6 @@ impl ReplicaManager {
             return Err(ErrorCode::NotEnoughReplicas);
         }
         leader.producers().check_marker(marker, protocol == Protocol::V2)?;
-        self.append_internal(cx, log, marker.encode(cx.state.clocks().1))
+        self.append_internal(cx, log, marker.encode(cx.state.wall_time()))
     }
 }

@@ -283,7 +283,7 @@ impl DeadLetterWriter {
         let partitions = Partition::try_from(topic.partitions.len()).unwrap_or(Partition::MAX);
         job.destination = (topic.id, job.range.key.partition % partitions.max(1));
         let max_bytes = settings.max_message_bytes.max(0) as usize;
-        job.batcher.begin_batch(state.clocks().1, max_bytes, group.dead_letter_copy_record);
+        job.batcher.begin_batch(state.wall_time(), max_bytes, group.dead_letter_copy_record);
         // A member that rejects a single offset has seen a record there, which saves the read of a whole batch.
         let is_record = job.range.cause == DeadLetterCause::Rejected && job.range.first_offset == job.range.last_offset;
         if is_record && !group.dead_letter_copy_record {
