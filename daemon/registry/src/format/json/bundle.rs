@@ -135,6 +135,10 @@ impl Targets {
             for keyword in ["$id", "id", "$schema", "$anchor", "$dynamicAnchor"] {
                 take(keyword);
             }
+            // Without annotations, schemas that differ only in them have equal bundles.
+            for keyword in ["description", "title", "$comment"] {
+                take(keyword);
+            }
             let references: Vec<String> = REFERENCES.into_iter().filter_map(take).collect();
             for reference in references {
                 match self.find(base, &reference).filter(|pointer| original.pointer(pointer).is_some()) {

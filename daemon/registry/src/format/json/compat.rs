@@ -15,6 +15,8 @@ const DEPTH_MAX: usize = 200;
 /// The size limit of a compiled pattern, and the steps that compiling it counts as.
 const PATTERN_BYTES_MAX: usize = 1 << 18;
 const PATTERN_STEPS: usize = 5_000;
+/// The most cached outcomes. Further pairs are compared again each time.
+const OUTCOMES_MAX: usize = 50_000;
 
 static EVERYTHING: Value = Value::Bool(true);
 
@@ -30,6 +32,8 @@ struct Comparison<'a> {
     /// The pairs that are compatible or in progress, in order. A failure withdraws those that may have relied on it.
     assumed: Vec<Pair>,
     patterns: HashMap<&'a str, Option<Regex>>,
+    /// For each list of branches, by address, the branch of each `const` and `$ref`.
+    indexes: HashMap<*const Value, HashMap<&'a Value, &'a Value>>,
     depth: usize,
     steps: usize,
 }
@@ -41,7 +45,16 @@ impl JsonSchema {
         }
         let (reader, writer) = (&self.bundle, &writer.bundle);
         let (outcomes, patterns) = (HashMap::new(), HashMap::new());
-        let mut comparison = Comparison { reader, writer, outcomes, assumed: Vec::new(), patterns, depth: 0, steps: 0 };
+        let mut comparison = Comparison {
+            reader,
+            writer,
+            outcomes,
+            assumed: Vec::new(),
+            patterns,
+            indexes: HashMap::new(),
+            depth: 0,
+            steps: 0,
+        };
         let outcome = comparison.compare(&reader["definitions"]["0"], &writer["definitions"]["0"], ANY);
         match outcome {
             Err(_) if comparison.steps > COMPARISON_STEPS_MAX => vec![Incompatibility::too_complex()],
@@ -70,11 +83,14 @@ impl<'a> Comparison<'a> {
             (read, written) => self.compare(read.unwrap_or(reader), written.unwrap_or(writer), types),
         };
         self.depth -= 1;
-        if outcome.is_err() {
+        let is_full = self.outcomes.len() > OUTCOMES_MAX;
+        if outcome.is_err() || is_full {
             for withdrawn in self.assumed.split_off(earlier) {
                 self.outcomes.remove(&withdrawn);
             }
-            self.outcomes.insert(pair, outcome.clone());
+            if !is_full {
+                self.outcomes.insert(pair, outcome.clone());
+            }
         }
         outcome
     }
@@ -135,9 +151,17 @@ impl<'a> Comparison<'a> {
     /// Checks that one of the reader's branches accepts each type of the writer's values.
     fn find_branch(&mut self, branches: &'a [Value], writer: &'a Value, types: Types) -> Outcome {
         let written = keywords::types(follow(self.writer, writer).unwrap_or(writer));
+        // Trying the likely branch first keeps the comparison of long lists linear.
+        let key = |schema: &'a Value| schema.get("const").or_else(|| schema.get("$ref"));
+        let index = self
+            .indexes
+            .entry(branches.as_ptr())
+            .or_insert_with(|| branches.iter().filter_map(|branch| key(branch).map(|it| (it, branch))).collect());
+        let likely = key(writer).and_then(|it| index.get(it).copied());
         'types: for one in keywords::each_type(types & written) {
             let mut nearest = None;
-            for branch in branches {
+            for branch in likely.into_iter().chain(branches) {
+                self.spend(0)?;
                 match self.compare(branch, writer, one) {
                     Ok(()) => continue 'types,
                     Err(failure) if failure.rule == "TYPE_CHANGED" && failure.path.is_empty() => {}
@@ -269,12 +293,13 @@ impl<'a> Comparison<'a> {
         let written: HashSet<&Value> = list(writer, "required").iter().collect();
         for name in list(reader, "required").iter().filter(|name| !written.contains(name)).filter_map(Value::as_str) {
             let property = &reader["properties"][name];
-            if ![Some(property), follow(self.reader, property)]
+            let target = follow(self.reader, property).unwrap_or(property);
+            if ![property, target]
                 .into_iter()
-                .flatten()
-                .any(|it| it.get("default").is_some())
+                .any(|it| it.get("default").is_some_and(|value| keywords::allows(target, value)))
             {
-                let detail = "the reader requires this property and has no default for it, but the writer may omit it";
+                let detail =
+                    "the reader requires this property and has no valid default for it, but the writer may omit it";
                 return Err(Incompatibility::new("REQUIRED_ATTRIBUTE_ADDED", name, detail));
             }
         }

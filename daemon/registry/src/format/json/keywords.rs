@@ -39,6 +39,11 @@ pub(super) fn types(schema: &Value) -> Types {
     declared_types(schema) & listed
 }
 
+/// Whether a value fits a schema's `type`, `enum` and `const`.
+pub(super) fn allows(schema: &Value, value: &Value) -> bool {
+    types(schema) & type_of(value) != 0 && values(schema).is_none_or(|all| all.contains(value))
+}
+
 fn declared_types(schema: &Value) -> Types {
     let named = |name: &Value| match name.as_str() {
         Some("number") => NUMBER,

@@ -5,6 +5,7 @@ mod compat;
 mod keywords;
 #[cfg(test)]
 mod tests;
+mod text;
 
 use super::{Dependency, Origin, parse_json};
 use crate::error::excerpt;
@@ -41,13 +42,17 @@ impl JsonSchema {
     }
 
     pub(super) fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+        self.validate(value)?;
+        out.extend(value.to_string().into_bytes());
+        Ok(())
+    }
+
+    fn validate(&self, value: &Value) -> Result<(), String> {
         let validator = self.validator.get_or_init(|| {
             let built = jsonschema::options().with_draft(self.draft).offline().build(&self.bundle);
             built.map(Box::new).map_err(|error| format!("the schema cannot be used for validation: {}", excerpt(error)))
         });
-        validator.as_ref().map_err(String::clone)?.validate(value).map_err(|error| describe(&error))?;
-        out.extend(value.to_string().into_bytes());
-        Ok(())
+        validator.as_ref().map_err(String::clone)?.validate(value).map_err(|error| describe(&error))
     }
 }
 

@@ -137,3 +137,30 @@ fn a_long_chain_of_refs_is_refused_and_does_not_overflow_the_stack() {
     };
     assert_eq!(summary(&chain("number"), &chain("integer")), "TOO_COMPLEX");
 }
+
+#[test]
+fn text_keeps_digits_and_refuses_duplicate_keys() {
+    let parsed = parse(&json!({ "type": "object" }));
+    let bytes = parsed.encode_text(1, None, r#"{ "a\" b": 0.12345678901234567890 }"#).unwrap();
+    assert!(bytes.ends_with(br#"{"a\" b":0.12345678901234567890}"#));
+    for text in [r#"{"a":{},"\u0061":2}"#, "1", "{"] {
+        assert!(parsed.encode_text(1, None, text).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn a_long_list_of_constants_can_grow() {
+    let codes =
+        |count: u32| parse(&json!({ "oneOf": (0..count).map(|it| json!({ "const": it })).collect::<Vec<_>>() }));
+    let (old, new) = (codes(3000), codes(3001));
+    assert_eq!(summary(&new, &old), "");
+    assert_eq!(summary(&old, &new), "ENUM_ARRAY_NARROWED");
+}
+
+#[test]
+fn a_default_of_the_wrong_type_does_not_count() {
+    let object = |required: Value| {
+        parse(&json!({ "properties": { "a": { "type": "string", "default": 1 } }, "required": required }))
+    };
+    assert_eq!(summary(&object(json!(["a"])), &object(json!([]))), "REQUIRED_ATTRIBUTE_ADDED a");
+}
