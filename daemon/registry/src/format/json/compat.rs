@@ -336,8 +336,14 @@ impl<'a> Comparison<'a> {
         }
         self.compare(other_accepted, other_written, ANY).map_err(|failure| within("[]", failure))?;
         let Some(contained) = reader.get("contains") else { return Ok(()) };
-        let has_same_counts = ["minContains", "maxContains"].into_iter().all(|it| reader[it] == writer[it]);
-        if writer.get("contains").is_some_and(|other| has_same_counts && self.compare(contained, other, ANY).is_ok()) {
+        let least = |schema: &Value| schema["minContains"].as_f64().unwrap_or(1.0);
+        let most = |schema: &Value| schema["maxContains"].as_f64().unwrap_or(f64::INFINITY);
+        // A wider `contains` matches more items, which may exceed the maximum.
+        let counts_fit = least(reader) <= least(writer)
+            && most(reader) >= most(writer)
+            && (most(reader).is_infinite()
+                || writer.get("contains").is_some_and(|other| self.compare_reversed(contained, other).is_ok()));
+        if writer.get("contains").is_some_and(|other| counts_fit && self.compare(contained, other, ANY).is_ok()) {
             return Ok(());
         }
         Err(Incompatibility::new("CONTAINS_NARROWED", "", "the reader's `contains` demands more than the writer's"))

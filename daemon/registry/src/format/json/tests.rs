@@ -164,3 +164,18 @@ fn a_default_of_the_wrong_type_does_not_count() {
     };
     assert_eq!(summary(&object(json!(["a"])), &object(json!([]))), "REQUIRED_ATTRIBUTE_ADDED a");
 }
+
+#[test]
+fn min_contains_may_only_decrease() {
+    let least = |count: u32| parse(&json!({ "contains": { "type": "null" }, "minContains": count }));
+    assert_eq!(summary(&least(2), &least(3)), "");
+    assert_eq!(summary(&least(3), &least(2)), "CONTAINS_NARROWED");
+}
+
+#[test]
+fn a_description_may_always_change() {
+    let patterns = json!({ "a{99999}": { "type": "null" } });
+    let with =
+        |text: &str| parse(&json!({ "description": text, "properties": { "b": {} }, "patternProperties": patterns }));
+    assert_eq!(summary(&with("new"), &with("old")), "");
+}
