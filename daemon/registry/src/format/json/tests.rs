@@ -152,7 +152,7 @@ fn text_keeps_digits_and_refuses_duplicate_keys() {
 fn a_long_list_of_constants_can_grow() {
     let codes =
         |count: u32| parse(&json!({ "oneOf": (0..count).map(|it| json!({ "const": it })).collect::<Vec<_>>() }));
-    let (old, new) = (codes(3000), codes(3001));
+    let (old, new) = (codes(30_000), codes(30_001));
     assert_eq!(summary(&new, &old), "");
     assert_eq!(summary(&old, &new), "ENUM_ARRAY_NARROWED");
 }
@@ -178,4 +178,14 @@ fn a_description_may_always_change() {
     let with =
         |text: &str| parse(&json!({ "description": text, "properties": { "b": {} }, "patternProperties": patterns }));
     assert_eq!(summary(&with("new"), &with("old")), "");
+}
+
+#[test]
+fn a_sample_encodes_and_decodes() {
+    let properties =
+        json!({ "n": { "type": "integer", "minimum": 3 }, "e": { "enum": ["x"] }, "next": { "$ref": "#" } });
+    let parsed = parse(&json!({ "type": "object", "properties": properties, "required": ["n", "e"] }));
+    let text = parsed.sample(None).unwrap().to_string();
+    let bytes = parsed.encode_text(1, None, &text).unwrap();
+    assert_eq!(parsed.decode_text(&crate::frame::Framed::parse(&bytes, None).unwrap()), Ok(text));
 }
