@@ -4,8 +4,8 @@ use super::{Registry, is_not_found, optional};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::record::Record;
-use kq_registry::Parsed;
 use kq_registry::frame::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
+use kq_registry::{Parsed, SchemaType};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -45,7 +45,9 @@ impl Part {
 pub struct Reading {
     pub id: SchemaId,
     /// The decoded value, or why there is none.
-    pub json: Result<Value, String>,
+    pub json: Result<String, String>,
+    /// The format, if the schema was found.
+    pub schema_type: Option<SchemaType>,
 }
 
 /// A record's key and value as JSON text. A part is `None` if it is not decoded.
@@ -100,8 +102,9 @@ impl Decoder {
             self.schemas.insert(key.clone(), schema.map_err(|why| (why, Instant::now())));
         }
         let json =
-            self.schemas[&key].as_ref().map_err(|(why, _)| why.clone()).and_then(|schema| schema.decode(&framed));
-        Ok(Some(Reading { id: framed.id, json }))
+            self.schemas[&key].as_ref().map_err(|(why, _)| why.clone()).and_then(|schema| schema.decode_text(&framed));
+        let schema_type = self.schemas[&key].as_ref().ok().map(Parsed::schema_type);
+        Ok(Some(Reading { id: framed.id, json, schema_type }))
     }
 
     /// Decodes a record for output. A part that names a schema and cannot be decoded is left as it is, with a warning.
@@ -113,8 +116,8 @@ impl Decoder {
         for (part, text) in [(Part::Key, &mut decoded.key), (Part::Value, &mut decoded.value)] {
             let reading = if self.parts.contains(&part) { self.read(topic, record, part)? } else { None };
             match reading {
-                Some(Reading { json: Ok(json), .. }) => *text = Some(json.to_string().into_bytes()),
-                Some(Reading { id, json: Err(why) })
+                Some(Reading { json: Ok(json), .. }) => *text = Some(json.into_bytes()),
+                Some(Reading { id, json: Err(why), .. })
                     if self.warned.len() < WARNINGS_MAX && self.warned.insert((part, id)) =>
                 {
                     let (part, offset) = (part.name(), record.offset);
@@ -171,6 +174,7 @@ impl FromStr for SchemaChoice {
 pub struct Encoder {
     schema: Parsed,
     id: i32,
+    is_string: bool,
     message: Option<String>,
     pub part: Part,
     /// The subject and version, for messages.
@@ -198,19 +202,34 @@ impl Encoder {
             },
         };
         let Some(found) = found else { return Ok(None) };
+        found.check_rules()?;
         let (schema, name) = (registry.parse(&found.schema)?, format!("{}@{}", found.subject, found.version));
         schema.check_message(message).map_err(|why| Failure::usage(format!("{name}: {why}")))?;
-        Ok(Some(Encoder { schema, id: found.id, message: message.map(str::to_owned), part, name }))
+        let is_string = match schema.schema_type() {
+            SchemaType::Avro => {
+                schema.sample(None).is_ok_and(|it| it.is_string())
+                    || matches!(schema.reprint(true).as_str(), r#"["null","string"]"# | r#"["string","null"]"#)
+            }
+            SchemaType::Json => {
+                serde_json::from_str::<Value>(&found.schema.text).is_ok_and(|it| it["type"] == "string")
+            }
+            SchemaType::Protobuf => false,
+        };
+        Ok(Some(Encoder { schema, is_string, id: found.id, message: message.map(str::to_owned), part, name }))
     }
 
-    /// Encodes JSON text. Text that does not fit is tried as a string, so that a string needs no quotes.
+    /// Encodes JSON text. If the schema describes a string, the quotes are optional.
     ///
     /// # Errors
     /// Says where the text does not fit the schema.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
-        let encode = |value: &Value| self.schema.encode(self.id, self.message.as_deref(), value);
-        let json = serde_json::from_slice::<Value>(text).map_err(|error| format!("invalid JSON: {error}"));
-        json.and_then(|json| encode(&json))
-            .or_else(|why| std::str::from_utf8(text).ok().and_then(|text| encode(&text.into()).ok()).ok_or(why))
+        let encode = |text: &str| self.schema.encode_text(self.id, self.message.as_deref(), text);
+        let text = std::str::from_utf8(text).map_err(|error| format!("invalid JSON: {error}"))?;
+        match encode(text) {
+            Err(why) if self.is_string && serde_json::from_str::<String>(text).is_err() => {
+                encode(&Value::from(text).to_string()).map_err(|_| why)
+            }
+            result => result,
+        }
     }
 }

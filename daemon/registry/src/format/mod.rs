@@ -177,6 +177,50 @@ impl Parsed {
         Ok(out)
     }
 
+    /// Like [`Parsed::decode`], as compact JSON text in which numbers keep their digits.
+    #[doc(hidden)]
+    pub fn decode_text(&self, framed: &Framed<'_>) -> Result<String, String> {
+        match &self.0 {
+            Format::Avro(avro) => avro.decode(framed.payload).map(|value| value.to_string()),
+            Format::Json(json) => json.decode_text(framed.payload),
+            Format::Protobuf(protobuf) => protobuf.decode_text(framed),
+        }
+    }
+
+    /// Like [`Parsed::encode`], from JSON text.
+    #[doc(hidden)]
+    pub fn encode_text(&self, id: i32, message: Option<&str>, text: &str) -> Result<Vec<u8>, String> {
+        let mut out = frame::prefix(id);
+        match &self.0 {
+            Format::Avro(avro) => avro.encode_text(text, &mut out),
+            Format::Json(json) => json.encode_text(text, &mut out),
+            Format::Protobuf(protobuf) => protobuf.encode_text(message, text, &mut out),
+        }?;
+        Ok(out)
+    }
+
+    /// A small value of this schema.
+    #[doc(hidden)]
+    pub fn sample(&self, message: Option<&str>) -> Result<Value, String> {
+        match &self.0 {
+            Format::Avro(avro) => avro.sample(),
+            Format::Json(json) => Ok(json.sample()),
+            Format::Protobuf(protobuf) => protobuf.sample(message),
+        }
+    }
+
+    /// The full names of a Protobuf schema's messages.
+    #[doc(hidden)]
+    pub fn messages(&self) -> Vec<String> {
+        if let Format::Protobuf(protobuf) = &self.0 { protobuf.messages() } else { Vec::new() }
+    }
+
+    /// A text that is equal for equivalent schemas.
+    #[doc(hidden)]
+    pub fn meaning(&self) -> String {
+        if let Format::Avro(avro) = &self.0 { avro.meaning() } else { self.reprint(true) }
+    }
+
     /// Checks that [`Parsed::encode`] can use `message`.
     ///
     /// # Errors

@@ -137,9 +137,12 @@ impl Comparison<'_> {
             let path = format!("{record}.{}", field.name);
             match std::iter::once(&field.name).chain(&field.aliases).find_map(|name| written.get(name.as_str())) {
                 Some(other) => self.compare(&field.field_type, &other.field_type, &path),
-                None if field.default.is_some() => {}
                 None => {
-                    let detail = "the writer has no such field, and the reader has no default for it".to_owned();
+                    if self.reader.has_usable_default(field, &mut self.steps) {
+                        continue;
+                    }
+                    let usable = if field.default.is_some() { "valid " } else { "" };
+                    let detail = format!("the writer has no such field, and the reader has no {usable}default for it");
                     self.report("READER_FIELD_MISSING_DEFAULT_VALUE", &path, detail);
                 }
             }

@@ -3,6 +3,7 @@
 #![allow(clippy::little_endian_bytes, reason = "Avro's floating-point numbers are little-endian")]
 
 use super::logical::{Binary, Temporal};
+use super::text::{Digits, collect_digits};
 use super::{Avro, Body, Field, Kind, Mismatch, Primitive, Properties, Type, VALUE_DEPTH_MAX, is_tagged, split_name};
 use crate::error::excerpt;
 use crate::frame::write_zigzag;
@@ -15,13 +16,33 @@ struct Encoder<'a> {
     avro: &'a Avro,
     out: &'a mut Vec<u8>,
     steps: usize,
+    digits: Digits<'a>,
     /// The value is a field's default, in which a decimal is written as its bytes.
     is_default: bool,
 }
 
 impl Avro {
     pub(in crate::format) fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
-        let mut encoder = Encoder { avro: self, out, steps: 0, is_default: false };
+        self.encode_with(value, Digits::new(), out)
+    }
+
+    pub(in crate::format) fn encode_text(&self, text: &str, out: &mut Vec<u8>) -> Result<(), String> {
+        let (value, mut digits) = (crate::format::parse_json(text)?, Digits::new());
+        collect_digits(&value, text, &mut digits).map_err(|error| format!("invalid JSON: {error}"))?;
+        self.encode_with(&value, digits, out)
+    }
+
+    /// Whether a field has a default that fits its type. Adds the work to `steps`.
+    pub(super) fn has_usable_default(&self, field: &Field, steps: &mut usize) -> bool {
+        let mut out = Vec::new();
+        let mut encoder = Encoder { avro: self, out: &mut out, digits: Digits::new(), steps: *steps, is_default: true };
+        let fits = field.default.as_ref().is_some_and(|default| encoder.value(&field.field_type, default, 0).is_ok());
+        *steps = encoder.steps;
+        fits
+    }
+
+    fn encode_with(&self, value: &Value, digits: Digits<'_>, out: &mut Vec<u8>) -> Result<(), String> {
+        let mut encoder = Encoder { avro: self, out, digits, steps: 0, is_default: false };
         let result = match self.root.kind {
             // Confluent's deserializers expect no length if the bytes are the whole schema.
             Kind::Primitive(Primitive::Bytes) => {
@@ -38,6 +59,10 @@ impl Encoder<'_> {
         self.steps += 1;
         if depth > VALUE_DEPTH_MAX || self.steps > STEPS_MAX {
             return Err(Mismatch::new("the value is too deeply nested or too ambiguous"));
+        }
+        if self.is_default {
+            // Nested defaults can repeat a long string any number of times.
+            self.steps += value.as_str().map_or(0, str::len);
         }
         let avro = self.avro;
         let wrong = || expected(avro.name_of(of), value);
@@ -85,19 +110,26 @@ impl Encoder<'_> {
             let logical_type = properties.get("logicalType").and_then(Value::as_str);
             expected(logical_type.unwrap_or(primitive.name()), value)
         };
+        let digits = self.digits.get(&std::ptr::from_ref(value)).copied();
         match primitive {
             Primitive::Null => value.as_null().ok_or_else(wrong)?,
             Primitive::Boolean => self.out.push(value.as_bool().ok_or_else(wrong)?.into()),
             Primitive::Int | Primitive::Long => {
-                let number = value.as_i64().or_else(|| Temporal::of(properties)?.parse(value.as_str()?));
+                let number = value
+                    .as_i64()
+                    .or_else(|| Temporal::of(properties).filter(|_| !self.is_default)?.parse(value.as_str()?));
                 let fits = |number: &i64| primitive == Primitive::Long || i32::try_from(*number).is_ok();
                 write_zigzag(number.filter(fits).ok_or_else(wrong)?, self.out);
             }
             Primitive::Float => {
                 let number = float(value).filter(|number| (*number as f32).is_finite() == number.is_finite());
-                self.out.extend((number.ok_or_else(wrong)? as f32).to_le_bytes());
+                let number = number.ok_or_else(wrong)? as f32;
+                self.out.extend(digits.and_then(|text| text.parse::<f32>().ok()).unwrap_or(number).to_le_bytes());
             }
-            Primitive::Double => self.out.extend(float(value).ok_or_else(wrong)?.to_le_bytes()),
+            Primitive::Double => {
+                let number = digits.and_then(|text| text.parse::<f64>().ok()).or_else(|| float(value));
+                self.out.extend(number.ok_or_else(wrong)?.to_le_bytes());
+            }
             Primitive::Bytes => {
                 let bytes = self.binary(properties, None, value)?;
                 self.bytes(&bytes);
@@ -108,7 +140,7 @@ impl Encoder<'_> {
     }
 
     fn record(&mut self, fields: &[Field], record: &Properties, depth: usize) -> Result<(), Mismatch> {
-        if fields.iter().filter(|field| record.contains_key(&field.name)).count() < record.len() {
+        if !self.is_default && fields.iter().filter(|field| record.contains_key(&field.name)).count() < record.len() {
             let unknown = record.keys().find(|key| fields.iter().all(|field| field.name != **key));
             return Err(Mismatch::new("the schema has no such field").within(unknown.map_or("", String::as_str)));
         }
@@ -131,7 +163,10 @@ impl Encoder<'_> {
     /// Writes the first reading of the value that fits a branch. The error is that of the reading that got furthest.
     fn union(&mut self, branches: &[Type], value: &Value, depth: usize) -> Result<(), Mismatch> {
         let avro = self.avro;
-        let tag = value.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next());
+        let tag = value
+            .as_object()
+            .filter(|object| object.len() == 1 && !self.is_default)
+            .and_then(|object| object.iter().next());
         let tagged = tag.and_then(|(tag, inner)| {
             let names = || branches.iter().map(|branch| avro.name_of(branch));
             let index = names().position(|name| name == tag);
@@ -159,6 +194,9 @@ impl Encoder<'_> {
 
     fn binary(&self, properties: &Properties, size: Option<usize>, value: &Value) -> Result<Vec<u8>, Mismatch> {
         let binary = if self.is_default { Binary::Raw } else { Binary::of(properties, size) };
+        let digits = self.digits.get(&std::ptr::from_ref(value)).filter(|_| matches!(binary, Binary::Decimal { .. }));
+        let exact = digits.map(|text| Value::from(*text));
+        let value = exact.as_ref().unwrap_or(value);
         binary.parse(value, size).ok_or_else(|| expected(&binary.describe(), value))
     }
 

@@ -2,14 +2,14 @@
 
 use super::Properties;
 use crate::schema::Guid;
-use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
-use jiff::tz::Offset;
+use jiff::{SignedDuration, Timestamp};
 use num_bigint::{BigInt, Sign};
 use serde_json::Value;
 
 /// The most digits and bytes of a decimal. Conversion takes quadratic time.
 const DECIMAL_LENGTH_MAX: usize = 1000;
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const NANOS_PER_DAY: i128 = 86_400_000_000_000;
 
 /// A logical type on an int or long.
@@ -52,28 +52,33 @@ impl Temporal {
     /// ISO 8601 text, or `None` if the number is out of range.
     pub(super) fn format(self, number: i64) -> Option<String> {
         let nanos = i128::from(number) * self.nanos_per_unit;
-        if !(Timestamp::MIN.as_nanosecond()..=Timestamp::MAX.as_nanosecond()).contains(&nanos) {
+        // The range of `Timestamp` ends before 9999-12-31.
+        let (min, max) = (DateTime::MIN.duration_since(EPOCH), DateTime::MAX.duration_since(EPOCH));
+        if !(min.as_nanos()..=max.as_nanos()).contains(&nanos) {
             return None;
         }
-        let instant = Timestamp::from_nanosecond(nanos).ok()?;
-        let civil = Offset::UTC.to_datetime(instant);
+        let elapsed = SignedDuration::new((nanos / 1_000_000_000) as i64, (nanos % 1_000_000_000) as i32);
+        let civil = EPOCH.checked_add(elapsed).ok()?;
         match self.form {
             Form::Date => Some(civil.date().to_string()),
             Form::Time => (0..NANOS_PER_DAY).contains(&nanos).then(|| civil.time().to_string()),
-            Form::Instant => Some(instant.to_string()),
+            Form::Instant => Some(format!("{civil}Z")),
             Form::Local => Some(civil.to_string()),
         }
     }
 
     /// The number for ISO 8601 text, unless it has more precision than the type.
     pub(super) fn parse(self, text: &str) -> Option<i64> {
-        let instant = match self.form {
-            Form::Date => Offset::UTC.to_timestamp(text.parse::<Date>().ok()?.to_datetime(Time::midnight())),
-            Form::Time => Offset::UTC.to_timestamp(Date::constant(1970, 1, 1).to_datetime(text.parse().ok()?)),
-            Form::Instant => text.parse::<Timestamp>(),
-            Form::Local => Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?),
+        let since_epoch = |civil: DateTime| civil.duration_since(EPOCH).as_nanos();
+        let nanos = match self.form {
+            Form::Date => since_epoch(text.parse::<Date>().ok()?.to_datetime(Time::midnight())),
+            Form::Time => since_epoch(EPOCH.date().to_datetime(text.parse().ok()?)),
+            Form::Instant => match text.parse::<Timestamp>() {
+                Ok(instant) => instant.as_nanosecond(),
+                Err(_) => since_epoch(text.strip_suffix('Z').filter(|it| it.starts_with("9999-12-3"))?.parse().ok()?),
+            },
+            Form::Local => since_epoch(text.parse().ok()?),
         };
-        let nanos = instant.ok()?.as_nanosecond();
         i64::try_from(nanos / self.nanos_per_unit).ok().filter(|_| nanos % self.nanos_per_unit == 0)
     }
 }
@@ -129,17 +134,22 @@ impl Binary {
             };
         };
         let text = value.as_str().map(str::to_owned).or_else(|| value.as_number().map(ToString::to_string))?;
-        let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+        let (text, exponent) = text.split_once(['e', 'E']).unwrap_or((&text, "0"));
+        let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
         let fraction = fraction.trim_end_matches('0');
         let is_digits = |part: &str| part.bytes().all(|digit| digit.is_ascii_digit());
         let unsigned = whole.strip_prefix('-').unwrap_or(whole);
         if unsigned.is_empty() || !is_digits(unsigned) || !is_digits(fraction) {
             return None;
         }
-        if fraction.len() > scale || whole.len() > DECIMAL_LENGTH_MAX {
+        let digits = format!("{unsigned}{fraction}");
+        let significant = digits.trim_end_matches('0');
+        let length = (unsigned.len() + scale).saturating_add_signed(exponent.parse().ok()?);
+        if significant.len() > length || length > DECIMAL_LENGTH_MAX + scale {
             return None;
         }
-        let number: BigInt = format!("{whole}{fraction:0<scale$}").parse().ok()?;
+        let sign = if whole.starts_with('-') { "-" } else { "" };
+        let number: BigInt = format!("{sign}0{significant:0<length$}").parse().ok()?;
         let bytes = number.to_signed_bytes_be();
         let mut padded = vec![
             if number.sign() == Sign::Minus { 0xff } else { 0 };

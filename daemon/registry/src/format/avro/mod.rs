@@ -7,11 +7,13 @@ mod logical;
 mod print;
 #[cfg(test)]
 mod tests;
+mod text;
 
-use super::{Dependency, NAME_BYTES_MAX, Origin, in_reference, parse_json};
+use super::{Dependency, NAME_BYTES_MAX, Origin, in_reference};
 use crate::error::excerpt;
 use serde_json::{Map, Value};
 use std::collections::{HashMap, HashSet};
+use text::parse_json;
 
 /// The depth limit of a value. Only a recursive type can reach it.
 const VALUE_DEPTH_MAX: usize = 200;

@@ -8,11 +8,27 @@ struct Printer<'a> {
     normalize: bool,
     /// The number of named types that are defined so far. They are numbered in the order of their definitions.
     defined: usize,
+    /// The named types that were printed as a name.
+    mentioned: Vec<usize>,
 }
 
 impl Avro {
+    /// The root and each named type that it uses, wherever defined. A flat list keeps long chains off the stack.
+    pub(in crate::format) fn meaning(&self) -> String {
+        let mut printer = Printer { avro: self, normalize: true, defined: self.named.len(), mentioned: Vec::new() };
+        let (mut parts, mut seen) = (vec![printer.print(&self.root, "")], vec![false; self.named.len()]);
+        while let Some(index) = printer.mentioned.pop() {
+            if !std::mem::replace(&mut seen[index], true) {
+                parts.push(printer.define(index, ""));
+            }
+        }
+        Value::Array(parts).to_string()
+    }
+
     pub(in crate::format) fn reprint(&self, normalize: bool) -> String {
-        Printer { avro: self, normalize, defined: self.imported }.print(&self.root, "").to_string()
+        Printer { avro: self, normalize, defined: self.imported, mentioned: Vec::new() }
+            .print(&self.root, "")
+            .to_string()
     }
 }
 
@@ -23,7 +39,10 @@ impl Printer<'_> {
         match &of.kind {
             Kind::Primitive(primitive) if of.properties.is_empty() => return primitive.name().into(),
             Kind::Union(branches) => return branches.iter().map(|branch| self.print(branch, namespace)).collect(),
-            Kind::Named(index) if *index < self.defined => return self.reference(*index, namespace).into(),
+            Kind::Named(index) if *index < self.defined => {
+                self.mentioned.push(*index);
+                return self.reference(*index, namespace).into();
+            }
             Kind::Named(index) => return self.define(*index, namespace),
             Kind::Primitive(_) => {}
             Kind::Array(items) => object.extend([("items".to_owned(), self.print(items, namespace))]),
@@ -47,7 +66,7 @@ impl Printer<'_> {
     }
 
     fn define(&mut self, index: usize, outer: &str) -> Value {
-        self.defined = index + 1;
+        self.defined = self.defined.max(index + 1);
         let avro = self.avro;
         let named = &avro.named[index];
         let (namespace, name) = split_name(&named.full_name);
