@@ -233,6 +233,15 @@ impl Job<'_> {
 
     fn take(&mut self, ui: &mut Ui, kafka: &mut Kafka, sender: &mut Sender, bytes: &[u8]) -> Result<(), Failure> {
         self.number += 1;
+        // A blank line is skipped, unless it is a null or fits the schemas.
+        let is_blank = matches!(self.reader, Reader::Lines(_)) && bytes.trim_ascii().is_empty();
+        if is_blank
+            && !self.args.tombstone
+            && self.args.null_value.as_deref().is_none_or(|null| unescape(null)[..] != *bytes)
+            && self.encoders.iter().any(|it| it.part == Part::Value && it.encode(bytes).is_err())
+        {
+            return Ok(());
+        }
         let message = self.reader.read(bytes).map_err(|why| {
             let failure = Failure::new("BAD_INPUT", format!("record {} of the input: {why}", self.number));
             match self.reader {
