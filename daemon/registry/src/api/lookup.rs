@@ -93,10 +93,31 @@ impl Call<'_> {
         let versions = versions_of(&self.registry.read(), subject, self.query.flag("deleted"))?;
         let found = match find_identical(&versions, schema) {
             Some(entry) => Some(entry),
-            None => self.find_same(&versions, &self.candidate(subject, schema, Origin::Stored)?),
+            None => {
+                let candidate = self.candidate(subject, schema, Origin::Stored)?;
+                self.find_same(&versions, &candidate).or_else(|| self.find_by_descriptor(&versions, &candidate))
+            }
         };
         let missing = || Error::new(Error::SCHEMA_NOT_FOUND, "Schema not found");
         self.describe(found.ok_or_else(missing)?).map(Outcome::from)
+    }
+
+    /// A serializer spells out the map entries of a Protobuf file, and must find the version that has `map` fields.
+    fn find_by_descriptor<'e>(&self, versions: &'e [Entry], candidate: &Candidate) -> Option<&'e Entry> {
+        let Candidate { schema, normalize, .. } = candidate;
+        if !schema.text.contains("option map_entry = true;") {
+            return None;
+        }
+        let has_attributes = attribute_filter(schema);
+        versions.iter().rfind(|entry| {
+            let stored: &Schema = &entry.stored.schema;
+            let parse = |schema: &Schema| self.parse(&entry.subject, schema, Origin::Stored).ok();
+            has_attributes(stored)
+                && BTreeSet::from_iter(&stored.references) == BTreeSet::from_iter(&schema.references)
+                && parse(stored)
+                    .and_then(|parsed| parse(&Schema { text: parsed.serialized()?, ..stored.clone() }))
+                    .is_some_and(|parsed| parsed.reprint(*normalize) == schema.text)
+        })
     }
 }
 

@@ -242,7 +242,7 @@ fn descriptor(parsed: &Parsed) -> Vec<u8> {
 fn facts(messages: &[DescriptorProto], scope: &str, found: &mut BTreeSet<String>) {
     for (index, message) in messages.iter().enumerate() {
         let name = format!("{scope}.{}", message.name());
-        if !message.name().ends_with("Entry") && !message.name().starts_with('G') {
+        if !message.name().ends_with("Entry") {
             found.insert(format!("{name} at {index}"));
         }
         for field in &message.field {
@@ -270,7 +270,8 @@ fn protobuf_printer() {
         for normalize in [false, true] {
             assert_eq!(facts_of(&parse(&parsed.reprint(normalize)).unwrap()), facts_of(&parsed), "{text}");
         }
-        assert_eq!(parse(&parsed.serialized().unwrap()).unwrap().reprint(false), parsed.reprint(false), "{text}");
+        let from_descriptor = parse(&parsed.serialized().unwrap()).unwrap().reprint(false);
+        assert_eq!(facts_of(&parse(&from_descriptor).unwrap()), facts_of(&parsed), "{text}");
         // A damaged descriptor is refused, or has a reprint that can be stored.
         let mut damaged = descriptor(&parsed);
         let at = random.below(damaged.len() as u64) as usize;
@@ -296,7 +297,11 @@ fn protobuf_compatibility() {
         for mut bytes in std::iter::repeat_with(|| random.bytes()).take(40) {
             bytes.insert(5, 0);
             let Ok(value) = writer.decode(&Framed::parse(&bytes, None).unwrap()) else { continue };
-            let written = writer.encode(1, None, &value).unwrap_or_else(|why| panic!("{why}: {value} {texts:?}"));
+            let written = match writer.encode(1, None, &value) {
+                // Records without a required field, or outside a closed enum, are shown but not written.
+                Err(why) if why.contains("the required field") || why.contains("expected p.q.E") => continue,
+                result => result.unwrap_or_else(|why| panic!("{why}: {value} {texts:?}")),
+            };
             // The rules allow bytes to become a string, although not all bytes are UTF-8.
             let read = reader.decode(&Framed::parse(&written, None).unwrap());
             assert!(
