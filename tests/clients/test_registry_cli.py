@@ -100,6 +100,16 @@ def test_records_are_encoded_and_decoded(server, topic):
     assert "cannot reach the schema registry" in server.kq("produce", topic, *nowhere, stdin="x", code=1)
 
 
+def test_input_keeps_its_digits_and_is_never_taken_for_a_string(server, topic):
+    server.kq("topic", "create", topic, "-p", 1)
+    server.kq("schema", "register", f"{topic}-value", "-", stdin='{"properties": {"n": {"type": "number"}}}')
+    for wrong in ('{"n": "x"}', '{"n": 1'):
+        assert "does not fit" in server.kq("produce", topic, stdin=wrong, code=1)
+    line = '{"n":12345678901234567890.123456789}\n'
+    server.kq("produce", topic, stdin=line + "\n")
+    assert server.kq("consume", topic, "--from-beginning", "-e") == line
+
+
 def test_push_delivers_json(server, topic):
     received = queue.Queue()
 

@@ -174,7 +174,7 @@ impl FromStr for SchemaChoice {
 pub struct Encoder {
     schema: Parsed,
     id: i32,
-    is_string: bool,
+    allows_bare_strings: bool,
     message: Option<String>,
     pub part: Part,
     /// The subject and version, for messages.
@@ -205,17 +205,8 @@ impl Encoder {
         found.check_rules()?;
         let (schema, name) = (registry.parse(&found.schema)?, format!("{}@{}", found.subject, found.version));
         schema.check_message(message).map_err(|why| Failure::usage(format!("{name}: {why}")))?;
-        let is_string = match schema.schema_type() {
-            SchemaType::Avro => {
-                schema.sample(None).is_ok_and(|it| it.is_string())
-                    || matches!(schema.reprint(true).as_str(), r#"["null","string"]"# | r#"["string","null"]"#)
-            }
-            SchemaType::Json => {
-                serde_json::from_str::<Value>(&found.schema.text).is_ok_and(|it| it["type"] == "string")
-            }
-            SchemaType::Protobuf => false,
-        };
-        Ok(Some(Encoder { schema, is_string, id: found.id, message: message.map(str::to_owned), part, name }))
+        let allows_bare_strings = allows_bare_strings(&schema);
+        Ok(Some(Encoder { schema, allows_bare_strings, id: found.id, message: message.map(str::to_owned), part, name }))
     }
 
     /// Encodes JSON text. If the schema describes a string, the quotes are optional.
@@ -226,10 +217,21 @@ impl Encoder {
         let encode = |text: &str| self.schema.encode_text(self.id, self.message.as_deref(), text);
         let text = std::str::from_utf8(text).map_err(|error| format!("invalid JSON: {error}"))?;
         match encode(text) {
-            Err(why) if self.is_string && serde_json::from_str::<String>(text).is_err() => {
+            Err(why) if self.allows_bare_strings && serde_json::from_str::<String>(text).is_err() => {
                 encode(&Value::from(text).to_string()).map_err(|_| why)
             }
             result => result,
         }
+    }
+}
+
+/// Whether text without quotes can only be meant as a string. Otherwise it may be a mistyped value of another type.
+fn allows_bare_strings(schema: &Parsed) -> bool {
+    let Ok(root) = serde_json::from_str::<Value>(&schema.reprint(false)) else { return false };
+    let has_one_type =
+        |types: &Value| types.as_array().is_none_or(|all| all.iter().filter(|it| *it != "null").count() == 1);
+    match schema.schema_type() {
+        SchemaType::Json => root.get("type").is_some_and(has_one_type) || root.get("enum").is_some(),
+        _ => has_one_type(&root),
     }
 }

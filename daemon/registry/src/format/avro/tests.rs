@@ -170,3 +170,15 @@ fn damaged_bytes_are_refused_quickly() {
     assert!(decode(&parse(&with_field(json!("R"))), &[]).unwrap_err().ends_with("more than 200 levels deep"));
     assert_eq!(decode(&parse(&json!("int")), &[2, 2]).unwrap_err(), "1 bytes are left after the value");
 }
+
+#[test]
+fn a_default_that_does_not_fit_its_type_is_no_default() {
+    let reader = |default: Value| {
+        let text = record(json!([{ "name": "a", "type": "int", "default": default }])).to_string();
+        Parsed::new(&crate::Schema::new(SchemaType::Avro, text), crate::format::Origin::Stored, |_| unreachable!())
+            .unwrap()
+    };
+    let writer = parse(&record(json!([])));
+    assert_eq!(summary(&reader(json!(1)), &writer), "");
+    assert!(summary(&reader(json!("1")), &writer).starts_with("READER_FIELD_MISSING_DEFAULT_VALUE"));
+}
