@@ -2,6 +2,7 @@
 broker saw. Services are named after localhost, so the brokers advertise that name."""
 import contextlib
 import json
+import os
 import re
 import shutil
 import socket
@@ -37,7 +38,8 @@ VALUE = "a record"
 USERS = ("alice", "etl", "OPS_A_B", "worker")
 RULES = (f"RULE:[2:$1@$0](Spark@{REALM})s/.*/ETL/L,RULE:[1:$1](ops-.*)s/-/_/g/U,RULE:[1:$1](ops-a-b)s/.*/alice/,"
          "RULE:[1:$1@$0](qualified@.*),DEFAULT")
-CIPHERS = {"aes128": "aes128-cts-hmac-sha1-96", "aes256": "aes256-cts-hmac-sha1-96"}
+CIPHERS = {"aes128": "aes128-cts-hmac-sha1-96", "aes256": "aes256-cts-hmac-sha1-96",
+           "sha256": "aes128-cts-hmac-sha256-128", "sha384": "aes256-cts-hmac-sha384-192"}
 # The service of each GSSAPI listener.
 SERVICES = {"KAFKA": "kafka", "TLS": "kafka", "REAUTH": "kafka"} | {
     name.upper(): name for name in ("rotated", "rekeyed", *CIPHERS)}
@@ -346,6 +348,36 @@ def test_kq_logs_in(kdc, server, kq, topic, source):
 def test_kq_uses_each_cipher(kdc, server, kq, service):
     properties = client_properties(kdc.jaas(f"{service}/localhost"), service)
     assert "GSSAPI" in kq(server.endpoint(service.upper()), properties, "doctor", "-o", "json").stdout
+
+
+def log_in_after(kdc, server, tmp_path, script, **environment):
+    """Runs a script, kinit and kq in new mount and PID namespaces, which end the servers that the script starts."""
+    (tmp_path / "client").write_text(CACHE_PROPERTIES)
+    script += f"""
+        for _ in $(seq 50); do kinit -k -t {kdc.keytab('alice')} alice && break; sleep 0.1; done
+        trap kdestroy EXIT
+        {BIN}/kq topic list -b {server.endpoint()} --command-config client"""
+    root = ["--map-root-user"] if os.geteuid() else []
+    done = subprocess.run(["unshare", *root, "--mount", "--pid", "--kill-child", "sh", "-ec", script], cwd=tmp_path,
+                          env=kdc.environment | environment, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("cache", ["KCM:", "KEYRING:user:kq-tests", "KEYRING:persistent:0:kq-tests"])
+def test_kq_reads_caches_that_are_not_files(kdc, server, tmp_path, cache):
+    log_in_after(kdc, server, tmp_path, "mount -t tmpfs none /run; kcm &", KRB5CCNAME=cache)
+
+
+def test_kq_finds_kdcs_in_dns(kdc, server, tmp_path):
+    address = f"127.53.{kdc.port // 256}.{kdc.port % 256}"
+    (tmp_path / "resolv.conf").write_text(f"nameserver {address}\n")
+    (tmp_path / "krb5.conf").write_text(f"[libdefaults]\ndefault_realm = {REALM}\n")
+    # So many records do not fit into a UDP response.
+    records = " ".join(f"--srv-host=_kerberos._tcp.{REALM},kdc.kq.test,{kdc.port},{n}" for n in range(40))
+    script = f"""mount --bind resolv.conf /etc/resolv.conf
+        dnsmasq -d -C /dev/null --no-resolv --bind-interfaces -a {address} --local=/test/ \\
+            --host-record=kdc.kq.test,127.0.0.1 {records} &"""
+    log_in_after(kdc, server, tmp_path, script, KRB5_CONFIG=tmp_path / "krb5.conf", KRB5CCNAME=tmp_path / "cache")
 
 
 def test_kq_asks_a_silent_kdc_only_once(kdc, server, kq, tmp_path):

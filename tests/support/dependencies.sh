@@ -80,6 +80,8 @@ system_packages() {
     command -v kcat >/dev/null || need kcat "a client the broker is tested with"
     [ -x /usr/sbin/krb5kdc ] || need krb5-kdc "the KDC of the Kerberos tests"
     [ -x /usr/sbin/kadmin.local ] || need krb5-admin-server "creates principals and keytabs"
+    [ -x /usr/sbin/kcm ] || need heimdal-kcm "holds KCM ticket caches"
+    [ -x /usr/sbin/dnsmasq ] || need dnsmasq-base "serves the SRV records of a realm"
     command -v kinit >/dev/null || need krb5-user "fills ticket caches"
     compgen -G '/usr/lib/*/sasl2/libgssapiv2.so' >/dev/null || need libsasl2-modules-gssapi-mit "lets kcat use Kerberos"
     command -v chromium >/dev/null || need chromium "the browser that kq ui is tested in"

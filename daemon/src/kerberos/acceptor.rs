@@ -1,7 +1,7 @@
 //! Checks the tickets that clients present to GSSAPI listeners (RFC 4120, section 3.2.3). It needs no KDC.
 
 use super::context::{Context, unframe};
-use super::key::{Key, suite};
+use super::key::{Key, key_bytes};
 use super::keytab::Keytab;
 use super::krb5_conf::Krb5Conf;
 use super::messages::{decode, has_flag, millis, number};
@@ -156,11 +156,14 @@ impl Listener {
         let (service, own) = (Principal::from_fields(&ticket.sname, &ticket.realm), &self.principal);
         let keytab: Arc<Keytab> = lock(&self.keytab).clone();
         let mut keys = keytab.keys(&service);
-        if keys.is_empty() || (self.settings.principal.is_some() && service != *own) {
-            return Err(format!("wrong service name: the ticket is for {service}, but the broker is {own}"));
+        // All names of an Active Directory account share its key, so the key decides, as in Java.
+        let is_alias = keys.is_empty() || (self.settings.principal.is_some() && service != *own);
+        if is_alias {
+            keys = keytab.keys(own);
         }
-        let (newest, encryption_type) = (keys[0].0, number(&ticket.enc_part.etype));
-        suite(encryption_type)?;
+        let wrong_name = || format!("wrong service name: the ticket is for {service}, but the broker is {own}");
+        let (newest, encryption_type) = (keys.first().ok_or_else(wrong_name)?.0, number(&ticket.enc_part.etype));
+        key_bytes(encryption_type)?;
         keys.retain(|(_, key)| key.encryption_type() == encryption_type);
         let version = ticket.enc_part.kvno.0.as_ref().map_or(newest, |version| number(&version.0));
         let exact = keys.iter().find(|(known, _)| *known == version);
@@ -173,7 +176,9 @@ impl Listener {
         }
         let versions = format!("the ticket has key version {version}, and the keytab has {newest}");
         let export = "hint: export the broker's keytab again";
-        Err(if version > newest {
+        Err(if is_alias {
+            wrong_name()
+        } else if version > newest {
             format!("the broker's keytab is stale: {versions} ({export})")
         } else if version < newest && exact.is_none() {
             format!("the ticket is stale: {versions} (hint: get a new ticket with kinit)")

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 const PORT: u16 = 88;
 /// The time for connecting to one KDC, and for its response.
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub const TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of realms on the way to a service.
 const REALMS_MAX: usize = 8;
@@ -66,8 +66,10 @@ type Response = Result<KdcRep, Box<KrbErrorInner>>;
 pub fn log_in(conf: &Krb5Conf, keytab: &Keytab, client: &Principal) -> Result<Credential, String> {
     let keys = keytab.keys(client);
     let newest = keys[0].0;
-    let types: Vec<u32> =
+    let mut types: Vec<u32> =
         keys.iter().filter(|(version, _)| *version == newest).map(|(_, key)| key.encryption_type()).collect();
+    // The session key may need a type that the keytab lacks.
+    types.extend(ENCRYPTION_TYPES.into_iter().filter(|other| !types.contains(other)).collect::<Vec<_>>());
     let service = Principal::ticket_granting(&client.realm, &client.realm);
     let mut body = request_body(&service, &[], &types)?;
     body.cname = some(client.to_fields()?.0);
@@ -111,7 +113,8 @@ pub fn service_ticket(
     for _ in 0..REALMS_MAX {
         let realm = held.server.granted_realm().ok_or("the KDC sent a ticket for another service")?.to_owned();
         let is_last = realm == service.realm;
-        let wanted = if is_last { service.clone() } else { Principal::ticket_granting(&service.realm, &realm) };
+        let next = conf.next_realm(&granting.client.realm, &realm, &service.realm);
+        let wanted = if is_last { service.clone() } else { Principal::ticket_granting(next, &realm) };
         let body = request_body(&wanted, &[CANONICALIZE], &ENCRYPTION_TYPES)?;
         let checksum = held.key.checksum(TGS_REQ_PA_DATA_AP_REQ_AUTHENTICATOR_CKSUM, &encode(&body))?;
         let proof =
@@ -195,7 +198,7 @@ fn explain(error: &KrbErrorInner, client: &Principal, service: &Principal) -> St
     match error.error_code.0 {
         CLIENT_UNKNOWN => format!("the KDC does not know the principal {client} (hint: check the name and the realm)"),
         SERVICE_UNKNOWN => {
-            format!("the KDC does not know {service} (hint: check [domain_realm] in krb5.conf, and the realms' trust)")
+            format!("the KDC does not know {service} (hint: check [domain_realm] and [capaths] in krb5.conf)")
         }
         ENCRYPTION_TYPE_UNSUPPORTED => {
             format!("the KDC has no supported encryption type for {client} and {service} ({ENCRYPTION_HINT})")
@@ -215,10 +218,15 @@ fn explain(error: &KrbErrorInner, client: &Principal, service: &Principal) -> St
 /// Asks the KDCs of a realm in turn.
 fn exchange(conf: &Krb5Conf, realm: &str, request: &impl Serialize) -> Result<Response, String> {
     let request = encode(request);
-    let mut why = "krb5.conf lists none, and kq does not look them up in DNS".to_owned();
-    let mut kdcs: Vec<&String> = conf.kdcs(realm).iter().collect();
-    kdcs.sort_by_cached_key(|kdc| lock(&FAILED_KDCS).iter().rposition(|failed| failed == *kdc));
-    for kdc in kdcs {
+    let (mut kdcs, mut why) = (conf.kdcs(realm).to_vec(), "krb5.conf lists none".to_owned());
+    if kdcs.is_empty() && conf.looks_up_kdcs() {
+        match super::dns::kdcs(realm) {
+            Ok(found) => kdcs = found,
+            Err(error) => why = format!("{why}, and {error}"),
+        }
+    }
+    kdcs.sort_by_cached_key(|kdc| lock(&FAILED_KDCS).iter().rposition(|failed| failed == kdc));
+    for kdc in &kdcs {
         match ask(kdc, &request) {
             Ok(response) => return Ok(response),
             Err(error) if error.kind() == ErrorKind::WouldBlock => why = format!("{} does not respond", excerpt(kdc)),
@@ -242,7 +250,7 @@ fn ask(kdc: &str, request: &[u8]) -> io::Result<Response> {
     let kdc = if has_port { kdc.to_owned() } else { format!("{kdc}:{PORT}") };
     let mut response = Err(io::Error::other("the hostname has no addresses"));
     for address in kdc.to_socket_addrs()? {
-        response = match over_tcp(address, request) {
+        response = match over_tcp::<4>(address, request) {
             // Older KDCs listen only on UDP by default.
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => over_udp(address, request).or(Err(error)),
             response => response,
@@ -259,13 +267,14 @@ fn ask(kdc: &str, request: &[u8]) -> io::Result<Response> {
     }
 }
 
-fn over_tcp(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
+/// Each message follows its length, which takes `WIDTH` bytes.
+pub fn over_tcp<const WIDTH: usize>(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
-    stream.write_all(&[(request.len() as u32).to_be_bytes().as_slice(), request].concat())?;
+    stream.write_all(&[&(request.len() as u32).to_be_bytes()[4 - WIDTH..], request].concat())?;
     let mut length = [0; 4];
-    stream.read_exact(&mut length)?;
+    stream.read_exact(&mut length[4 - WIDTH..])?;
     let length = u32::from_be_bytes(length) as usize;
     if length > RESPONSE_BYTES_MAX {
         return Err(not_kerberos());
@@ -275,7 +284,7 @@ fn over_tcp(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     Ok(response)
 }
 
-fn over_udp(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
+pub fn over_udp(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" })?;
     socket.connect(address)?;
     socket.set_read_timeout(Some(TIMEOUT))?;

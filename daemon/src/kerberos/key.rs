@@ -1,5 +1,6 @@
-//! Kerberos keys, for the AES ciphers of RFC 3962.
+//! Kerberos keys, for the AES ciphers of RFC 3962 and RFC 8009.
 
+use super::aes_sha2::AesSha2;
 use super::messages::{decode, encode, integer, number};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use picky_asn1::wrapper::{OctetStringAsn1, Optional};
@@ -11,13 +12,15 @@ use std::fmt;
 
 const AES128: u32 = 17;
 const AES256: u32 = 18;
-/// The supported encryption types, in order of preference.
-pub const ENCRYPTION_TYPES: [u32; 2] = [AES256, AES128];
-pub const ENCRYPTION_HINT: &str = "hint: use aes256-cts-hmac-sha1-96 or aes128-cts-hmac-sha1-96";
+const AES128_SHA2: u32 = 19;
+const AES256_SHA2: u32 = 20;
+/// The supported encryption types, in order of preference. Brokers of release 0.3.0 need an AES-SHA1 session key.
+pub const ENCRYPTION_TYPES: [u32; 4] = [AES256, AES128, AES256_SHA2, AES128_SHA2];
+pub const ENCRYPTION_HINT: &str = "hint: use aes256-cts-hmac-sha1-96 or aes256-cts-hmac-sha384-192";
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Key {
-    suite: CipherSuite,
+    encryption_type: u32,
     bytes: Vec<u8>,
 }
 
@@ -29,11 +32,10 @@ impl fmt::Debug for Key {
 
 impl Key {
     pub fn new(encryption_type: u32, bytes: &[u8]) -> Result<Key, String> {
-        let suite = suite(encryption_type)?;
-        if bytes.len() != suite.cipher().key_size() {
+        if bytes.len() != key_bytes(encryption_type)? {
             return Err("a Kerberos key has the wrong length".to_owned());
         }
-        Ok(Key { suite, bytes: bytes.to_vec() })
+        Ok(Key { encryption_type, bytes: bytes.to_vec() })
     }
 
     pub fn from_field(key: &EncryptionKey) -> Result<Key, String> {
@@ -51,19 +53,23 @@ impl Key {
     }
 
     pub fn encryption_type(&self) -> u32 {
-        u32::from(&self.suite)
+        self.encryption_type
     }
 
     pub fn encrypt(&self, usage: i32, message: &impl Serialize) -> Result<EncryptedData, String> {
-        let cipher = self.suite.cipher().encrypt(&self.bytes, usage, &encode(message));
-        let cipher = OctetStringAsn1(cipher.map_err(|error| format!("cannot encrypt: {error}"))?).into();
+        let cipher = match self.sha1_suite() {
+            Some(suite) => suite.cipher().encrypt(&self.bytes, usage, &encode(message)).ok(),
+            None => self.sha2(usage).encrypt(random()?, &encode(message)),
+        };
+        let cipher = OctetStringAsn1(cipher.ok_or("cannot encrypt a Kerberos message")?).into();
         Ok(EncryptedData { etype: integer(self.encryption_type()).into(), kvno: Optional(None), cipher })
     }
 
     /// `None` if the data was altered or encrypted with another key. Unlike the library's `decrypt`, it compares the
     /// checksums in constant time.
     pub fn decrypt_bytes(&self, usage: i32, data: &[u8]) -> Option<Vec<u8>> {
-        let cipher = self.suite.cipher();
+        let Some(suite) = self.sha1_suite() else { return self.sha2(usage).decrypt(data) };
+        let cipher = suite.cipher();
         let parts = cipher.decrypt_no_checksum(&self.bytes, usage, data).ok()?;
         let covered = [parts.confounder.as_slice(), parts.plaintext.as_slice()].concat();
         let expected = cipher.encryption_checksum(&self.bytes, usage, &covered).ok()?;
@@ -76,21 +82,36 @@ impl Key {
     }
 
     pub fn checksum(&self, usage: i32, data: &[u8]) -> Result<Checksum, String> {
-        let suite = self.suite.cipher().checksum_type();
+        let Some(suite) = self.sha1_suite() else {
+            // These checksum types have the numbers of their encryption types.
+            let checksum = OctetStringAsn1(self.sha2(usage).checksum(data)).into();
+            return Ok(Checksum { cksumtype: integer(self.encryption_type).into(), checksum });
+        };
+        let suite = suite.cipher().checksum_type();
         let checksum = suite.hasher().checksum(&self.bytes, usage, data);
         let checksum = OctetStringAsn1(checksum.map_err(|error| format!("cannot compute a checksum: {error}"))?).into();
         Ok(Checksum { cksumtype: integer(u32::from(suite)).into(), checksum })
     }
+
+    fn sha1_suite(&self) -> Option<CipherSuite> {
+        match self.encryption_type {
+            AES128 => Some(CipherSuite::Aes128CtsHmacSha196),
+            AES256 => Some(CipherSuite::Aes256CtsHmacSha196),
+            _ => None,
+        }
+    }
+
+    fn sha2(&self, usage: i32) -> AesSha2<'_> {
+        AesSha2 { key: &self.bytes, usage }
+    }
 }
 
-/// The cipher of an encryption type, if it is supported.
-pub fn suite(encryption_type: u32) -> Result<CipherSuite, String> {
+/// The key size of an encryption type, if it is supported.
+pub fn key_bytes(encryption_type: u32) -> Result<usize, String> {
     let name = match encryption_type {
-        AES128 => return Ok(CipherSuite::Aes128CtsHmacSha196),
-        AES256 => return Ok(CipherSuite::Aes256CtsHmacSha196),
+        AES128 | AES128_SHA2 => return Ok(16),
+        AES256 | AES256_SHA2 => return Ok(32),
         16 => "des3-cbc-sha1".to_owned(),
-        19 => "aes128-cts-hmac-sha256-128".to_owned(),
-        20 => "aes256-cts-hmac-sha384-192".to_owned(),
         23 => "rc4-hmac".to_owned(),
         other => other.to_string(),
     };

@@ -1,4 +1,4 @@
-//! Reads `krb5.conf`: the defaults, the KDCs of each realm, and the realms of hosts. Of repeated values the first wins.
+//! Reads `krb5.conf`: the defaults, KDCs, trust paths, and the realms of hosts. Of repeated values the first wins.
 
 use super::{read_file, variable};
 use kq::config::excerpt;
@@ -17,6 +17,8 @@ pub struct Krb5Conf {
     defaults: BTreeMap<String, String>,
     kdcs: BTreeMap<String, Vec<String>>,
     domains: BTreeMap<String, String>,
+    /// The realms between that of a client and that of a service.
+    paths: BTreeMap<(String, String), Vec<String>>,
 }
 
 impl Krb5Conf {
@@ -57,6 +59,19 @@ impl Krb5Conf {
         self.kdcs.get(realm).map(Vec::as_slice).unwrap_or_default()
     }
 
+    pub fn looks_up_kdcs(&self) -> bool {
+        let value = self.defaults.get("dns_lookup_kdc").or(self.defaults.get("dns_fallback"));
+        value
+            .is_none_or(|value| !["false", "no", "n", "off", "nil", "0"].contains(&value.to_ascii_lowercase().as_str()))
+    }
+
+    /// The realm after `current` on the way from a client's realm to that of a service.
+    pub fn next_realm<'a>(&'a self, client: &str, current: &str, service: &'a str) -> &'a str {
+        let path = self.paths.get(&(client.to_owned(), service.to_owned())).map(Vec::as_slice).unwrap_or_default();
+        let previous = std::iter::once(client).chain(path.iter().map(String::as_str));
+        previous.zip(path).find(|(realm, next)| *realm == current && *next != ".").map_or(service, |(_, next)| next)
+    }
+
     /// The realm of the longest matching domain, or the default realm. `host` is in lower case.
     pub fn realm_of(&self, host: &str) -> Option<&str> {
         let parents = host.match_indices('.').flat_map(|(at, _)| [&host[at..], &host[at + 1..]]);
@@ -73,6 +88,8 @@ impl Krb5Conf {
         lines.extend(self.domains.iter().map(line));
         lines.push("[realms]".to_owned());
         lines.extend(self.kdcs.iter().map(|(realm, kdcs)| format!("{realm} = {{\nkdc = {}\n}}", kdcs.join(" "))));
+        lines.push("[capaths]".to_owned());
+        lines.extend(self.paths.iter().map(|((from, to), path)| format!("{from} = {{\n{to} = {}\n}}", path.join(" "))));
         lines.join("\n")
     }
 
@@ -122,6 +139,11 @@ impl Krb5Conf {
                 self.kdcs.entry((*realm).to_owned()).or_default().extend(kdcs);
                 return Ok(());
             }
+            (["capaths", client], _) => {
+                let path = self.paths.entry(((*client).to_owned(), name.to_owned())).or_default();
+                path.extend(value.split_whitespace().map(str::to_owned));
+                return Ok(());
+            }
             _ => return Ok(()),
         };
         map.entry(name.to_ascii_lowercase()).or_insert_with(|| value.to_owned());
@@ -166,7 +188,7 @@ mod tests {
         let main = format!(
             "\u{feff}# site\nincludedir {root}\n[libdefaults]\n default_realm = LATE\n clockskew = 2m\n[realms]\n \
              HOME =\n {{\n  kdc = a:88 # primary\n  ; kdc = old\n  names = {{\n kdc = x\n }}\n  kdc = b\n }}\n\
-             [domain_realm]\n .Away.org = AWAY\n one.away.org = ONE\n"
+             [domain_realm]\n .Away.org = AWAY\n one.away.org = ONE\n[capaths]\nHOME = {{\nAWAY = A\nAWAY = B\nA = .\n}}"
         );
         std::fs::write(dir.path().join("krb5.ini"), main.replace('\n', "\r\n")).unwrap();
         std::fs::write(dir.path().join("site.conf"), "[libdefaults]\ndefault_realm = HOME").unwrap();
@@ -176,6 +198,8 @@ mod tests {
         assert_eq!(conf.clock_skew_ms(), 120_000);
         let realms = ["x.y.away.org", "one.away.org", "faraway.org"].map(|host| conf.realm_of(host).unwrap());
         assert_eq!(realms, ["AWAY", "ONE", "HOME"]);
+        assert_eq!(["HOME", "A", "B"].map(|realm| conf.next_realm("HOME", realm, "AWAY")), ["A", "B", "AWAY"]);
+        assert_eq!(conf.next_realm("HOME", "HOME", "A"), "A");
         assert_eq!(Krb5Conf::load(&inline(conf.to_text().as_bytes())), Ok(conf));
 
         assert!(Krb5Conf::load(&inline(main.as_bytes())).unwrap_err().contains("no further file"));

@@ -1,12 +1,18 @@
 //! Kerberos 5 (RFC 4120) and its GSS-API mechanism (RFC 4121), for kqd and the CLI, without a system library.
 //!
-//! `picky-krb` has the messages and the ciphers. An error is one line, which may end in `(hint: ...)`.
+//! `picky-krb` has the messages and the AES-SHA1 ciphers. An error is one line, which may end in `(hint: ...)`.
 
 mod acceptor;
+mod aes_sha2;
 mod context;
+mod dns;
+#[cfg(test)]
+mod fuzz;
 mod initiator;
+mod kcm;
 mod kdc;
 mod key;
+mod keyring;
 mod keytab;
 mod krb5_conf;
 mod messages;
@@ -47,7 +53,7 @@ fn read_file(kind: &str, file: &KerberosFile, default: &str) -> Result<(String, 
     let path = match name.split_once(':') {
         Some(("FILE" | "WRFILE" | "file", path)) => path,
         Some(("API" | "DIR" | "KCM" | "KEYRING" | "MEMORY", _)) => {
-            return Err(format!("cannot read {description}: only the type FILE is supported"));
+            return Err(format!("cannot read {description}: its type is not supported"));
         }
         _ => name,
     };

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tempfile::NamedTempFile;
 
-const NOW: Millis = 1_800_000_000_000;
+pub const NOW: Millis = 1_800_000_000_000;
 const HOUR: Millis = 3_600_000;
 const BROKER: &str = "kafka/h1";
 
@@ -52,7 +52,7 @@ fn encode_principal(width: usize, principal: &Principal) -> Vec<u8> {
 }
 
 /// A keytab that starts with the hole of a removed entry.
-fn keytab(entries: &[(&str, u32)]) -> Vec<u8> {
+pub fn keytab(entries: &[(&str, u32)]) -> Vec<u8> {
     let mut bytes = vec![5, 2, 0xff, 0xff, 0xff, 0xfe, 0, 0];
     for &(name, version) in entries {
         let entry = [
@@ -67,9 +67,9 @@ fn keytab(entries: &[(&str, u32)]) -> Vec<u8> {
 }
 
 /// Two listeners with one keytab.
-fn acceptor() -> (Acceptor, NamedTempFile) {
+pub fn acceptor() -> (Acceptor, NamedTempFile) {
     let file = NamedTempFile::new().unwrap();
-    std::fs::write(&file, keytab(&[("http/h1", 2), (BROKER, 2), (BROKER, 300)])).unwrap();
+    std::fs::write(&file, keytab(&[("http/h1", 5), (BROKER, 2), (BROKER, 300)])).unwrap();
     let text = format!(
         "listeners=A://:1,B://:2\nlistener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT\n\
          inter.broker.listener.name=A\njava.security.krb5.conf=/dev/null\n\
@@ -112,11 +112,11 @@ fn issue(client: &str, server: &str, version: u32, starts_at: Millis, ticket_fla
     Credential { client, server, key: key(99), starts_at, ends_at, ticket }
 }
 
-fn valid() -> Credential {
+pub fn valid() -> Credential {
     issue("ann", BROKER, 2, NOW, &[])
 }
 
-fn token(credential: &Credential, now: Millis) -> Vec<u8> {
+pub fn token(credential: &Credential, now: Millis) -> Vec<u8> {
     Context::initiate(credential, now * 1000, Arc::default()).unwrap().1
 }
 
@@ -182,8 +182,8 @@ fn a_refusal_names_its_cause() {
         (issue("ann", BROKER, 2, NOW - 2 * HOUR, &[]), NOW, "has expired"),
         (issue("ann", BROKER, 2, NOW + HOUR, &[]), NOW, "not valid yet"),
         (issue("ann", BROKER, 2, NOW, &[7]), NOW, "not valid yet"),
-        (issue("ann", "http/h1", 2, NOW, &[]), NOW, "wrong service name"),
-        (issue("ann", "kafka/h2", 2, NOW, &[]), NOW, "wrong service name"),
+        (issue("ann", "http/h1", 5, NOW, &[]), NOW, "wrong service name"),
+        (issue("ann", "kafka/h2", 5, NOW, &[]), NOW, "wrong service name"),
         (issue("ann", BROKER, 301, NOW, &[]), NOW, "keytab is stale: the ticket has key version 301"),
         (issue("ann", BROKER, 1, NOW, &[]), NOW, "the ticket is stale"),
         (issue("ann@AWAY", BROKER, 2, NOW, &[]), NOW, "no rule maps ann@AWAY"),
@@ -234,7 +234,13 @@ fn an_extract_of_a_keytab_has_one_principal() {
 }
 
 #[test]
-fn a_ticket_cache_gives_the_valid_ticket_granting_ticket_of_its_owner() {
+fn a_ticket_for_an_alias_with_the_brokers_key_is_accepted() {
+    let (acceptor, _file) = acceptor();
+    assert_eq!(acceptor.accept(0, &token(&issue("ann", "kafka/balancer", 2, NOW, &[]), NOW), NOW).unwrap().user, "ann");
+}
+
+/// A ticket cache, and its ticket-granting ticket.
+pub fn cache() -> (Vec<u8>, Credential) {
     let name = |principal: &Principal| [vec![0, 0, 0, 1], encode_principal(4, principal)].concat();
     let granting = issue("ann", "krbtgt/HOME", 1, NOW, &[]);
     let mut bytes = [vec![5, 4, 0, 0], name(&granting.client)].concat();
@@ -243,6 +249,12 @@ fn a_ticket_cache_gives_the_valid_ticket_granting_ticket_of_its_owner() {
         bytes.extend([name(&credential.client), name(&credential.server), vec![0, 18], counted(4, &[99; 32])].concat());
         bytes.extend([times, vec![0; 13], counted(4, &encode(&credential.ticket)), vec![0; 4]].concat());
     }
+    (bytes, granting)
+}
+
+#[test]
+fn a_ticket_cache_gives_the_valid_ticket_granting_ticket_of_its_owner() {
+    let (bytes, granting) = cache();
     let load = |file: KerberosFile, name: &str, now: Millis| {
         ticket_cache::load(&file, Some(name), &Krb5Conf::default(), now).map(|found| (found.ticket, found.key))
     };
@@ -251,7 +263,7 @@ fn a_ticket_cache_gives_the_valid_ticket_granting_ticket_of_its_owner() {
         (inline(&bytes), "bob", NOW, "belongs to ann@HOME"),
         (inline(&bytes), "ann", NOW + HOUR, "expired"),
         (inline(&bytes[..10]), "ann", NOW, "damaged"),
-        (KerberosFile::Path("KEYRING:persistent:1".to_owned()), "ann", NOW, "only the type FILE"),
+        (KerberosFile::Path("MEMORY:1".to_owned()), "ann", NOW, "its type is not supported"),
     ] {
         let why = load(file, name, now).unwrap_err();
         assert!(why.contains(expected) && why.contains("kinit"), "{why}");

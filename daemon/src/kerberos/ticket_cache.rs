@@ -1,11 +1,12 @@
-//! Reads the ticket-granting ticket from a ticket cache of the type FILE, versions 3 and 4. It never writes the cache.
+//! Reads the ticket-granting ticket from a ticket cache of the type FILE, KCM or KEYRING. It never writes the cache.
 
 use super::context::Credential;
 use super::key::Key;
 use super::krb5_conf::Krb5Conf;
 use super::messages::decode;
 use super::principal::Principal;
-use super::{read_file, variable};
+use super::{kcm, keyring, read_file, variable};
+use kq::config::excerpt;
 use kq::config::security::KerberosFile;
 use kq::types::Millis;
 use kq::wire::{Reader, WireError};
@@ -23,8 +24,8 @@ struct Entry<'a> {
 pub fn load(file: &KerberosFile, name: Option<&str>, conf: &Krb5Conf, now: Millis) -> Result<Credential, String> {
     let default = variable("KRB5CCNAME").or_else(|| conf.file_name("default_ccache_name"));
     let default = default.unwrap_or_else(|| format!("/tmp/krb5cc_{}", rustix::process::getuid().as_raw()));
-    let (description, bytes) = read_file("ticket cache", file, &default)
-        .map_err(|why| format!("{why} (hint: run kinit, with KRB5CCNAME set to a file, or configure a keytab)"))?;
+    let (description, bytes) = read(file, &default, conf)
+        .map_err(|why| format!("{why} (hint: run kinit for a FILE, KCM or KEYRING cache, or configure a keytab)"))?;
     let failed = |why: &str| format!("{description} {why} (hint: run kinit)");
     let Ok(Some((owner, entries))) = parse(&bytes) else { return Err(failed("is damaged or not a ticket cache")) };
     let wanted = name.map(|name| Principal::parse(name, conf.default_realm().unwrap_or(&owner.realm)));
@@ -41,6 +42,23 @@ pub fn load(file: &KerberosFile, name: Option<&str>, conf: &Krb5Conf, now: Milli
     let ticket = decode(ticket).ok_or_else(|| failed("is damaged"))?;
     let key = key.map_err(|why| format!("cannot use {description}: {why}"))?;
     Ok(Credential { client, server, key, starts_at, ends_at, ticket })
+}
+
+/// The cache's description, and its content in the format of a file.
+fn read(file: &KerberosFile, default: &str, conf: &Krb5Conf) -> Result<(String, Vec<u8>), String> {
+    let name = match file {
+        KerberosFile::Path(name) => name,
+        KerberosFile::Default => default,
+        _ => "",
+    };
+    let content = match name.split_once(':') {
+        Some(("KCM", name)) => kcm::read(name, conf),
+        Some(("KEYRING", name)) => keyring::read(name),
+        _ => return read_file("ticket cache", file, default),
+    };
+    let description = format!("the ticket cache {}", excerpt(name));
+    let content = content.map_err(|why| format!("cannot read {description}: {why}"))?;
+    Ok((description, [vec![5, 4, 0, 0], content].concat()))
 }
 
 /// The owner and the entries, or `None` for another format.
