@@ -23,12 +23,17 @@ pub struct Row {
 /// Deletes the topics, whose metadata must be cached. Returns the rows in the order of their names, and the failures.
 pub fn delete(kafka: &mut Kafka, names: &[String], if_exists: bool) -> Result<(Vec<Row>, Vec<Failure>), Failure> {
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    for TopicResult { name, code, .. } in delete_all(kafka, names)? {
+    for TopicResult { name, code, message, .. } in delete_all(kafka, names)? {
         let result = match code {
             ErrorCode::None => "deleted",
             ErrorCode::UnknownTopicOrPartition if if_exists => "absent",
             code => {
-                failures.push(delete_failure(code, &name));
+                failures.push(match code {
+                    ErrorCode::PolicyViolation => {
+                        Failure::from_error_code(code, format!("topic {name}"), message.as_deref())
+                    }
+                    _ => delete_failure(code, &name),
+                });
                 code.name()
             }
         };

@@ -173,7 +173,12 @@ impl Encoder<'_> {
             Some((index.or_else(|| names().position(|name| split_name(name).1 == tag))?, inner))
         });
         let (first, last) = if is_tagged(branches) { (tagged, None) } else { (None, tagged) };
-        let plain = (0..branches.len()).map(|index| (index, value));
+        let mut plain: Vec<_> = (0..branches.len()).map(|index| (index, value)).collect();
+        if value.is_number() && !self.is_default {
+            let text =
+                self.digits.get(&std::ptr::from_ref(value)).map_or_else(|| value.to_string(), |it| (*it).to_owned());
+            plain.sort_by_key(|(index, _)| lost_digits(&branches[*index], &text));
+        }
         let (start, mut furthest) = (self.out.len(), None::<Mismatch>);
         for (index, value) in first.into_iter().chain(plain).chain(last) {
             if branches[index].is_null() != value.is_null() {
@@ -210,6 +215,18 @@ impl Encoder<'_> {
         write_zigzag(bytes.len() as i64, self.out);
         self.out.extend_from_slice(bytes);
     }
+}
+
+/// How many digits of a number a type may lose.
+fn lost_digits(of: &Type, number: &str) -> usize {
+    let kept = match of.kind {
+        Kind::Primitive(Primitive::Float) => f32::DIGITS,
+        Kind::Primitive(Primitive::Double) => f64::DIGITS,
+        _ => return 0,
+    };
+    let mantissa =
+        number.trim_start_matches(['-', '0', '.']).bytes().take_while(|byte| !byte.eq_ignore_ascii_case(&b'e'));
+    mantissa.filter(u8::is_ascii_digit).count().saturating_sub(kept as usize)
 }
 
 fn float(value: &Value) -> Option<f64> {

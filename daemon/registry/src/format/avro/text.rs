@@ -101,6 +101,8 @@ mod tests {
     fn values_keep_their_digits() {
         let decimal = r#"/* a */ {"type":"bytes","logicalType":"decimal","precision":38,"scale":8} // b"#;
         for (schema, input, shown) in [
+            (r#"["double","long"]"#, "9007199254740993", r#"{"long":9007199254740993}"#),
+            (r#"["float","double"]"#, "0.123456789", r#"{"double":0.123456789}"#),
             (decimal, "1e-8", "0.00000001"),
             (decimal, "12345678901234567890.12345678", "12345678901234567890.12345678"),
             (r#"{"type":"int","logicalType":"date"}"#, "\"9999-12-31\"", "9999-12-31"),
