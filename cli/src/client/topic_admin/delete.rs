@@ -30,7 +30,7 @@ pub fn delete(kafka: &mut Kafka, names: &[String], if_exists: bool) -> Result<(V
             code => {
                 failures.push(match code {
                     ErrorCode::PolicyViolation => {
-                        Failure::from_error_code(code, format!("topic {name}"), message.as_deref())
+                        Failure::from_error_code(code, format!("topic {name}"), Some(&message))
                     }
                     _ => delete_failure(code, &name),
                 });

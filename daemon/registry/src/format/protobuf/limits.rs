@@ -8,6 +8,9 @@ use prost_reflect::prost_types::{
 
 /// The depth limit of an option's name and of its value. Both are processed recursively.
 const OPTION_DEPTH_MAX: usize = 16;
+/// The most [`elements`] of a schema with its references. Each takes kilobytes in the compiler.
+pub(super) const NEW_ELEMENTS_MAX: usize = 40_000;
+pub(super) const STORED_ELEMENTS_MAX: usize = 150_000;
 /// The limit of [`range_steps`].
 pub(super) const RANGE_STEPS_MAX: usize = 20_000_000;
 /// The steps that stand for the memory of one error of the compiler.
@@ -41,6 +44,13 @@ pub(super) fn check(file: &mut FileDescriptorProto) -> Result<(), String> {
         return Err(format!("an option is nested more than {OPTION_DEPTH_MAX} levels deep"));
     }
     Ok(())
+}
+
+/// The number of messages, fields and enum values.
+pub(super) fn elements(messages: &[DescriptorProto], enums: &[EnumDescriptorProto]) -> usize {
+    let in_messages =
+        messages.iter().map(|it| 1 + it.field.len() + it.extension.len() + elements(&it.nested_type, &it.enum_type));
+    in_messages.chain(enums.iter().map(|it| it.value.len())).sum()
 }
 
 /// The compiler compares each field and enum value with each range, and keeps an error for each match.

@@ -42,17 +42,19 @@ impl Protobuf {
 
     fn compile(text: &str, dependencies: &[Dependency], origin: Origin) -> Result<Protobuf, String> {
         let mut pool = DescriptorPool::new();
+        let mut budget = if origin == Origin::New { limits::NEW_ELEMENTS_MAX } else { limits::STORED_ELEMENTS_MAX };
         for Dependency { name, schema } in dependencies.iter().filter(|it| !builtin::is_well_known(&it.name)) {
-            add_file(&mut pool, name, &schema.text, Origin::Stored).map_err(|why| in_reference(name, &why))?;
+            add_file(&mut pool, name, &schema.text, Origin::Stored, &mut budget)
+                .map_err(|why| in_reference(name, &why))?;
         }
         let mut name = FILE_NAME.to_owned();
         while pool.get_file_by_name(&name).is_some() {
             name.push('_');
         }
-        let protobuf = add_file(&mut pool.clone(), &name, text, origin)?;
+        let protobuf = add_file(&mut pool.clone(), &name, text, origin, &mut { budget })?;
         if origin == Origin::New {
             // The reprint is stored, and a descriptor can hold what no text can.
-            let reprinted = add_file(&mut pool, &name, &protobuf.reprint(false), origin);
+            let reprinted = add_file(&mut pool, &name, &protobuf.reprint(false), origin, &mut budget);
             reprinted.map_err(|why| format!("it cannot be written as a .proto file: {why}"))?;
         }
         Ok(protobuf)
@@ -63,8 +65,14 @@ impl Protobuf {
     }
 }
 
-/// Compiles a file into the pool, after the built-in files that it imports.
-fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -> Result<Protobuf, String> {
+/// Compiles a file into the pool, after the built-in files that it imports. Its elements use up `budget`.
+fn add_file(
+    pool: &mut DescriptorPool,
+    name: &str,
+    text: &str,
+    origin: Origin,
+    budget: &mut usize,
+) -> Result<Protobuf, String> {
     // Text with any statement has a character that base64 lacks.
     let mut binary = STANDARD.decode(text.trim()).ok();
     let mut file = match &binary {
@@ -90,6 +98,9 @@ fn add_file(pool: &mut DescriptorPool, name: &str, text: &str, origin: Origin) -
     let locations = file.source_code_info.take();
     file.name = Some(name.to_owned());
     limits::check(&mut file)?;
+    *budget = budget
+        .checked_sub(file.extension.len() + limits::elements(&file.message_type, &file.enum_type))
+        .ok_or("with its references, it has too many messages, fields and enum values (hint: split it)")?;
     let mut implicit = HashSet::new();
     if binary.is_none() {
         implicit_entries(&file.message_type, file.package(), &mut implicit);

@@ -304,3 +304,11 @@ fn an_imported_type_may_change_its_package() {
     assert_eq!(summary(&with("v2", "int64"), &with("v1", "int32")), "");
     assert_eq!(summary(&with("v2", "string"), &with("v1", "int32")), "FIELD_SCALAR_KIND_CHANGED B.b");
 }
+
+#[test]
+fn a_schema_with_too_many_elements_is_refused_before_it_is_compiled() {
+    let fields: String = (1..=10_000).map(|n| format!("map<bool, Unknown> f{n} = {n};")).collect();
+    let refusal =
+        parse_with(SchemaType::Protobuf, &format!("syntax = \"proto3\"; message M {{ {fields} }}"), &[]).err().unwrap();
+    assert!(refusal.message.contains("too many messages"), "{}", refusal.message);
+}
