@@ -32,7 +32,8 @@ message! {
         validate_only: bool [0..],
         /// To create or update: the mirror's settings. A null value restores the default.
         settings: Vec<MirrorSetting<'a>> [0..],
-        /// To create or update: all security settings for the source, as in a `client.properties`. Null keeps them.
+        /// To create or update: all security settings for the source, as in a `client.properties`. Null keeps them,
+        /// and is refused if they hold credentials and a bootstrap server is new.
         source_settings: Option<Vec<MirrorSetting<'a>>> [0.., null 0..],
         /// To pause, resume, promote or fail over: the topics. None means the whole mirror.
         topics: Vec<Str<'a>> [0..],

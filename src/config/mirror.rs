@@ -3,11 +3,14 @@
 use super::listener::split_host_port;
 use super::provider::Environment;
 use super::security::{ClientSecurity, Credentials, EndpointOptions, KeyStore, TlsSettings, TrustStore};
-use super::{ConfigError, Entry, excerpt, java_regex};
+use super::{BrokerSettings, ConfigError, Entry, excerpt, java_regex};
 use crate::types::Millis;
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::path::Path;
+
+/// A setting of the node, so that no request can change it.
+const ALLOWED_URLS: &str = "mirror.oauthbearer.allowed.urls";
 
 const BOOTSTRAP: &str = "bootstrap.servers";
 const TOPICS_INCLUDE: &str = "topics.include";
@@ -149,6 +152,34 @@ pub(crate) fn source_security(
     Ok((client, options))
 }
 
+/// Refuses a token URL that the node's file does not list, because brokers would send requests to it. Stored mirrors are
+/// not checked, so those that are older than the list keep running. The error omits the URL, which may hold a key.
+pub(crate) fn check_token_url(client: &ClientSecurity, node: &BrokerSettings) -> Result<(), ConfigError> {
+    let Some(Credentials::OAuth(login)) = &client.sasl else { return Ok(()) };
+    let mut allowed = node.value(ALLOWED_URLS).unwrap_or_default().split(',').map(str::trim);
+    if allowed.any(|url| url == "*" || url == login.token_endpoint_url) {
+        return Ok(());
+    }
+    Err(ConfigError::new(format!("sasl.oauthbearer.token.endpoint.url is not in {ALLOWED_URLS}"))
+        .hint("add the URL to that setting on every node that can be the controller, and restart them"))
+}
+
+/// Refuses to use the stored credentials in `source` for a bootstrap server that they were not given for.
+pub(crate) fn check_kept_credentials(
+    source: &BTreeMap<String, String>,
+    old: &BTreeMap<String, String>,
+    new: &MirrorSettings,
+) -> Result<(), ConfigError> {
+    let known = MirrorSettings::read(old).map(|old| old.bootstrap).unwrap_or_default();
+    let is_anonymous = source_security(source)
+        .is_ok_and(|(client, _)| client.sasl.is_none() && client.tls.iter().all(|tls| tls.keystore.is_none()));
+    if is_anonymous || new.bootstrap.iter().all(|address| known.contains(address)) {
+        return Ok(());
+    }
+    Err(ConfigError::new("The mirror's stored credentials are not sent to a new bootstrap server")
+        .hint("give them again with --from-config FILE"))
+}
+
 fn file_error(setting: &str) -> ConfigError {
     ConfigError::new(format!("{} names a file, and a mirror reads no files", excerpt(setting)))
         .hint("give certificates and keys as PEM text; kq mirror converts them")
@@ -212,5 +243,28 @@ mod tests {
             ("sasl.jaas.config", jaas),
         ]));
         assert!(error.unwrap_err().to_string().contains("reads no files"));
+    }
+
+    #[test]
+    fn a_token_url_must_equal_an_allowed_one() {
+        let jaas = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+                    clientId=a clientSecret=b;";
+        let login = values(&[
+            ("security.protocol", "SASL_PLAINTEXT"),
+            ("sasl.mechanism", "OAUTHBEARER"),
+            ("sasl.oauthbearer.token.endpoint.url", "https://idp.example/token"),
+            ("sasl.jaas.config", jaas),
+        ]);
+        let (client, _) = source_security(&login).unwrap();
+        for (list, is_allowed) in [
+            ("", false),
+            ("https://idp.example", false),
+            ("https://a.example, https://idp.example/token", true),
+            ("*", true),
+        ] {
+            let entries = crate::config::parse_properties(&format!("{ALLOWED_URLS}={list}")).unwrap();
+            let (node, _) = BrokerSettings::load(&entries).unwrap();
+            assert_eq!(check_token_url(&client, &node).is_ok(), is_allowed, "{list}");
+        }
     }
 }

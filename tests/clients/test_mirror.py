@@ -45,7 +45,8 @@ AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.Sta
 
 @pytest.fixture(scope="module")
 def target(tmp_path_factory):
-    with contextlib.closing(Broker("kqd", tmp_path_factory.mktemp("target"), SMALL | AUTHORIZER)) as broker:
+    settings = SMALL | AUTHORIZER | {"mirror.oauthbearer.allowed.urls": identity_provider.url("token")}
+    with contextlib.closing(Broker("kqd", tmp_path_factory.mktemp("target"), settings)) as broker:
         yield broker.start()
 
 

@@ -276,6 +276,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "inter.broker.listener.name",
     "internal.topics.allow.fewer.replicas",
     "listener.security.protocol.map",
+    "mirror.oauthbearer.allowed.urls",
     "port",
     "process.roles",
     "schema.registry.listener",

@@ -36,6 +36,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("metrics.num.samples", Kind::Int, Some("2"), Rule::AtLeast(1), "Number of samples from which a metric is computed.").ignored(METRICS),
     Setting::new("metrics.recording.level", Kind::String, Some("INFO"), Rule::Any, "Level of detail at which metrics are recorded.").ignored(METRICS),
     Setting::new("metrics.sample.window.ms", Kind::Long, Some("30000"), Rule::AtLeast(1), "Length of each metric sample.").ignored(METRICS),
+    Setting::new("mirror.oauthbearer.allowed.urls", Kind::String, Some(""), Rule::Any, "OAuth token URLs that a mirror may be given, comma-separated, or * for all. The active controller checks them (kq only)."),
     Setting::new("num.io.threads", Kind::Int, Some("8"), Rule::AtLeast(1), "Maximum number of threads that read log data from disk.").cluster_wide(),
     Setting::new("num.network.threads", Kind::Int, Some("3"), Rule::AtLeast(1), "Maximum number of threads that read and write connections, and of threads for TLS handshakes.").cluster_wide(),
     Setting::new("num.partitions", Kind::Int, Some("1"), Rule::AtLeast(1), "Partition count of topics that are created without one."),

@@ -1,7 +1,7 @@
 //! An operator's changes to a mirror. Each tolerates being executed twice.
 
 use super::{Controller, Refusal, check_topic_name};
-use crate::config::mirror::{MirrorSettings, source_security};
+use crate::config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
 use crate::config::{ConfigError, excerpt};
 use crate::error::ErrorCode;
 use crate::meta::image::Image;
@@ -82,16 +82,25 @@ impl Controller {
     /// Changes the mirror's settings, and returns the records for those of its source.
     fn configure_mirror(&self, mirror: &mut Mirror, change: &MirrorChange) -> Result<Vec<Record>, Refusal> {
         let invalid = |error: ConfigError| Refusal::new(ErrorCode::InvalidConfig, error.to_string());
+        let old = mirror.settings.clone();
         set_all(&mut mirror.settings, &change.settings)?;
         let settings = MirrorSettings::read(&mirror.settings).map_err(invalid)?;
         if settings.copies_acls && self.settings.security.authorizer.is_none() {
             let message = "ACLs cannot be copied, because this cluster has no authorizer. Set authorizer.class.name.";
             return Err(Refusal::new(ErrorCode::InvalidConfig, message));
         }
-        let Some(values) = &change.source_settings else { return Ok(Vec::new()) };
+        let Some(values) = &change.source_settings else {
+            if change.action == MirrorAction::Update
+                && let Some(source) = self.state.tables().row(Table::MirrorSources, &change.name)
+            {
+                check_kept_credentials(source, &old, &settings).map_err(invalid)?;
+            }
+            return Ok(Vec::new());
+        };
         let mut source = Row::new();
         set_all(&mut source, values)?;
-        source_security(&source).map_err(invalid)?;
+        let (client, _) = source_security(&source).map_err(invalid)?;
+        check_token_url(&client, &self.settings).map_err(invalid)?;
         Ok(self.state.tables().replace(Table::MirrorSources, &change.name, &source))
     }
 }

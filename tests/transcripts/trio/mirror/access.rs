@@ -172,6 +172,26 @@ fn secrets_are_in_no_response_and_no_log() {
 }
 
 #[test]
+fn a_new_bootstrap_server_needs_the_credentials_again() {
+    let jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=u password=p;";
+    let login = [("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", jaas)];
+    let mut pair = Pair::mirroring(&[1], &[]);
+    for (servers, has_login, expected) in [
+        ("n3:9092", false, Ok(())),
+        ("n1:9092,n2:9092", true, Ok(())),
+        ("n1:9092", false, Ok(())),
+        ("n1:9092,n3:9092", false, Err(ErrorCode::InvalidConfig)),
+        ("n1:9092,n3:9092", true, Ok(())),
+    ] {
+        let changed = [("bootstrap.servers", servers)];
+        let source_settings = has_login.then(|| settings(&login));
+        let update =
+            AlterMirrorRequest { settings: settings(&changed), source_settings, ..request(MirrorAction::Update) };
+        assert_eq!(pair.alter(&update), expected, "{servers}");
+    }
+}
+
+#[test]
 fn a_mirror_cannot_read_the_brokers_files() {
     let mut pair = Pair::mirroring(&[1], &[]);
     for file in [("ssl.truststore.location", "ca.pem"), ("sasl.oauthbearer.token.endpoint.url", "file:token")] {
