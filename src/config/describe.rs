@@ -118,13 +118,14 @@ pub(super) fn described(
     synonyms: Vec<Synonym>,
 ) -> Described {
     let source = synonyms.first().map_or(Source::Default, |first| first.source);
+    let has_key = value.as_deref().is_some_and(is_url_with_key);
     Described {
         name: setting.name,
-        value,
+        value: value.filter(|_| !has_key),
         source,
         is_default: source == Source::Default,
         read_only,
-        sensitive: setting.sensitive,
+        sensitive: setting.sensitive || has_key,
         synonyms,
         kind: setting.kind as i8,
         doc: setting.doc,
@@ -148,8 +149,14 @@ fn broker_synonyms(settings: &BrokerSettings, setting: &'static Setting) -> Vec<
 }
 
 fn synonym(row: &'static Setting, value: &str, source: Source) -> Synonym {
-    let value = (!row.sensitive).then(|| value.trim().to_owned());
+    let value = (!row.sensitive && !is_url_with_key(value)).then(|| value.trim().to_owned());
     Synonym { name: row.name, value, source }
+}
+
+/// Whether `value` has an HTTP URL with a user or a query, either of which may be a secret.
+fn is_url_with_key(value: &str) -> bool {
+    value.contains(['@', '?'])
+        && ["http://", "https://"].into_iter().any(|scheme| value.to_ascii_lowercase().contains(scheme))
 }
 
 #[cfg(test)]
@@ -244,5 +251,14 @@ mod tests {
             chain(find(&describe_topic(&settings, &BTreeMap::new()), "retention.ms")),
             "DynamicDefaultBroker:log.retention.ms=9, StaticBroker:log.retention.minutes=5, Default:log.retention.hours=168"
         );
+    }
+
+    #[test]
+    fn a_url_with_a_key_is_hidden() {
+        for (url, is_hidden) in [("https://c.example/v1?key=hunter2", true), ("https://c.example/v1", false)] {
+            let all = describe_broker(&broker(&format!("telemetry.otlp.endpoint={url}")));
+            assert_eq!(find(&all, "telemetry.otlp.endpoint").sensitive, is_hidden);
+            assert_ne!(format!("{all:?}").contains(url), is_hidden);
+        }
     }
 }

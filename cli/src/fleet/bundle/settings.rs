@@ -6,7 +6,8 @@ use kq::config::{Entry, table};
 
 /// The value of a broker setting, unless it may be a secret. A URL may contain a password or an access key.
 pub fn shown_value<'a>(name: &str, value: &'a str) -> &'a str {
-    let is_secret = table::is_sensitive(name) || name.ends_with(".url");
+    let is_secret =
+        table::is_sensitive(name) || [".url", ".urls", ".endpoint"].into_iter().any(|end| name.ends_with(end));
     if is_secret && !value.is_empty() { HIDDEN } else { value }
 }
 
@@ -33,5 +34,10 @@ mod tests {
             "num.partitions=3\nssl.keystore.key=[hidden]\n# line 4: unknown setting [hidden]\n\
              listener.name.a.plain.sasl.jaas.config=[hidden]\nsasl.oauthbearer.jwks.endpoint.url=[hidden]\n"
         );
+    }
+
+    #[test]
+    fn an_endpoint_is_hidden() {
+        assert_eq!(shown_value("telemetry.otlp.endpoint", "https://c.example/hunter2"), HIDDEN);
     }
 }

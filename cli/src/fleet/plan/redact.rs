@@ -30,7 +30,10 @@ fn redacted(text: &str) -> String {
         let names = r"(?i)([\w.-]*(?:password|passwd|secret|token|credential|jaas\.config)[\w.-]*\s*[=:]\s*)";
         compile(&format!(r#"{names}("[^"]*"|'[^']*'|\S+)"#)).expect("a valid regular expression")
     });
-    secret.replace_all(text, format!("${{1}}{HIDDEN}")).into_owned()
+    static URL_WITH_KEY: OnceLock<Regex> = OnceLock::new();
+    let url = URL_WITH_KEY.get_or_init(|| compile(r"(?i)(https?://)\S*[@?]\S+").expect("a valid regular expression"));
+    let text = url.replace_all(text, format!("${{1}}{HIDDEN}"));
+    secret.replace_all(&text, format!("${{1}}{HIDDEN}")).into_owned()
 }
 
 #[cfg(test)]
@@ -47,6 +50,7 @@ mod tests {
         assert_eq!(value["why"], "Token: [hidden] was refused");
         assert_eq!(value["argv"][3], "x");
         assert_eq!(redacted("ssl.key.pem=-----BEGIN PRIVATE KEY----- abc"), "ssl.key.pem=[hidden]");
+        assert_eq!(redacted("https://a/b?key=c or http://d/e"), "https://[hidden] or http://d/e");
         assert_eq!(redacted("the password is not right"), "the password is not right");
     }
 }
