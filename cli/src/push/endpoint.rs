@@ -160,13 +160,20 @@ pub fn extra_headers(reporter: &dyn Reporter, flags: &[Secret], file: Option<&Pa
             .map_err(|error| Failure::usage(format!("--header-file: cannot read {}", path.display())).because(error))?;
         if text.trim().is_empty() {
             reporter.warn(&format!("--header-file: {} is empty", path.display()));
+        } else if header_lines(&text).next().is_none() {
+            reporter.warn(&format!("--header-file: {} has only comments", path.display()));
         }
-        for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
+        for (index, line) in header_lines(&text) {
             add_header(&mut headers, line)
                 .map_err(|why| Failure::usage(format!("{}: line {}: {why}", path.display(), index + 1)))?;
         }
     }
     Ok(headers)
+}
+
+/// The lines that are neither blank nor comments, with their indexes. HTTP would accept `#` as part of a header's name.
+fn header_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty() && !line.trim_start().starts_with('#'))
 }
 
 fn add_header(headers: &mut HeaderMap, line: &str) -> Result<(), String> {
@@ -326,5 +333,11 @@ mod tests {
         ] {
             assert_eq!(parse_retry_after(text, 60_000), seconds.map(Duration::from_secs), "{text}");
         }
+    }
+
+    #[test]
+    fn a_comment_is_not_a_header() {
+        let lines: Vec<_> = header_lines("#Authorization: old\n\n  # note\nX-Key: a#b\n").collect();
+        assert_eq!(lines, [(3, "X-Key: a#b")]);
     }
 }
