@@ -44,6 +44,9 @@ def start(engine, env, shell, lines):
 @pytest.mark.parametrize(("env", "shell", "lines", "logged"), [
     pytest.param(KRAFT, "bash", ["/etc/kafka/docker/run"], [RUNNING], id="java"),
     pytest.param(KRAFT, "bash", [f"{CONFLUENT}/run"], [RUNNING], id="java-confluent"),
+    pytest.param({**COMMON, "KAFKA_ZOOKEEPER_CONNECT": "localhost:2181"}, "bash",
+                 ["echo clientPort=2181 > /tmp/zookeeper.properties", "zookeeper-server-start /tmp/zookeeper.properties &",
+                  f"{CONFLUENT}/run"], ["[KafkaServer id=1] started"], id="java-zookeeper"),
     pytest.param({**KRAFT, "CLUSTER_ID": "kraftCluster", "KAFKA_REST_BOOTSTRAP_SERVERS": "PLAINTEXT://0.0.0.0:9093"}, "bash",
                  [*append_format('-t "$(kafka-storage random-uuid)"'), EMPTY_ENSURE, *STEPS], ["Formatting", RUNNING], id="go"),
     pytest.param(COMMON, "sh", [*ZOOKEEPER, *STEPS], ["[KafkaServer id=1] started"], id="python"),

@@ -35,9 +35,10 @@ run_wurstmeister_commands() {
   done
 }
 
-# Testcontainers writes this file, and starts a ZooKeeper in the broker's container. A single kqd needs none.
+# Testcontainers writes one of these files, and starts a ZooKeeper in the broker's container. A single kqd needs none.
 drop_embedded_zookeeper() {
-  if [ -f zookeeper.properties ] && [[ ${KAFKA_ZOOKEEPER_CONNECT-} == localhost:* ]]; then unset KAFKA_ZOOKEEPER_CONNECT; fi
+  [[ -f zookeeper.properties || -f /tmp/zookeeper.properties ]] || return 0
+  if [[ ${KAFKA_ZOOKEEPER_CONNECT-} == localhost:* ]]; then unset KAFKA_ZOOKEEPER_CONNECT; fi
 }
 
 has_quorum() { has_value controller.quorum.voters || has_value controller.quorum.bootstrap.servers; }
