@@ -21,9 +21,9 @@ def helm(*arguments, values):
                           capture_output=True, text=True, check=False)
 
 
-def render(values):
+def render(values, *arguments):
     """The objects, by kind and name."""
-    done = helm("template", values=values)
+    done = helm("template", *arguments, values=values)
     assert done.returncode == 0, done.stderr
     return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(done.stdout) if item}
 
@@ -82,8 +82,11 @@ class StatefulSet:
         return next(port["containerPort"] for port in self.pod["containers"][0]["ports"] if port["name"] == name)
 
     def passes(self, ordinal, kind):
-        pod, probe = self.pods[ordinal], self.pod["containers"][0][kind]["httpGet"]
+        pod, probe = self.pods[ordinal], self.pod["containers"][0][kind]
         assert pod.process.poll() is None, f"pod {ordinal} has exited"
+        if "exec" in probe:
+            return pod.execute("sh", "-c", '"$@" >/dev/null 2>&1; echo $?', "sh", *probe["exec"]["command"]).split()[-1] == "0"
+        probe = probe["httpGet"]
         return http(f"http://{pod.address}:{self.port(probe['port'])}{probe['path']}")[0] == 200
 
     def kill(self, *ordinals):

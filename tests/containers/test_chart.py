@@ -46,7 +46,8 @@ def test_a_secured_cluster_survives_a_rolling_update_new_addresses_and_an_empty_
     secrets = {"kq-tls": files, "kq-sasl": {"admin-password": "admin $ecret,1\n", "node-password": "node secret"}}
     login = {"security.protocol": "SASL_SSL", "ssl.ca.pem": files["ca.crt"], "sasl.mechanism": "SCRAM-SHA-512",
              "sasl.username": "admin", "sasl.password": "admin $ecret,1"}
-    cluster = StatefulSet(engine, render({**EVERYTHING, "config": {"offsets.topic.num.partitions": 3}}), secrets)
+    config = {"offsets.topic.num.partitions": 3, "http.security.listener": "CLIENT"}
+    cluster = StatefulSet(engine, render({**EVERYTHING, "config": config}), secrets)
     cluster.start(0, 1, 2)
     cluster.kq("topic", "create", "orders", "-p", "3")
     cluster.kq("schema", "config", "--compatibility", "full")
@@ -109,3 +110,13 @@ def test_values_become_settings():
 def test_bad_values_are_refused(values, message):
     done = helm("template", values=values)
     assert done.returncode != 0 and message in done.stderr
+
+
+@pytest.mark.parametrize(("value", "has_api", "user"), [
+    ("auto", False, 1000), ("auto", True, None), (True, False, None), (False, True, 1000),
+])
+def test_openshift_assigns_the_user(value, has_api, user):
+    objects = render({"openShift": value}, *(["--api-versions=security.openshift.io/v1"] if has_api else []))
+    context = objects["StatefulSet", "kq"]["spec"]["template"]["spec"]["securityContext"]
+    assert [context.get(key) for key in ["runAsUser", "runAsGroup", "fsGroup"]] == [user] * 3
+    assert context["runAsNonRoot"]

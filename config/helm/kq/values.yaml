@@ -102,6 +102,8 @@ serviceAccount:
 startupTimeoutSeconds: 86400
 # The time for a controlled shutdown.
 terminationGracePeriodSeconds: 120
+# true leaves out runAsUser, runAsGroup and fsGroup, because OpenShift assigns the IDs. auto detects OpenShift's API.
+openShift: auto
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

@@ -46,7 +46,11 @@ spec:
       # The variables of a Service whose name starts with "kafka" would be taken for settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | int }}
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- $context := .Values.podSecurityContext | default dict }}
+      {{- $openShift := .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+      {{- if kindIs "bool" .Values.openShift }}{{ $openShift = .Values.openShift }}{{ end }}
+      {{- if $openShift }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end }}
+      securityContext: {{- toYaml $context | nindent 8 }}
       {{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
       {{- with get $.Values $field }}
       {{ $field }}: {{- toYaml . | nindent 8 }}
@@ -122,9 +126,11 @@ spec:
           # A pod is not ready before this has passed, so a rolling update waits until its replicas are in sync. As a
           # readiness probe, it would take all brokers out of the Service whenever the controller is lost.
           startupProbe:
-            httpGet: {path: /probe/post-restart, port: http}
+            # With http.security.listener, this route needs a login unless the request comes from the pod itself.
+            exec:
+              command: [curl, -sS, --fail-with-body, --noproxy, "*", --max-time, "2", "http://127.0.0.1:9644/probe/post-restart"]
             periodSeconds: 2
-            timeoutSeconds: 2
+            timeoutSeconds: 3
             failureThreshold: {{ div .Values.startupTimeoutSeconds 2 }}
           readinessProbe:
             httpGet: {path: /readyz, port: http}
