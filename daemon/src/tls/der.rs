@@ -41,7 +41,7 @@ pub(super) fn trim_end(input: &[u8]) -> &[u8] {
 }
 
 /// The content of the first value, and the bytes after that value.
-fn split(input: &[u8]) -> Option<(&[u8], &[u8])> {
+pub(super) fn split(input: &[u8]) -> Option<(&[u8], &[u8])> {
     let (&[_, first], rest) = input.split_first_chunk::<2>()?;
     match first {
         0..=0x7f => rest.split_at_checked(usize::from(first)),

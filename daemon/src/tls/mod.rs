@@ -11,6 +11,7 @@ mod error;
 mod jks;
 mod pem;
 mod pkcs12;
+mod pkcs7;
 mod rules;
 mod session;
 mod store;

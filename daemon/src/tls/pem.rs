@@ -1,6 +1,6 @@
 //! Reads certificates and private keys in PEM. Like Kafka, it does not need line breaks, which properties files lose.
 
-use super::pkcs12;
+use super::{pkcs7, pkcs12};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kq::config::text::strip_bom;
@@ -23,8 +23,17 @@ pub(super) fn text(bytes: &[u8]) -> String {
 pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = normalize(text);
     check_dashes(&text)?;
-    let sections = sections(&text).filter(|(label, _)| *label == "CERTIFICATE");
-    sections.map(|(_, body)| decode(body).map(CertificateDer::from)).collect()
+    let mut certificates = Vec::new();
+    for (label, body) in sections(&text).filter(|(label, _)| matches!(*label, "CERTIFICATE" | "PKCS7" | "CMS")) {
+        let bytes = decode(body)?;
+        // Some CAs label a bundle as a certificate.
+        if label == "CERTIFICATE" && !pkcs7::is_bundle(&bytes) {
+            certificates.push(CertificateDer::from(bytes));
+        } else {
+            certificates.extend(pkcs7::certificates(&bytes)?);
+        }
+    }
+    Ok(certificates)
 }
 
 /// The first private key: PKCS#8, possibly encrypted, PKCS#1 or SEC1.

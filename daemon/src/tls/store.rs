@@ -1,12 +1,13 @@
 //! Loads key stores and trust stores. A file's format is recognized by its content, whatever `ssl.*.type` says.
 
 use super::der::{self, SEQUENCE};
-use super::{TlsError, certificate, jks, pem, pkcs12, rules};
+use super::{TlsError, certificate, jks, pem, pkcs7, pkcs12, rules};
 use crate::input::{CONFIG_BYTES_MAX, read_bytes};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kq::config::security::{KeyStore, Secret, TlsSettings, TrustStore};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
@@ -120,12 +121,44 @@ pub fn webpki_roots(mut trusted: Vec<CertificateDer<'static>>) -> Vec<Certificat
 }
 
 pub(super) fn system_certificates() -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    if let Some(file) = std::env::var_os("SSL_CERT_FILE") {
+        let dirs = std::env::var_os("SSL_CERT_DIR").unwrap_or_default();
+        let from_dirs: Vec<_> = std::env::split_paths(&dirs)
+            .flat_map(|dir| rustls_native_certs::load_certs_from_paths(None, Some(dir.as_path())).certs)
+            .collect();
+        return with_cert_file(Path::new(&file), from_dirs);
+    }
     let certificates = rustls_native_certs::load_native_certs().certs;
     if certificates.is_empty() {
         let why = "the operating system has no trusted certificates (hint: set ssl.truststore.location)";
         return Err(TlsError(why.into()));
     }
     Ok(certificates)
+}
+
+/// Adds the certificates of `SSL_CERT_FILE`, which rustls-native-certs would read without a limit. Like that library, it
+/// skips a missing file or a damaged section if there are other certificates.
+pub(super) fn with_cert_file(
+    path: &Path,
+    mut trusted: Vec<CertificateDer<'static>>,
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let failed = |why: &str| {
+        let hint = "name a PEM file of CA certificates";
+        TlsError(format!("cannot use SSL_CERT_FILE={}: {why} (hint: {hint})", path.display()))
+    };
+    match read_bytes(path, CONFIG_BYTES_MAX) {
+        Ok(bytes) => match decode_file(&bytes, None, Keys::Skip) {
+            Ok(entries) => trusted.extend(entries.trusted),
+            Err(_) => trusted.extend(CertificateDer::pem_reader_iter(bytes.as_slice()).flatten()),
+        },
+        Err(error) if trusted.is_empty() || error.kind() == ErrorKind::FileTooLarge => {
+            return Err(failed(&error.to_string()));
+        }
+        Err(_) => {}
+    }
+    trusted.sort_unstable_by(|a, b| a[..].cmp(&b[..]));
+    trusted.dedup();
+    if trusted.is_empty() { Err(failed("it holds no certificate")) } else { Ok(trusted) }
 }
 
 fn decode_keystore(store: &KeyStore, files: &StoreFiles) -> Result<Identity, TlsError> {
@@ -180,6 +213,9 @@ fn decode_file(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<E
         let bytes = der::trim_end(bytes);
         if certificate::parse(bytes).is_some() {
             return Ok(Entries { trusted: vec![bytes.to_vec().into()], ..Entries::default() });
+        }
+        if pkcs7::is_bundle(bytes) {
+            return Ok(Entries { trusted: pkcs7::certificates(bytes)?, ..Entries::default() });
         }
         return pkcs12::read(bytes, password);
     }

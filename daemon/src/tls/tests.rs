@@ -184,6 +184,11 @@ fn stores_from_openssl() {
          p legacy.pem rsa -in pkcs1.key -traditional -aes128
          openssl pkcs12 -export -in a.crt -inkey pkcs1.key -certfile ca.crt -passout pass:secret -out a.p12
          openssl pkcs12 -export -in ca.crt -nokeys -passout pass: -out trust.p12
+         openssl crl2pkcs7 -nocrl -certfile a.crt -certfile ca.crt | cat pkcs1.key - > pkcs7.pem
+         openssl crl2pkcs7 -nocrl -certfile ca.crt -out pem.p7b
+         openssl pkcs7 -in pem.p7b -outform der -out der.p7b
+         sed s/PKCS7/CERTIFICATE/ pem.p7b > relabeled.p7b
+         sed 3d pem.p7b > damaged.p7b
          openssl x509 -in ca.crt -outform der -out ca.der",
     );
     let secret = Some("secret");
@@ -193,7 +198,9 @@ fn stores_from_openssl() {
     for name in ["aes.pem", "des.pem", "pbe.pem"] {
         assert_eq!(dir.chain(name, None, secret), "CN=a", "{name}");
     }
-    for name in ["ca.crt", "ca.der", "trust.p12"] {
+    assert_eq!(dir.chain("pkcs7.pem", None, None), "CN=a CN=ca");
+    assert_has(&dir.trusted("damaged.p7b", None), "PKCS#7 bundle is damaged");
+    for name in ["ca.crt", "ca.der", "trust.p12", "pem.p7b", "der.p7b", "relabeled.p7b"] {
         assert_eq!(dir.trusted(name, None), "CN=ca", "{name}");
     }
     assert_eq!(dir.trusted("a.p12", secret), "CN=a");
@@ -206,6 +213,14 @@ fn stores_from_openssl() {
     assert_has(&dir.chain("a.p12", None, None), "needs a password");
     assert_has(&dir.chain("absent", None, None), "cannot read the key store");
     assert_has(&dir.trusted("pkcs1.key", None), "holds no certificate");
+}
+
+#[test]
+fn ssl_cert_file_has_a_size_limit() {
+    let dir = Dir::new();
+    dir.run("head -c 5000000 /dev/zero > large.pem");
+    let error = super::store::with_cert_file(std::path::Path::new(&dir.path("large.pem")), Vec::new()).unwrap_err();
+    assert_has(&error.to_string(), "larger than the limit of 4 MiB");
 }
 
 #[test]
