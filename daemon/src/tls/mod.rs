@@ -29,4 +29,4 @@ pub(crate) use config::webpki_client_config;
 pub(crate) use contexts::{Contexts, Target};
 pub(crate) use session::{Received, Session, failed_handshakes};
 pub(crate) use store::webpki_roots;
-pub use store::{load_identity, load_trusted};
+pub use store::{check_cert_file_size, load_identity, load_trusted};

@@ -12,6 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -134,6 +135,21 @@ pub(super) fn system_certificates() -> Result<Vec<CertificateDer<'static>>, TlsE
         return Err(TlsError(why.into()));
     }
     Ok(certificates)
+}
+
+/// Refuses an oversized `SSL_CERT_FILE` before an HTTP library reads all of it. A pipe passes, because it can be read
+/// only once.
+#[doc(hidden)]
+pub fn check_cert_file_size() -> Result<(), String> {
+    let file = std::env::var_os("SSL_CERT_FILE").unwrap_or_default();
+    let path = Path::new(&file);
+    if path.metadata().is_ok_and(|metadata| !metadata.file_type().is_fifo())
+        && let Err(error) = read_bytes(path, CONFIG_BYTES_MAX)
+        && error.kind() == ErrorKind::FileTooLarge
+    {
+        return Err(format!("cannot use SSL_CERT_FILE={}: {error}", path.display()));
+    }
+    Ok(())
 }
 
 /// Adds the certificates of `SSL_CERT_FILE`, which rustls-native-certs would read without a limit. Like that library, it
