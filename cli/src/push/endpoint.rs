@@ -91,6 +91,9 @@ impl Endpoint {
             .no_proxy();
         // A host that is down must show as a failure to connect, not as a request that timed out.
         let builder = builder.connect_timeout(timeout / 2);
+        if url.scheme() == "https" {
+            kqd::tls::check_cert_file_size().map_err(|why| Failure::new("HTTP", why))?;
+        }
         // A machine without CA certificates can still use an http URL.
         let client = if url.scheme() == "http" { builder.tls_certs_only([]).build() } else { builder.build() };
         let client = client.map_err(|error| {

@@ -131,7 +131,10 @@ pub fn http_client(url: &Url, options: &EndpointOptions) -> Result<Client, Strin
                 .map_err(|error| format!("cannot use the ssl.* options of the JAAS entry: {error}"))?;
             builder.tls_backend_preconfigured(Arc::unwrap_or_clone(config))
         }
-        None => builder,
+        None => {
+            crate::tls::check_cert_file_size()?;
+            builder
+        }
     };
     builder.build().map_err(|error| with_causes(&error))
 }

@@ -229,7 +229,8 @@ fn aws_ca_bundle() -> Result<ClientOptions, String> {
     let Some(path) = std::env::var("AWS_CA_BUNDLE").ok().filter(|path| !path.is_empty()) else {
         return Ok(ClientOptions::new());
     };
-    let pem = std::fs::read(&path).map_err(|error| format!("cannot read AWS_CA_BUNDLE {path}: {error}"))?;
+    let pem = crate::input::read_bytes(std::path::Path::new(&path), crate::input::CONFIG_BYTES_MAX)
+        .map_err(|error| format!("cannot read AWS_CA_BUNDLE {path}: {error}"))?;
     let certificates =
         Certificate::from_pem_bundle(&pem).map_err(|error| format!("cannot parse AWS_CA_BUNDLE {path}: {error}"))?;
     Ok(certificates.into_iter().fold(ClientOptions::new(), ClientOptions::with_root_certificate))
@@ -246,6 +247,7 @@ fn aws_environment(has_keys: bool) -> Vec<(AmazonS3ConfigKey, String)> {
 
 /// The library's options. Later ones override earlier ones: the defaults, `own`, and `remote.log.storage.option.*`.
 fn options<K: FromStr>(settings: &StoreSettings, own: &[(&str, &Option<String>)]) -> Result<Vec<(K, String)>, String> {
+    crate::tls::check_cert_file_size()?;
     let mut all: Vec<(&str, String)> = Vec::new();
     if settings.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://")) {
         all.push(("allow_http", "true".to_owned()));
