@@ -32,6 +32,11 @@ impl BrokerSettings {
         self.read_registry().ok().flatten()
     }
 
+    /// Whether this node serves the registry from this topic.
+    pub(crate) fn is_registry_topic(&self, name: &str) -> bool {
+        self.schema_registry().is_some_and(|registry| registry.topic == name)
+    }
+
     /// The index of the listener whose TLS and logins `http.listener` uses.
     pub fn http_security_listener(&self) -> Option<usize> {
         self.security_listener(HTTP_SECURITY, None).ok().flatten()

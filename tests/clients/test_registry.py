@@ -79,6 +79,17 @@ def test_a_topic_that_arrives_later_is_taken_over(server):
     assert registry.register("old", B) == 92, "records may still have the earlier IDs"
 
 
+def test_retention_deletes_no_schema(tmp_path):
+    with contextlib.closing(RegistryBroker(tmp_path, settings={"log.retention.check.interval.ms": 20})) as server:
+        assert server.start().registry.register("a", A) == 1
+        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=compact,delete", "--set", "retention.ms=1")
+        server.kq("topic", "create", "other", "-p", 1, "-c", "retention.ms=200")
+        server.kq("produce", "other", stdin="v")
+        with raw.Conn(server) as connection:
+            secured.eventually([server], "retention has run", lambda: raw.list_offsets(connection, "other", -2)[2] == 1)
+            assert raw.list_offsets(connection, TOPIC, -2)[2] == 0
+
+
 def test_the_topic_may_have_fewer_replicas_like_the_other_internal_ones(tmp_path):
     settings = {"offsets.topic.replication.factor": 3, "internal.topics.allow.fewer.replicas": "true"}
     with contextlib.closing(RegistryBroker(tmp_path, settings=settings)) as server:

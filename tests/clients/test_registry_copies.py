@@ -4,6 +4,7 @@ import itertools
 import json
 
 import pytest
+from confluent_kafka import Producer
 from mirroring import FAST_SYNC, SMALL, until
 from registry import TOPIC, RegistryBroker, avro_record
 
@@ -74,6 +75,7 @@ def test_a_restored_registry_keeps_its_ids_and_skips_those_that_the_backup_may_l
     else:
         server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=delete")
         server.kq("topic", "delete", TOPIC, "-y")
+        Producer({"bootstrap.servers": server.bootstrap}).list_topics(TOPIC, timeout=30)
         assert f"`kq restore {TOPIC}`" in refusal(server)
         await_backup("deleted.at")
         server.kq("restore", TOPIC, "-y")

@@ -67,3 +67,22 @@ fn more_partitions_than_descriptors_are_written_and_recovered() {
     assert!(!log.contains("is offline") && !log.contains("os error 24"), "{log}");
     assert_eq!(broker.stop(), Some(0));
 }
+
+#[test]
+fn a_leak_on_the_inter_broker_listener_leaves_descriptors_for_clients_and_logs() {
+    let dir = tempfile::tempdir().unwrap();
+    let address = std::net::TcpListener::bind("127.0.49.1:0").unwrap().local_addr().unwrap();
+    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,INNER://{address}");
+    let protocols = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INNER:PLAINTEXT";
+    let broker =
+        Broker::start_limited(dir.path(), &[&listeners, protocols, "inter.broker.listener.name=INNER"], "-n 256");
+    let leak = |_| {
+        let mut client = Client::new(std::net::TcpStream::connect(address).unwrap());
+        client.call::<kq::api::api_versions::ApiVersions, _>(0, &Default::default(), |_| ());
+        client
+    };
+    let _leaked: Vec<Client> = (0..300).map(leak).collect();
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[]), 0);
+    assert_eq!(client.produce_values("t", &["v"]), (0, 0));
+}

@@ -123,9 +123,12 @@ impl EventLoop {
         let node = executor.settings.is_controller_listener(listener);
         let is_for_nodes = executor.settings.is_for_nodes(listener);
         let is_over_ip_limit = !executor.connections.admits(ip, &executor.settings);
+        let holds_half = || {
+            getrlimit(Resource::Nofile).current.is_some_and(|limit| executor.connections.count_from(ip) >= limit / 2)
+        };
         let is_excess = is_for_nodes
             && executor.connections.len() >= CONNECTIONS_GUARANTEED
-            && (is_over_ip_limit || is_reserved_for_logs(&client));
+            && (is_over_ip_limit || holds_half() || is_reserved_for_logs(&client));
         if !is_for_nodes && is_over_ip_limit {
             executor.metrics.connections_refused += 1;
             let message = format!("refused a connection from {ip}: max.connections.per.ip reached");

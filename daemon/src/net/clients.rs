@@ -82,6 +82,10 @@ impl ClientConnections {
         self.per_ip.get(&ip).copied().unwrap_or(0) < limit.unwrap_or(settings.max_connections_per_ip)
     }
 
+    pub fn count_from(&self, ip: IpAddr) -> u64 {
+        self.per_ip.get(&ip).map_or(0, |count| count.unsigned_abs().into())
+    }
+
     /// Adds a connection and returns its id.
     pub fn insert(&mut self, ip: IpAddr, listener: usize) -> ConnId {
         let index = self.free.pop().unwrap_or(self.table.len());

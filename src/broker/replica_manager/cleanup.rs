@@ -92,6 +92,10 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPa
     if hosted.remote.settings.is_backed_up && cx.image.awaits_backup_merge() {
         return;
     }
+    // A change of settings for all topics must not erase the schemas.
+    if hosted.settings.delete && cx.settings.is_registry_topic(&hosted.name.topic) {
+        return;
+    }
     let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
     let all_in_sync = known.is_some_and(|known| known.replicas.iter().all(|id| known.isr.contains(id)));
     // A restored tombstone is old already, and the new backup may have its value.

@@ -209,6 +209,12 @@ impl Encoder {
         Ok(Some(Encoder { schema, allows_bare_strings, id: found.id, message: message.map(str::to_owned), part, name }))
     }
 
+    /// The Protobuf message that is written because none of several was chosen.
+    pub fn assumed_message(&self) -> Option<String> {
+        let messages = self.schema.messages();
+        messages.first().filter(|_| self.message.is_none() && messages.len() > 1).cloned()
+    }
+
     /// Encodes JSON text. If the schema describes a string, the quotes are optional.
     ///
     /// # Errors

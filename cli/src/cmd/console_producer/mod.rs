@@ -15,7 +15,7 @@ use crate::client::console::escape::unescape;
 use crate::client::console::template::{Field, Piece};
 use crate::client::producer::message::{LineReader, Message};
 use crate::client::producer::sender::Sender;
-use crate::client::registry::{Encoder, Part};
+use crate::client::registry::{Encoder, Part, URL_SETTING};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::input::records::{Delimiter, Source};
@@ -84,6 +84,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     })?;
     for encoder in &encoders {
         ui.note(format!("encoding each {} with {}", encoder.part.name(), encoder.name));
+        if let Some(message) = encoder.assumed_message() {
+            let part = encoder.part.name();
+            ui.warn(format!("every {part} is written as {message}, the first of several messages (hint: choose with --{part}-message, or copy records with --no-registry)"));
+        }
+    }
+    if !args.no_registry
+        && kafka.settings().get(URL_SETTING).is_some_and(|url| !url.is_empty())
+        && encoders.iter().all(|it| it.part != Part::Value)
+    {
+        ui.note(format!("the registry has no subject {}-value, so values are written as they are", args.topic));
     }
     let mut sender = Sender::new(&mut kafka, &args.topic, sending)?;
     sender.acknowledgements = args.ack_format.is_some().then(Vec::new);

@@ -86,12 +86,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ..Change::default()
     };
     kafka.alter_mirror(name, MirrorAction::Create, &change, ValidateOnly::Yes)?;
-    match check_source(&kafka, &mut source) {
-        // The brokers may have a route that this machine lacks.
-        Err(failure) if !args.dry_run && (failure.code == UNREACHABLE || failure.kind == Kind::TimedOut) => {
-            ui.warn(format!("{failure}; the brokers will try"));
-        }
-        checked => checked?,
+    if args.dry_run {
+        check_source(&kafka, &mut source)?;
+    } else {
+        check_reachable_source(ui, &kafka, &mut source)?;
     }
     if args.dry_run {
         let plan = plan(&mut kafka, &mut source, name, &settings)?;
@@ -111,6 +109,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     mirror.problems.iter().for_each(|problem| ui.warn(problem));
     ui.note(format!("follow the progress with `kq mirror status {name} --watch`"));
+    Ok(())
+}
+
+/// Only warns about an unreachable source, because the brokers may have a route that this machine lacks.
+pub(super) fn check_reachable_source(ui: &mut Ui, kafka: &Kafka, source: &mut Kafka) -> Result<(), Failure> {
+    match check_source(kafka, source) {
+        Err(failure) if failure.code == UNREACHABLE || failure.kind == Kind::TimedOut => {
+            ui.warn(format!("{failure}; the brokers will try"))
+        }
+        checked => checked?,
+    }
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! `kq mirror update`.
 
+use super::create::check_reachable_source;
 use super::list::MIRRORS;
 use super::settings::{SettingArgs, source_client};
 use crate::args::CommonArgs;
@@ -55,7 +56,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if let Some(path) = &args.from_config {
         let mirror = kafka.mirror(&args.name)?;
-        change.security = Some(inline_security(source_client(ui, mirror.source(), Some(path), None)?.settings())?);
+        let mut source = source_client(ui, args.from.as_deref().unwrap_or(mirror.source()), Some(path), None)?;
+        change.security = Some(inline_security(source.settings())?);
+        // A new password may be stored before the source has it.
+        if let Err(failure) = check_reachable_source(ui, &kafka, &mut source) {
+            ui.warn(format!("the new settings do not work from this machine, so copying may stop: {failure}"));
+        }
+        kafka.reset_deadline();
     }
     let validate_only = if args.dry_run { ValidateOnly::Yes } else { ValidateOnly::No };
     kafka.alter_mirror(&args.name, MirrorAction::Update, &change, validate_only)?;

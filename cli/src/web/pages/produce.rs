@@ -23,7 +23,10 @@ pub fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         && let Some(registry) = registry(kafka)?
     {
         schemas = encode(request, &registry, name, &mut message).map_err(|failure| {
-            failure.and_hint("nothing was produced; choose Text under Records to send it as it is")
+            match failure.code == "UNSUPPORTED_RULE" {
+                true => failure,
+                false => failure.and_hint("nothing was produced; choose Text under Records to send it as it is"),
+            }
         })?;
         kafka.reset_deadline();
     }

@@ -28,7 +28,7 @@ pub fn form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 }
 
 pub fn register(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let subject = request.require("subject")?;
+    let subject = request.require("subject")?.trim();
     let schema_type = SchemaType::from_name(request.require("format")?)
         .ok_or_else(|| Failure::usage("format: expected AVRO, JSON or PROTOBUF"))?;
     // Browsers send every line break of a text area as CRLF.
