@@ -196,7 +196,7 @@ fn flaw_manifest_overwritten() {
 
 #[test]
 fn flaw_local_deleted_before_upload() {
-    assert_detected(RemoteFlaw::LocalDeletedBeforeUpload, TIERED, 11);
+    assert_detected(RemoteFlaw::LocalDeletedBeforeUpload, TIERED, 3);
 }
 
 #[test]

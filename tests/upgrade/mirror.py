@@ -15,7 +15,7 @@ sasl.mechanism=SCRAM-SHA-256
 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="{USER}" password="fixture";
 """
 # The source's address in the fixture, because its real port may belong to another program later. These tests reserve
-# this one and never listen on it.
+# this one.
 PARKED_SOURCE = f"{FIXTURE_HOST}:{FIXTURE_LOCK_PORT}"
 # The exit code of kq if something is not being copied.
 UNHEALTHY = 10
@@ -66,7 +66,7 @@ def write(cluster: ServiceCluster, source: ServiceCluster) -> dict[str, Any]:
     eventually("the ACL is copied", lambda: has_acl(cluster))
     cluster.kq(f"mirror pause {NAME} -t {PAUSED}")
     cluster.kq(f"mirror failover {NAME} -t {STOPPED} -y")
-    cluster.kq(f"mirror update {NAME} --from {PARKED_SOURCE}")
+    cluster.kq(f"mirror update {NAME} --from {PARKED_SOURCE} --from-config source.properties")
     stored = state(cluster)
     assert stored["topics"] == {RUNNING: "mirroring", PAUSED: "paused", STOPPED: "stopped"}, stored
     return stored

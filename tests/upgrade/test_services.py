@@ -10,6 +10,7 @@ import streams
 import tokens
 from features import FILTER_FIELDS, JOB_COUNT
 from nodes import CURRENT, TIMEOUT_S, eventually
+from relay import relay
 from services import ServiceCluster
 from test_fixtures import FIXTURES, RELEASES, check, check_retries, write_more
 
@@ -121,9 +122,9 @@ def test_mirror_catches_up_and_fails_over(cluster, expected, tmp_path):
     with pytest.raises(AssertionError, match=f"'error': {POLICY_VIOLATION}"):
         mirror.append(cluster, mirror.RUNNING, "refused")
 
-    with ServiceCluster(CURRENT, tmp_path / "source", expected["settings"], None) as source:
-        # Only the address is new: the mirror logs in with its stored credentials.
-        cluster.kq(f"mirror update {mirror.NAME} --from {mirror.address(source)}")
+    # The mirror logs in with its stored credentials, which it sends only to its stored address.
+    with (ServiceCluster(CURRENT, tmp_path / "source", expected["settings"], None) as source,
+          relay((source.first.host, source.first.sasl_port))):
         mirror.wait_copied(cluster, source, [mirror.RUNNING])
         bucket.check_logs(cluster, {topic: stored["logs"][topic] for topic in (mirror.PAUSED, mirror.STOPPED)})
         # A mirror deletes only the ACLs that it remembers having created.
