@@ -46,7 +46,7 @@ PAGES = {
     "quotas": "1.0 MiB/s",
 }
 # These clusters have no registry, mirror or authorizer.
-REFUSED = {"schema", "schema-diff", "mirror", "acl"}
+REFUSED = {"record-sample", "schema-new", "schema", "schema-diff", "mirror", "acl"}
 
 
 @pytest.fixture(params=[KIND] + ["reference"] * (KIND == "kqd") + ["zookeeper"] * (KIND == "kqd" and SOAK))

@@ -106,7 +106,7 @@ def test_input_keeps_its_digits_and_is_never_taken_for_a_string(server, topic):
     for wrong in ('{"n": "x"}', '{"n": 1'):
         assert "does not fit" in server.kq("produce", topic, stdin=wrong, code=1)
     line = '{"n":12345678901234567890.123456789}\n'
-    server.kq("produce", topic, stdin=line + "\n")
+    server.kq("produce", topic, stdin=f"\ufeff{line}\n")
     assert server.kq("consume", topic, "--from-beginning", "-e") == line
 
 

@@ -222,7 +222,7 @@ impl Encoder {
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         let encode = |text: &str| self.schema.encode_text(self.id, self.message.as_deref(), text);
         let text = std::str::from_utf8(text).map_err(|error| format!("invalid JSON: {error}"))?;
-        match encode(text) {
+        match encode(text.trim_start_matches('\u{feff}')) {
             Err(why) if self.allows_bare_strings && serde_json::from_str::<String>(text).is_err() => {
                 encode(&Value::from(text).to_string()).map_err(|_| why)
             }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// The type of a schema, from its file's extension or else from its text.
 pub fn guess_type(path: &Path, text: &str) -> SchemaType {
-    match path.extension().and_then(|extension| extension.to_str()) {
+    match path.extension().and_then(|extension| extension.to_str()).map(str::to_ascii_lowercase).as_deref() {
         Some("avsc" | "avro") => SchemaType::Avro,
         Some("proto") => SchemaType::Protobuf,
         extension => match serde_json::from_str::<Value>(text) {
@@ -47,6 +47,7 @@ mod tests {
             ("a.json", r#"{"type":"record"}"#, SchemaType::Avro),
             ("-", "\"int\"", SchemaType::Avro),
             ("-", "syntax = \"proto3\";", SchemaType::Protobuf),
+            ("A.AVSC", "// note\n\"int\"", SchemaType::Avro),
             ("-", "{ broken", SchemaType::Json),
         ] {
             assert_eq!(guess_type(Path::new(name), text), expected, "{name} {text}");
