@@ -114,7 +114,9 @@ impl Cluster {
             let (topic, Some((_, audit))) = (&self.topics[consumer.of().0], consumer.audited()) else { continue };
             let is_full = |limit: u64| has_uncommitted || audit.bytes + UNCOMMITTED_BYTES_MAX >= limit;
             let may_be_deleted = self.profile.deletes_records || retention_bytes(topic).is_some_and(is_full);
-            if topic.is_tiered() && audit.start > 0 && !may_be_deleted {
+            let is_gap =
+                consumer.of() == (0, 0) && self.store.as_ref().is_some_and(|store| store.gap == (0..audit.start));
+            if topic.is_tiered() && audit.start > 0 && !may_be_deleted && !is_gap {
                 let (name, start, bytes) = (&topic.name, audit.start, audit.bytes);
                 self.oracle.violated(format!("{name} has lost the records below {start}, and has only {bytes} bytes"));
             }

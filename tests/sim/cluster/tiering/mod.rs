@@ -23,8 +23,9 @@ use crate::world::{Summary, Verbosity};
 use bucket::Bucket;
 use jobs::{Request, Response, Slot};
 use kq::remote::{StoreError, StoreErrorKind, StoreResult};
-use kq::types::{Millis, TopicId};
+use kq::types::{Millis, Offset, TopicId};
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// The longest delay of a request. It exceeds the time to elect another leader.
 const STALL_MS_MAX: Millis = 400;
@@ -40,6 +41,8 @@ pub struct SimStore {
     down_until: Millis,
     /// The topics of a former cluster, whose objects may stay.
     foreign: BTreeSet<TopicId>,
+    /// The offsets of the first partition whose object a scenario has destroyed.
+    gap: Range<Offset>,
     /// Number of ranged reads.
     reads: u64,
 }
@@ -117,7 +120,7 @@ impl Cluster {
         );
         let fault_one_in = *rng.pick(&[0, 8, 20, 60]);
         let (bucket, foreign) = (Bucket::default(), BTreeSet::new());
-        self.store = Some(SimStore { bucket, fault_one_in, down_until: 0, foreign, reads: 0 });
+        self.store = Some(SimStore { bucket, fault_one_in, down_until: 0, foreign, gap: 0..0, reads: 0 });
     }
 
     /// Tiers the first topic and most of those that can be. The others are backed up.

@@ -105,6 +105,7 @@ pub(super) fn run(seed: u64, mut lost: Cluster, disaster: Disaster, verbosity: V
     let ends = cluster.uploaded_ends(&lost.topics);
     let gap = cluster.damage_bucket(disaster, (ids[0], 0));
     lost.oracle.partitions.entry((ids[0], 0)).and_modify(|expected| expected.lose(&gap));
+    cluster.store().gap = gap;
     if disaster == Disaster::OtherDefaults {
         cluster.hosts[cluster.rng.below(BROKERS)].tuning = SHORT_RETENTION;
     }
