@@ -24,7 +24,7 @@ const CONNECTIONS_GUARANTEED: usize = 64;
 const LOG_FD_RESERVE_DIVISOR: u64 = 8;
 /// Maximum number of file descriptors reserved for logs.
 const LOG_FD_RESERVE_MAX: u64 = 4_096;
-/// A listener for nodes cannot tell a node from a client, so it refuses neither. The log reserve divided by this number
+/// Nodes and clients look alike on a listener for nodes, so it refuses neither. The log reserve divided by this number
 /// is how many connections it keeps beyond the limits.
 const EXCESS_DIVISOR: u64 = 4;
 /// Delay before accepting again after running out of file descriptors.

@@ -56,7 +56,7 @@ impl Ports {
             let sasl = listener.and_then(|index| settings.security.listeners.get(index)?.sasl.as_ref());
             if sasl.is_some_and(|sasl| !has_http_login(&sasl.mechanisms, sasl.plain_users.len())) {
                 warnings.push(format!(
-                    "nobody can log in to {name}.listener: HTTP needs PLAIN users, SCRAM or OAUTHBEARER \
+                    "no user can log in to {name}.listener: HTTP needs PLAIN users, SCRAM or OAUTHBEARER \
                      (hint: set {name}.security.listener to a listener that has one of them)"
                 ));
             }
