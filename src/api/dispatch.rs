@@ -59,7 +59,7 @@ impl Context<'_> {
 }
 
 /// Decodes a frame and runs its handler.
-pub fn dispatch<'a>(broker: &mut Broker, now: Millis, frame: Frame<'a>, out: &mut Vec<Effect<'a>>) {
+pub(crate) fn dispatch_frame<'a>(broker: &mut Broker, now: Millis, frame: Frame<'a>, out: &mut Vec<Effect<'a>>) {
     if let Err(reason) = try_dispatch(broker, now, frame, out) {
         let Frame { conn, slot, .. } = frame;
         if is_enveloped(broker, frame) {
@@ -67,7 +67,7 @@ pub fn dispatch<'a>(broker: &mut Broker, now: Millis, frame: Frame<'a>, out: &mu
             out.push(Effect::Note { level: Level::Warn, message: format!("rejected a forwarded request: {reason}") });
             out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 });
         } else {
-            out.push(Effect::Close { conn, reason });
+            out.push(Effect::close_invalid(conn, reason));
         }
         broker.connections.release(conn, slot, out);
     }

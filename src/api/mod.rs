@@ -128,9 +128,11 @@ pub mod verify_backup;
 pub mod write_share_group_state;
 pub mod write_txn_markers;
 
-pub(crate) use dispatch::finish_replies;
-pub use dispatch::{Context, Frame, dispatch};
-pub use peer::fetch::{VerifiedFetch, verify_fetch_response};
+pub(crate) use dispatch::{dispatch_frame, finish_replies};
+pub use crate::compat::api::dispatch;
+pub use crate::step::VerifiedFetch;
+pub use dispatch::{Context, Frame};
+pub use peer::fetch::verify_fetch_response;
 pub(crate) use throttle::read_throttle_time_ms;
 
 /// Bit set of all group operations (KIP-430): READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.

@@ -47,7 +47,7 @@ pub(super) fn handle_frame(
     let request = ObserveQuorumRequest::read(&frame[reader.position()..], 0)?;
     for envelope in &request.messages {
         if let Err(e) = broker.metadata.on_quorum_message(cx!(broker, out), &envelope.message) {
-            out.push(Effect::Close { conn: to.conn, reason: format!("invalid message from a quorum observer: {e}") });
+            out.push(Effect::close_invalid(to.conn, format!("invalid message from a quorum observer: {e}")));
             return Ok(());
         }
     }

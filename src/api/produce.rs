@@ -15,7 +15,7 @@ use super::{Api, Context};
 use crate::broker::{
     AppendInfo, BatchRejection, Broker, Callback, Delayed, LiveBroker, ReplyTo, SequenceRange, TopicRef, WaitFor, cx,
 };
-use crate::broker::{PartitionStatus, report_errors, wait_ms};
+use crate::broker::{PartitionStatus, wait_ms};
 use crate::error::ErrorCode;
 use crate::event::{CloseKind, Effect};
 use crate::message;
@@ -273,9 +273,9 @@ fn finish_without_ack(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec
     let parts = response.responses.iter().flat_map(|topic| topic.partition_responses.iter());
     match parts.map(|part| part.error_code).find(|code| *code != 0) {
         Some(code) => {
-            report_errors(Produce::NAME, code, 1, out);
-            let reason = format!("{}: {}", CloseKind::FailedProduce, ErrorCode::from_code(code));
-            out.push(Effect::Close { conn: to.conn, reason });
+let code = ErrorCode::from_code(code);
+out.push(Effect::RequestFailed { api: Produce::NAME, code, count: 1 });
+out.push(Effect::close(to.conn, CloseKind::FailedProduce, code));
         }
         None => out.push(Effect::Reply { conn: to.conn, slot: to.slot, chunks: Vec::new(), throttle_ms: 0 }),
     }

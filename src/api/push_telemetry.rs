@@ -60,6 +60,6 @@ pub(super) fn handle(
         compression_type: request.compression_type,
         metrics: &request.metrics,
     };
-    let code = broker.telemetry.push(&broker.state, client, push).err().unwrap_or(ErrorCode::None);
+    let code = broker.telemetry.push(&broker.state, client, push, out).err().unwrap_or(ErrorCode::None);
     cx.to.send(&PushTelemetryResponse { error_code: code.code(), ..Default::default() }, out);
 }

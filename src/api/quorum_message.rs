@@ -1,6 +1,8 @@
 //! QuorumMessage (16000, kq only), v0. Carries a Raft message between nodes of the metadata quorum. It has no response
 //! and is served on controller listeners only.
 
+pub use crate::compat::api::pump_quorum as pump;
+
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
 use crate::event::{Effect, PeerChannel};
@@ -31,13 +33,13 @@ pub(super) fn handle_frame(
     let ReplyTo { conn, slot, .. } = to;
     match broker.metadata.on_quorum_message(cx!(broker, out), &request.message) {
         Ok(()) => out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 }),
-        Err(e) => out.push(Effect::Close { conn, reason: format!("invalid quorum message: {e}") }),
+        Err(e) => out.push(Effect::close_invalid(conn, format!("invalid quorum message: {e}"))),
     }
     Ok(())
 }
 
 /// Sends the quorum's outgoing messages. Called after every step.
-pub fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     for (node, message) in broker.metadata.take_quorum_messages() {
         let request = QuorumMessageRequest { message: message.into() };
         out.push(Effect::Send { node, lane: PeerChannel::Quorum, frame: frame(0, 0, &request) });

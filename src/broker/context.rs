@@ -3,7 +3,8 @@
 use super::Endpoint;
 use super::continuation::{ControllerCall, StorageCall};
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
-use super::remote::{ReadResult, RemoteJob};
+use super::remote::ReadResult;
+use crate::step::RemoteJob;
 use super::security::{AllowedCache, AuditLog};
 use super::share::StateCall;
 use super::share::dead_letter::DeadLetters;
@@ -345,7 +346,11 @@ impl<'s, 'a> Cx<'s, 'a> {
     }
 
     pub fn query_storage(&mut self, question: StorageQuery, call: StorageCall) {
-        let token = self.purgatory.put(Waiting::Storage(Box::new(call)), None);
+        self.query_storage_then(question, Box::new(call));
+    }
+
+    pub fn query_storage_then(&mut self, question: StorageQuery, operation: Callback<QueryResult>) {
+        let token = self.purgatory.put(Waiting::Storage(operation), None);
         self.out.push(Effect::Ask { token, question });
     }
 

@@ -1,8 +1,8 @@
-//! What the broker passes up to the mirrors, which speak the client protocol and so are above it (`src/mirror`).
+//! The results and timers that the mirrors wait for. They speak the client protocol, and so are above the broker.
 
 use super::ReplyTo;
 use crate::record::BatchHeader;
-use crate::types::LogId;
+use crate::types::{LogId, Millis};
 
 #[derive(Debug)]
 pub enum MirrorInput {
@@ -25,9 +25,42 @@ pub struct MirrorInbox {
     inputs: Vec<MirrorInput>,
     /// The metadata or a local replica's role has changed.
     has_changed: bool,
+    wake_at: Option<Millis>,
+    /// Something waits for a local log, so every step must poll.
+    is_watching: bool,
+    last_token: u64,
 }
 
 impl MirrorInbox {
+    pub fn deadline(&self) -> Option<Millis> {
+        self.wake_at
+    }
+
+    /// Whether the mirrors have something to do.
+    #[inline]
+    pub fn is_due(&self, now: Millis) -> bool {
+        self.is_watching || self.wake_at.is_some_and(|at| at <= now) || !self.is_empty()
+    }
+
+    pub fn wake_at(&mut self, at: Millis) {
+        self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
+    }
+
+    pub fn watch_logs(&mut self, is_needed: bool) {
+        self.is_watching |= is_needed;
+    }
+
+    /// Each poll says again what it waits for.
+    pub fn clear_schedule(&mut self) {
+        (self.wake_at, self.is_watching) = (None, false);
+    }
+
+    /// A number that this process has not used before.
+    pub fn new_token(&mut self) -> u64 {
+        self.last_token += 1;
+        self.last_token
+    }
+
     pub fn push(&mut self, input: MirrorInput) {
         self.inputs.push(input);
     }

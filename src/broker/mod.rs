@@ -40,19 +40,21 @@ pub use fetch::{
 pub use metadata_log::VoterChange;
 pub use metrics::MetricsCursor;
 pub use purgatory::{PARKED_REQUESTS_MAX, PartitionStatus, Token, WAIT_MS_MAX, WakeReason};
-pub use remote::{RemoteJob, RemoteResult};
+pub use crate::step::{RemoteJob, RemoteResult};
 pub use replica_manager::{HostedPartition, Reader, RejectedSequences, SequenceRange, State, TopicRef};
 
-pub(crate) use cluster::{ControllerRequest, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch};
+pub(crate) use cluster::{ControllerChannel, ControllerRequest, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch};
 pub(crate) use context::{Cx, NodeState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds};
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
-pub(crate) use metrics::report_errors;
-pub(crate) use mirror_inbox::MirrorInput;
+pub(crate) use metrics::request_failure_note;
+pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
 pub(crate) use peer_queue::PeerQueue;
 pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, wait_ms};
-pub(crate) use remote::{Pool, ReadFailure, ReadResult};
+pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
+pub(crate) use crate::step::Pool;
+pub(crate) use metadata_log::MetadataLog;
 pub(crate) use replica_manager::{
     AppendInfo, BatchRejection, ReplicaManager, TxnProducer, VerificationGuard, WaitFor, validation_rules,
 };
@@ -66,6 +68,7 @@ pub(crate) use topic_creation::{
 pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 
 use crate::config::BrokerSettings;
+use crate::error::ErrorCode;
 use crate::event::{Effect, Level};
 use crate::meta::{Image, splitmix};
 use crate::metrics::Sink;
@@ -74,7 +77,6 @@ use crate::wire::{Chunk, Message, Writer, header};
 use cluster::Cluster;
 use connection::Connections;
 use context::{Event, Status};
-use metadata_log::MetadataLog;
 use metrics::{Counters, EndOffsets, Sources};
 use purgatory::Purgatory;
 use security::Security;
@@ -95,16 +97,17 @@ pub struct ReplyTo {
 
 impl ReplyTo {
     /// Sends the response. If it cannot be encoded, closes the connection, as Kafka does.
-    pub fn send<'m, M: Message<'m>>(self, response: &M, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn reply<'m, M: Message<'m>>(self, response: &M, out: &mut Vec<Effect<'_>>) {
         let mut writer = self.write(response);
         if let Err(error) = writer.check() {
             let reason = format!("cannot encode {}: a string is too long ({error})", M::NAME);
-            return out.push(Effect::Close { conn: self.conn, reason });
+            return out.push(Effect::close_invalid(self.conn, reason));
         }
         let errors = writer.take_errors();
         out.push(Effect::Reply { conn: self.conn, slot: self.slot, chunks: writer.into_chunks(), throttle_ms: 0 });
         for (code, count) in errors {
-            report_errors(M::NAME.trim_end_matches("Response"), code, count, out);
+            let (api, code) = (M::NAME.trim_end_matches("Response"), ErrorCode::from_code(code));
+out.push(Effect::RequestFailed { api, code, count });
         }
     }
 

@@ -10,6 +10,7 @@ use crate::error::ErrorCode;
 use crate::meta::{Image, ResourceType};
 use crate::record::Codec;
 use crate::record::crc::crc32c;
+use crate::step::{Effect, TelemetryPush};
 use crate::types::{ConnId, Millis, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,16 +18,6 @@ const ALL_METRICS: &str = "*";
 /// A client's software name and version are cut to this length, because they are kept before it has logged in.
 const SOFTWARE_CHARS_MAX: usize = 256;
 
-/// A client's metrics, to be sent to the collector.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct TelemetryPush {
-    /// The names and values that identify the client and this broker.
-    pub attributes: Vec<(&'static str, String)>,
-    pub codec: Codec,
-    /// OTLP `MetricsData`, compressed with `codec`. Only its size has been checked.
-    pub metrics: Vec<u8>,
-}
 
 /// The sender of a telemetry request.
 #[derive(Clone, Copy, Debug)]
@@ -78,13 +69,12 @@ pub(crate) struct ClientMetricsManager {
     /// Compiled by the first request after a change.
     subscriptions: Option<Vec<Subscription>>,
     connections: BTreeMap<ConnId, ClientConnection>,
-    pushes: Vec<TelemetryPush>,
     seed: [u64; 2],
 }
 
 impl ClientMetricsManager {
     pub fn new(seed: [u64; 2]) -> Self {
-        ClientMetricsManager { subscriptions: None, connections: BTreeMap::new(), pushes: Vec::new(), seed }
+        ClientMetricsManager { subscriptions: None, connections: BTreeMap::new(), seed }
     }
 
     pub fn subscriptions_changed(&mut self) {
@@ -134,6 +124,7 @@ impl ClientMetricsManager {
         state: &NodeState,
         client: TelemetryClient<'_>,
         request: PushRequest<'_>,
+        out: &mut Vec<Effect<'_>>,
     ) -> Result<(), ErrorCode> {
         // Kafka reserves the ids 0 and 1.
         if u128::from_be_bytes(client.instance_id.0) <= 1 {
@@ -151,14 +142,9 @@ impl ClientMetricsManager {
                 ("cluster_id", state.shown_cluster_id().to_owned()),
             ];
             let attributes = MATCH_NAMES.into_iter().zip(selectors).chain(others).collect();
-            self.pushes.push(TelemetryPush { attributes, codec, metrics: request.metrics.to_vec() });
+            out.push(Effect::Telemetry(TelemetryPush { attributes, codec, metrics: request.metrics.to_vec() }));
         }
         Ok(())
-    }
-
-    #[inline]
-    pub fn take_pushes(&mut self) -> Vec<TelemetryPush> {
-        std::mem::take(&mut self.pushes)
     }
 
     /// Finds a client's instance and its current subscription. A new subscription starts the instance afresh.

@@ -12,7 +12,7 @@ use crate::types::{Epoch, Millis, Offset};
 
 /// The state of a log that ends at `start`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LogSeed {
+pub struct LogSeed {
     pub start: Offset,
     pub epochs: Vec<(Epoch, Offset)>,
     /// A producer snapshot.

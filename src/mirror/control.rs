@@ -1,6 +1,6 @@
 //! The active controller's part of a mirror. All of it is in memory, and a new controller starts from nothing.
 
-mod board;
+mod reports;
 mod describe;
 mod ends;
 mod promotion;
@@ -11,19 +11,19 @@ use super::Cx;
 use super::source::Source;
 use super::task::Plan;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
-use crate::broker::{NodeState, cx, respond};
-use crate::event::{Effect, Level};
+use crate::broker::{NodeState, respond};
+use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::record::Record;
 use crate::meta::{Controller, Reply};
 use crate::types::{Millis, NodeId};
-use board::Board;
+use reports::Reports;
 use promotion::Promoter;
 use topics::TopicSync;
 
 #[derive(Debug, Default)]
 pub(super) struct Control {
-    board: Board,
+    reports: Reports,
     topics: TopicSync,
     promoter: Promoter,
     /// A report has arrived since the last poll.
@@ -39,10 +39,10 @@ impl Control {
 
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         if std::mem::take(&mut self.has_news) {
-            stop::record_failures(cx, plan, &self.board);
-            stop::advance(cx, plan, &self.board);
+            stop::record_failures(cx, plan, &self.reports);
+            stop::advance(cx, plan, &self.reports);
         }
-        self.promoter.poll(cx, source, plan, &self.board, &mut self.topics);
+        self.promoter.poll(cx, source, plan, &self.reports, &mut self.topics);
         self.topics.poll(cx, source, plan);
     }
 
@@ -54,13 +54,13 @@ impl Control {
         report: &MirrorReport<'_>,
     ) -> MirrorProgress<'static> {
         self.has_news = true;
-        self.board.on_report(state, broker, report);
-        self.board.progress(state, plan)
+        self.reports.on_report(state, broker, report);
+        self.reports.progress(state, plan)
     }
 
     /// What keeps the mirror from copying something, other than failed topics and partitions.
     pub fn problems(&self, now: Millis, plan: &Plan) -> Vec<String> {
-        let mut problems: Vec<String> = self.topics.problems(plan).chain(self.board.group_problems(now)).collect();
+        let mut problems: Vec<String> = self.topics.problems(plan).chain(self.reports.group_problems(now)).collect();
         problems.dedup();
         problems
     }
@@ -68,11 +68,10 @@ impl Control {
 
 /// Submits the records that `decide` returns. Nothing waits for them: the next plan shows whether they were committed.
 fn decide(cx: &mut Cx<'_, '_>, decide: impl FnOnce(&mut Controller) -> Vec<Record>) {
-    let broker = &mut *cx.broker;
     let decide = |controller: &mut Controller| Ok((decide(controller), Reply::Done));
-    broker.metadata.submit_decision(cx!(broker, cx.out), decide, respond(|_, _, _| {}));
+    cx.metadata.submit_decision(&mut cx.base, decide, respond(|_, _, _| {}));
 }
 
 fn log(cx: &mut Cx<'_, '_>, level: Level, text: &str, plan: &Plan, fields: impl FnOnce(LogMessage) -> LogMessage) {
-    cx.out.push(Effect::Note { level, message: fields(LogMessage::new(text).field("mirror", &plan.name)).finish() });
+    cx.base.log(level, fields(LogMessage::new(text).field("mirror", &plan.name)).finish());
 }

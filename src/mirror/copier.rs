@@ -5,17 +5,17 @@ mod report;
 
 use super::Cx;
 use super::fetcher::{Fetcher, RESPONSE_BYTES_MAX, VERSION_WITH_IDS};
-use super::io::decode;
+use super::response::decode;
 use super::partition::{Copy, LastBatch};
-use super::source::{Fetched, Lane, Source};
+use super::source::{Fetched, Purpose, Source};
 use super::task::Plan;
 use crate::api::fetch::{Fetch, FetchResponse};
-use crate::broker::{MirrorInput, cx, to_mirrors};
+use crate::broker::{MirrorInput, ReplicaManager, to_mirrors};
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
 use crate::meta::mirror::{MirroredTopic, State};
 use crate::record::BatchHeader;
-use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
+use crate::types::{LogId, Millis, NodeId, Offset, PROMOTED_EPOCH, Partition, TopicId};
 use lookup::Lookup;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -74,8 +74,8 @@ impl Copier {
             self.by_source_id.insert(topic.source_id, Arc::clone(&name));
             let count = cx.image().topic_by_id(topic.id).map_or(0, |known| known.partitions.len());
             for index in 0..count as Partition {
-                let Some(log) = cx.broker.replicas.find(topic.id, index) else { continue };
-                let Some(hosted) = cx.broker.replicas.hosted(log).filter(|hosted| hosted.is_read_only()) else {
+                let Some(log) = cx.replicas.find(topic.id, index) else { continue };
+                let Some(hosted) = cx.replicas.hosted(log).filter(|hosted| hosted.is_read_only()) else {
                     continue;
                 };
                 let Ok(leader) = hosted.leader() else { continue };
@@ -100,8 +100,7 @@ impl Copier {
         (topic, is_copied): (&MirroredTopic, bool),
         follows_log_start: bool,
     ) {
-        let broker = &mut *cx.broker;
-        let leader = broker.replicas.leader_at(log, -1).expect("the partition is led here");
+        let leader = cx.replicas.leader_at(log, -1).expect("the partition is led here");
         let (start, high_watermark, end) = (leader.log_start(), leader.high_watermark(), leader.end());
         let is_tiered = leader.is_tiered();
         let fetcher = copy.source_leader.and_then(|(node, _)| self.fetchers.get(&node));
@@ -128,12 +127,12 @@ impl Copier {
         if copy.failure.is_none() && wanted_start.min(high_watermark) > start {
             let start = wanted_start.min(high_watermark);
             match is_tiered {
-                true => broker.remote.delete_records(cx.now, log, start),
-                false => broker.replicas.trim(cx!(broker, cx.out), log, start),
+                true => cx.remote.delete_records(cx.now, log, start),
+                false => cx.replicas.trim(&mut cx.base, log, start),
             }
         }
         if topic.state == State::Sealing {
-            broker.replicas.abort_mirrored_transactions(cx!(broker, cx.out), log, usize::MAX);
+            cx.replicas.abort_mirrored_transactions(&mut cx.base, log, usize::MAX);
         }
     }
 
@@ -154,7 +153,7 @@ impl Copier {
             if !fetcher.is_waiting && fetcher.is_held(cx, &self.copies) {
                 continue;
             }
-            let failure = source.call::<Fetch>(cx, (Lane::Fetch, *node), version_max, |cx, _| {
+            let failure = source.call::<Fetch>(cx, (Purpose::Fetch, *node), version_max, |cx, _| {
                 fetcher.request(cx, (*node, plan), &self.copies, max_bytes)
             });
             lost.extend(failure.and_then(Result::err).map(|why| (*node, why)));
@@ -166,8 +165,7 @@ impl Copier {
     /// The number of bytes that a fetch may ask for, or `None` if fetching must wait.
     fn allowance(&mut self, cx: &mut Cx<'_, '_>, cluster_rate: i64) -> Option<i64> {
         let is_written = |(log, end, _): &mut (LogId, Offset, usize)| {
-            cx.broker
-                .replicas
+            cx.replicas
                 .leader_at(*log, -1)
                 .ok()
                 .is_none_or(|leader| leader.appended() >= (*end).min(leader.end()))
@@ -176,7 +174,7 @@ impl Copier {
             self.unwritten_bytes -= bytes;
         }
         if self.unwritten_bytes >= UNWRITTEN_BYTES_MAX {
-            cx.outbox.is_watching = true;
+            cx.inbox.watch_logs(true);
             return None;
         }
         if cluster_rate == 0 {
@@ -214,19 +212,20 @@ impl Copier {
         let (response, fetcher) = match (response, self.fetchers.get_mut(&node)) {
             (Ok(response), Some(fetcher)) => (response, fetcher),
             (response, _) => {
-                source.disconnect(cx, Lane::Fetch, node);
+                source.disconnect(cx, Purpose::Fetch, node);
                 return self.on_lost(cx, node, &format!("a fetch has failed: {}", response.err().unwrap_or_default()));
             }
         };
         let mut appended = Vec::new();
+        // The response may name any partition, also one that has moved or stopped since the request.
         for answered in &response.responses {
             let by_id = || self.by_source_id.get(&answered.topic_id).map(|name| &**name);
             let name = if version >= VERSION_WITH_IDS { by_id() } else { Some(&*answered.topic) };
             let Some(topic) = name.and_then(|name| plan.topics.get(name)) else { continue };
             for data in &answered.partitions {
-                let Some(log) = cx.broker.replicas.find(topic.id, data.partition_index) else { continue };
+                let Some(log) = cx.replicas.find(topic.id, data.partition_index) else { continue };
                 fetcher.mark_changed(log);
-                let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.broker.replicas.leader_at(log, -1))
+                let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.replicas.leader_at(log, -1))
                 else {
                     continue;
                 };
@@ -236,7 +235,7 @@ impl Copier {
                     continue;
                 }
                 let bytes = copy.on_fetched(cx, log, data, check.is_intact, topic.attempt_at);
-                if let Some(leader) = cx.broker.replicas.leader_at(log, -1).ok().filter(|_| bytes > 0) {
+                if let Some(leader) = cx.replicas.leader_at(log, -1).ok().filter(|_| bytes > 0) {
                     self.unwritten.push_back((log, leader.end(), bytes));
                     self.unwritten_bytes += bytes;
                     self.bytes += bytes as u64;
@@ -254,7 +253,7 @@ impl Copier {
             && let Some(log) = self.unread.pop_first()
         {
             let token = cx.new_id();
-            let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.broker.replicas.leader_at(log, -1)) else {
+            let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.replicas.leader_at(log, -1)) else {
                 continue;
             };
             let end = leader.end();
@@ -266,7 +265,7 @@ impl Copier {
                 let read =
                     Read { log, offset: end - 1, upto: end, max_bytes: 1, at_least_one: true, skip_empty: false };
                 let then = to_mirrors(move |result| MirrorInput::LastBatch { log, token, header: header_of(result) });
-                cx.broker.query_storage(StorageQuery::Content(read), then, cx.out);
+                cx.base.query_storage_then(StorageQuery::Content(read), then);
             }
         }
     }
@@ -280,6 +279,26 @@ impl Copier {
             (Some(_), Ok(header)) => self.set_last_batch(log, *header),
             // The next pass tries again.
             (Some(copy), Err(why)) => (copy.last_batch, copy.delay) = (LastBatch::Unknown, Some(why.clone())),
+        }
+    }
+
+    pub fn check_invariants(&self, replicas: &ReplicaManager) {
+        assert_eq!(self.unwritten_bytes, self.unwritten.iter().map(|(.., bytes)| bytes).sum::<usize>());
+        assert!(self.reads.len() <= READS_MAX, "reads of last batches are limited");
+        for (log, copy) in &self.copies {
+            assert!(!(copy.needs_start && copy.is_verified), "a copy whose offset was refused is compared again");
+            // The copies follow a change of the leader after a pause.
+            let leader = replicas.leader_at(*log, -1).ok();
+            let Some(leader) = leader.filter(|leader| (leader.epoch, leader.generation) == (copy.term.0, copy.term.1)) else {
+                continue;
+            };
+            assert!(leader.epoch < PROMOTED_EPOCH, "nothing is copied into a partition that accepts writes");
+            assert!(copy.window <= leader.end(), "a fetch waits only for records that were appended");
+            match copy.last_batch {
+                LastBatch::Reading(token) => assert!(self.reads.contains(&token), "the read is in flight"),
+                LastBatch::Known(Some(header)) => assert!(header.next_offset() <= leader.end(), "the log has the batch"),
+                LastBatch::Known(None) | LastBatch::Unknown => {}
+            }
         }
     }
 

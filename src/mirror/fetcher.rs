@@ -75,9 +75,9 @@ impl Fetcher {
 
     /// Whether the next fetch should wait for the local logs. Without those partitions it would be a long poll.
     pub fn is_held(&mut self, cx: &mut Cx<'_, '_>, copies: &BTreeMap<LogId, Copy>) -> bool {
-        while self.held.pop_if(|log| !is_blocked(&cx.broker.replicas, *log, copies.get(log))).is_some() {}
+        while self.held.pop_if(|log| !is_blocked(cx.replicas, *log, copies.get(log))).is_some() {}
         let is_held = !self.held.is_empty() && !cx.is_due(self.held_until);
-        cx.outbox.is_watching |= is_held;
+        cx.inbox.watch_logs(is_held);
         is_held
     }
 
@@ -89,7 +89,7 @@ impl Fetcher {
         copies: &BTreeMap<LogId, Copy>,
         max_bytes: i64,
     ) -> Option<FetchRequest<'static>> {
-        let replicas = &cx.broker.replicas;
+        let replicas = &*cx.replicas;
         let (mut added, mut removed) = (Vec::new(), Vec::new());
         for log in std::mem::take(&mut self.changed) {
             let copy = copies.get(&log).filter(|copy| copy.source_leader.is_some_and(|(leader, _)| leader == node));

@@ -3,10 +3,10 @@
 mod read;
 
 use super::Cx;
-use super::source::{Lane, Source};
+use super::source::{Purpose, Source};
 use super::task::Plan;
 use crate::api::report_mirrors::{MirrorReport, OffsetsPartition, TopicProgress, TopicReport};
-use crate::broker::{GroupCoordinator, GroupResult, MirrorInput, cx, respond, to_mirrors};
+use crate::broker::{GroupCoordinator, GroupResult, MirrorInput, respond, to_mirrors};
 use crate::error::ErrorCode;
 use crate::group::command::CommitTopic;
 use crate::group::{OFFSETS_TOPIC, Reply, Shard, partition_of};
@@ -37,10 +37,10 @@ impl Writes {
     }
 
     fn commit(&mut self, cx: &mut Cx<'_, '_>, partition: Partition, group: &str, topics: Vec<CommitTopic>) {
-        let (token, broker) = (self.token, &mut *cx.broker);
+        let token = self.token;
         let then = to_mirrors(move |result| MirrorInput::OffsetsWritten { token, result: outcome(result) });
         self.pending += 1;
-        broker.groups.commit_mirrored(cx!(broker, cx.out), &mut broker.replicas, (partition, group), topics, then);
+        cx.groups.commit_mirrored(&mut cx.base, cx.replicas, (partition, group), topics, then);
     }
 }
 
@@ -111,7 +111,7 @@ impl GroupSync {
         }
         if plan.mirror.state != State::Mirroring || source.settings.groups.is_empty() || source.cluster_id.is_none() {
             if self.round.take().is_some() {
-                source.close(cx, |lane| lane == Lane::Groups);
+                source.close(cx, |purpose| purpose == Purpose::Groups);
             }
             self.problem = None;
             return;
@@ -148,8 +148,7 @@ impl GroupSync {
         let shards = loaded_shards(cx);
         if offsets_partitions(cx) == 0 && self.create_topic_at <= cx.now {
             self.create_topic_at = cx.now + CREATE_TOPIC_MS;
-            let broker = &mut *cx.broker;
-            GroupCoordinator::ensure_topic(cx!(broker, cx.out), respond(|_, (), _| {}));
+            GroupCoordinator::ensure_topic(&mut cx.base, respond(|_, (), _| {}));
         }
         if shards.is_empty() {
             (self.synced_at, self.problem, self.seen) = Default::default();
@@ -181,6 +180,7 @@ impl GroupSync {
     fn copy_group(&mut self, cx: &mut Cx<'_, '_>, plan: &Plan, round: &mut Round, found: GroupOffsets) {
         let GroupOffsets { group, offsets, unstable_topics } = found;
         let partition = partition_of(&group, offsets_partitions(cx).max(1));
+        // The shard may have moved during the round.
         let Some(shard) = shard(cx, partition) else { return };
         let earlier = self.seen.remove(&group).unwrap_or_default();
         let (mut seen, mut commits) = (BTreeMap::new(), Vec::new());
@@ -241,7 +241,7 @@ impl GroupSync {
         for (partition, _) in &shards {
             // The first write, which is empty, waits for the shard's earlier ones.
             let mut all = vec![(String::new(), Vec::new())];
-            let Some(shard) = shard(cx, *partition) else { continue };
+            let shard = shard(cx, *partition).expect("the shard was just listed as loaded");
             for (group, ..) in shard.groups_from("") {
                 let mut commits = Vec::new();
                 for (name, stored) in shard.offsets_from(group, "").filter(|(name, _)| !shard.is_consuming(group, name))
@@ -258,6 +258,14 @@ impl GroupSync {
             all.into_iter().for_each(|(group, commits)| writes.commit(cx, *partition, &group, commits));
         }
         self.clamp = Some(Clamp { topics: due.values().map(|topic| topic.id).collect(), shards, writes });
+    }
+
+    pub fn check_invariants(&self) {
+        if let Some(round) = &self.round {
+            assert!(!round.shards.is_empty(), "only a coordinator reads the source's groups");
+            assert!(round.reader.is_some() || round.writes.pending > 0, "a round waits for the source or for a write");
+        }
+        assert!(self.clamp.as_ref().is_none_or(|clamp| !clamp.topics.is_empty()), "a clamp has topics");
     }
 
     pub fn report(&self, now: Millis) -> MirrorReport<'static> {
@@ -300,13 +308,13 @@ fn offsets_partitions(cx: &Cx<'_, '_>) -> i32 {
 }
 
 fn shard<'s>(cx: &'s Cx<'_, '_>, partition: Partition) -> Option<&'s Shard> {
-    cx.broker.groups.loaded_shards(partition).next().filter(|(found, _)| *found == partition).map(|(_, shard)| shard)
+    cx.groups.loaded_shards(partition).next().filter(|(found, _)| *found == partition).map(|(_, shard)| shard)
 }
 
 fn loaded_shards(cx: &Cx<'_, '_>) -> Shards {
     let Some(topic) = cx.image().topic(OFFSETS_TOPIC) else { return Shards::new() };
-    let epoch = |index| Some(cx.broker.replicas.leader_at(cx.broker.replicas.find(topic.id, index)?, -1).ok()?.epoch);
-    cx.broker.groups.loaded_shards(0).filter_map(|(index, _)| Some((index, epoch(index)?))).collect()
+    let epoch = |index| Some(cx.replicas.leader_at(cx.replicas.find(topic.id, index)?, -1).ok()?.epoch);
+    cx.groups.loaded_shards(0).filter_map(|(index, _)| Some((index, epoch(index)?))).collect()
 }
 
 fn listed(shards: &Shards) -> Vec<OffsetsPartition> {

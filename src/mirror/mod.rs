@@ -13,22 +13,23 @@ mod control;
 mod copier;
 mod fetcher;
 mod groups;
-mod io;
+mod context;
+mod response;
 mod offsets;
 mod partition;
 mod settings;
 mod source;
 mod task;
 
-pub use io::{ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity, check_response};
+pub use crate::step::{ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};
+pub(crate) use context::Cx;
+pub use response::check_response;
 pub use settings::{CopiedSettings, copied_settings, is_internal_topic};
 
 use crate::api::describe_mirrors::DescribeMirrorsResponse;
 use crate::api::report_mirrors::{ReportMirrorsRequest, ReportMirrorsResponse};
-use crate::broker::{Broker, MirrorInput, RequestBody, cx, to_mirrors};
+use crate::broker::{MirrorInput, NodeState, ReplicaManager, RequestBody, to_mirrors};
 use crate::error::ErrorCode;
-use crate::event::Effect;
-use crate::meta::Image;
 use crate::metrics::Sink;
 use crate::types::Millis;
 use crate::wire::{Message, Writer};
@@ -43,57 +44,10 @@ const REPORT_TIMEOUT_MS: Millis = 5_000;
 /// Changes of the metadata come in bursts, and each causes a pass over all mirrored partitions.
 const REFRESH_PAUSE_MS: Millis = 20;
 
-/// What the mirrors ask of the node's driver.
-#[derive(Debug, Default)]
-struct Outbox {
-    requests: Vec<SourceRequest>,
-    wake_at: Option<Millis>,
-    /// Something waits for a local log, so every step must poll.
-    is_watching: bool,
-    last_id: u64,
-}
-
-/// The context of a call to a part of a mirror.
-struct Cx<'s, 'a> {
-    now: Millis,
-    broker: &'s mut Broker,
-    outbox: &'s mut Outbox,
-    out: &'s mut Vec<Effect<'a>>,
-}
-
-impl Cx<'_, '_> {
-    /// Whether `at` has come. If not, the mirrors are polled then.
-    fn is_due(&mut self, at: Millis) -> bool {
-        if at > self.now {
-            self.wake_at(at);
-        }
-        at <= self.now
-    }
-
-    fn wake_at(&mut self, at: Millis) {
-        self.outbox.wake_at = Some(self.outbox.wake_at.map_or(at, |earlier| earlier.min(at)));
-    }
-
-    /// A number that this process has not used before.
-    fn new_id(&mut self) -> u64 {
-        self.outbox.last_id += 1;
-        self.outbox.last_id
-    }
-
-    fn image(&self) -> &Image {
-        &self.broker.state.image
-    }
-
-    fn wall_clock(&self) -> Millis {
-        self.broker.state.clocks().1
-    }
-}
-
 /// All mirrors of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Mirrors {
     tasks: BTreeMap<String, Task>,
-    outbox: Outbox,
     /// The metadata has changed since the tasks last read it.
     is_stale: bool,
     refreshed_at: Millis,
@@ -102,65 +56,31 @@ pub(crate) struct Mirrors {
 }
 
 impl Mirrors {
-    pub fn deadline(&self) -> Option<Millis> {
-        self.outbox.wake_at
-    }
-
-    pub fn take_requests(&mut self) -> Vec<SourceRequest> {
-        std::mem::take(&mut self.outbox.requests)
-    }
-
-    pub fn on_event<'a>(
-        &mut self,
-        broker: &mut Broker,
-        id: SourceId,
-        event: SourceEvent<'a>,
-        out: &mut Vec<Effect<'a>>,
-    ) {
-        self.is_stale |= broker.mirror_inbox.take_changed();
+    pub fn on_event<'a>(&mut self, cx: &mut Cx<'_, 'a>, id: SourceId, event: SourceEvent<'a>) {
+        self.is_stale |= cx.inbox.take_changed();
         if self.is_stale {
             // A response must not be appended to a partition that has been stopped.
-            self.refresh(broker, out);
+            self.refresh(cx);
         }
-        let cx = &mut Cx { now: broker.state.now, broker, outbox: &mut self.outbox, out };
         cx.wake_at(cx.now);
         if let Some(task) = self.tasks.values_mut().find(|task| task.owns(id)) {
             task.on_event(cx, id, event);
         }
     }
 
-    /// Does what is due. Called at the end of every step.
-    #[inline]
-    pub fn poll(&mut self, broker: &mut Broker, is_running: bool, out: &mut Vec<Effect<'_>>) {
-        let is_due = self.outbox.is_watching || self.outbox.wake_at.is_some_and(|at| at <= broker.state.now);
-        if is_due || !broker.mirror_inbox.is_empty() {
-            self.poll_until_idle(broker, is_running, out);
-        }
-    }
-
-    fn poll_until_idle(&mut self, broker: &mut Broker, is_running: bool, out: &mut Vec<Effect<'_>>) {
-        loop {
-            (self.outbox.wake_at, self.outbox.is_watching) = (None, false);
-            self.poll_once(broker, is_running, out);
-            broker.route(out);
-            if broker.mirror_inbox.is_empty() {
-                return;
-            }
-        }
-    }
-
-    fn poll_once(&mut self, broker: &mut Broker, is_running: bool, out: &mut Vec<Effect<'_>>) {
-        let now = broker.state.now;
-        self.is_stale |= broker.mirror_inbox.take_changed();
-        self.is_stale &= !self.tasks.is_empty() || broker.state.image.mirrors().next().is_some();
-        let inputs = broker.mirror_inbox.take_inputs();
+    /// Does what is due.
+    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, is_running: bool) {
+        let now = cx.now;
+        cx.inbox.clear_schedule();
+        self.is_stale |= cx.inbox.take_changed();
+        self.is_stale &= !self.tasks.is_empty() || cx.base.state.image.mirrors().next().is_some();
+        let inputs = cx.inbox.take_inputs();
         let is_asked = inputs.iter().any(|input| matches!(input, MirrorInput::Describe { .. }));
         let is_report_due = !self.tasks.is_empty() && self.report_at <= now;
         if is_report_due || (self.is_stale && (is_asked || self.refreshed_at + REFRESH_PAUSE_MS <= now)) {
-            self.refresh(broker, out);
+            self.refresh(cx);
         }
-        inputs.into_iter().for_each(|input| self.on_input(broker, input, out));
-        let cx = &mut Cx { now, broker, outbox: &mut self.outbox, out };
+        inputs.into_iter().for_each(|input| self.on_input(cx, input));
         if !is_running {
             return self.tasks.values_mut().for_each(|task| task.close(cx));
         }
@@ -178,16 +98,15 @@ impl Mirrors {
         cx.wake_at(self.report_at);
         if is_report_due
             && !self.is_reporting
-            && broker.status().is_ready()
-            && broker.state.settings.cluster.roles.broker
+            && cx.base.status.is_ready()
+            && cx.base.state.settings.cluster.roles.broker
         {
-            self.report(broker, out);
+            self.report(cx);
         }
     }
 
     /// Makes the tasks agree with the metadata and with the local replicas.
-    fn refresh(&mut self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
-        let cx = &mut Cx { now: broker.state.now, broker, outbox: &mut self.outbox, out };
+    fn refresh(&mut self, cx: &mut Cx<'_, '_>) {
         self.refreshed_at = cx.now;
         if !std::mem::take(&mut self.is_stale) {
             return self.tasks.values_mut().for_each(|task| task.refresh_partitions(cx));
@@ -204,21 +123,21 @@ impl Mirrors {
         earlier.values_mut().for_each(|task| task.close(cx));
     }
 
-    fn on_input(&mut self, broker: &mut Broker, input: MirrorInput, out: &mut Vec<Effect<'_>>) {
+    fn on_input(&mut self, cx: &mut Cx<'_, '_>, input: MirrorInput) {
         match input {
             MirrorInput::Describe { to, names } => {
-                let cx = &Cx { now: broker.state.now, broker, outbox: &mut self.outbox, out };
                 let named = self.tasks.iter().filter(|(name, _)| names.is_empty() || names.contains(name));
                 let mirrors = named.map(|(_, task)| task.describe(cx)).collect();
-                to.send(&DescribeMirrorsResponse { mirrors, ..Default::default() }, out);
+                to.send(&DescribeMirrorsResponse { mirrors, ..Default::default() }, cx.base.out);
             }
             MirrorInput::Report { to, body } => {
                 let request =
                     ReportMirrorsRequest::read(&body, to.version).expect("the broker has encoded the request");
-                to.send(&self.on_report(broker, &request), out);
+                let response = self.on_report(cx, &request);
+to.send(&response, cx.base.out);
             }
             MirrorInput::ReportResponse(frame) => {
-                if let Ok(response) = io::decode(&frame, 0) {
+                if let Ok(response) = response::decode(&frame, 0) {
                     self.on_progress(response);
                 }
             }
@@ -232,28 +151,27 @@ impl Mirrors {
         }
     }
 
-    fn report(&mut self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
-        let cx = &mut Cx { now: broker.state.now, broker, outbox: &mut self.outbox, out };
+    fn report(&mut self, cx: &mut Cx<'_, '_>) {
         let mirrors = self.tasks.values_mut().map(|task| task.report(cx)).collect();
-        let request = ReportMirrorsRequest { broker_id: cx.broker.state.node, mirrors };
-        if cx.broker.status().is_controller {
+        let request = ReportMirrorsRequest { broker_id: cx.base.state.node, mirrors };
+        if cx.base.status.is_controller {
             cx.wake_at(cx.now);
-            let response = self.on_report(broker, &request);
+            let response = self.on_report(cx, &request);
             return self.on_progress(response);
         }
         let mut body = Writer::new();
         request.write(&mut body, 0);
         self.is_reporting = true;
-        let (deadline, body) = (broker.state.now + REPORT_TIMEOUT_MS, RequestBody::MirrorReport(body.into_bytes()));
-        broker.cluster.channel.send_body(cx!(broker, out), deadline, body, to_mirrors(|_| MirrorInput::ReportEnded));
+        let (deadline, body) = (cx.now + REPORT_TIMEOUT_MS, RequestBody::MirrorReport(body.into_bytes()));
+        cx.channel.send_body(&mut cx.base, deadline, body, to_mirrors(|_| MirrorInput::ReportEnded));
     }
 
-    fn on_report(&mut self, broker: &Broker, request: &ReportMirrorsRequest<'_>) -> ReportMirrorsResponse<'static> {
-        if !broker.status().is_controller {
+    fn on_report(&mut self, cx: &Cx<'_, '_>, request: &ReportMirrorsRequest<'_>) -> ReportMirrorsResponse<'static> {
+        if !cx.base.status.is_controller {
             return ReportMirrorsResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
         }
         let progress = request.mirrors.iter().filter_map(|report| {
-            Some(self.tasks.get_mut(&*report.name)?.on_report(&broker.state, request.broker_id, report))
+            Some(self.tasks.get_mut(&*report.name)?.on_report(cx.base.state, request.broker_id, report))
         });
         ReportMirrorsResponse { error_code: 0, mirrors: progress.collect() }
     }
@@ -266,7 +184,11 @@ impl Mirrors {
         }
     }
 
-    pub fn collect_metrics(&self, broker: &Broker, sink: &mut dyn Sink) {
-        self.tasks.values().for_each(|task| task.collect_metrics(broker, sink));
+    pub fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, sink: &mut dyn Sink) {
+        self.tasks.values().for_each(|task| task.collect_metrics(state, replicas, sink));
+    }
+
+    pub fn check_invariants(&self, replicas: &ReplicaManager) {
+        self.tasks.values().for_each(|task| task.check_invariants(replicas));
     }
 }

@@ -1,7 +1,7 @@
 //! Reads one kind of offset for many partitions from their leaders at the source.
 
 use super::Cx;
-use super::source::{Lane, Reply, Source};
+use super::source::{Purpose, Reply, Source};
 use crate::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use crate::error::ErrorCode;
 use crate::types::{Epoch, NodeId, Offset, Partition};
@@ -37,10 +37,10 @@ impl OffsetsCall {
         call
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, lane: Lane) -> Option<Offsets> {
+    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, purpose: Purpose) -> Option<Offsets> {
         self.unanswered.retain(|node, topics| {
             let build = |_: &Cx<'_, '_>, _| Some(request(self.bound, topics));
-            let Some(reply) = source.call::<ListOffsets>(cx, (lane, *node), VERSION_MAX, build) else { return true };
+            let Some(reply) = source.call::<ListOffsets>(cx, (purpose, *node), VERSION_MAX, build) else { return true };
             let mut found = reply.and_then(|reply| read(&reply));
             for (topic, partitions) in topics.iter() {
                 for key in partitions.iter().map(|(index, _)| (topic.clone(), *index)) {

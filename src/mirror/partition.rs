@@ -4,9 +4,8 @@
 //! again and compares it before it continues. It never truncates its own log: a source that disagrees fails the partition.
 
 use super::Cx;
-use super::io::records_of;
+use super::response::records_of;
 use crate::api::fetch::PartitionData;
-use crate::broker::cx;
 use crate::error::ErrorCode;
 use crate::flaw::MirrorFlaw;
 use crate::record::{BatchHeader, RecordError, batch};
@@ -46,7 +45,7 @@ pub(super) struct Copy {
     /// The source's leader epoch in the last batch, or -1 if that was copied by another leader.
     source_epoch: Epoch,
     pub is_verified: bool,
-    /// The source has refused the offset, and its log start offset tells why.
+    /// The source has refused the offset, and its log start offset shows why.
     pub needs_start: bool,
     /// Copying continues here, if that is beyond the log end.
     pub skip_to: Offset,
@@ -275,7 +274,7 @@ impl Copy {
         attempt_at: Millis,
         appended: &mut usize,
     ) -> Result<(), String> {
-        let hosted = cx.broker.replicas.hosted(log).expect("the partition is led here");
+        let hosted = cx.replicas.hosted(log).expect("the partition is led here");
         let (is_compacted, tombstone_ms) = (hosted.settings.compact, hosted.settings.delete_retention_ms);
         // Without a time in memory, a missed tombstone was written after the last batch.
         let complete_at = self.complete_at.or(self.last_timestamp()).unwrap_or(attempt_at).max(attempt_at);
@@ -320,8 +319,7 @@ impl Copy {
                 self.skip(cx, log, header.next_offset())?;
             } else {
                 self.skip(cx, log, header.base_offset)?;
-                let broker = &mut *cx.broker;
-                broker.replicas.append_mirrored(cx!(broker, cx.out), log, &header, bytes);
+                cx.replicas.append_mirrored(&mut cx.base, log, &header, bytes);
             }
             (self.last_batch, self.source_epoch) = (LastBatch::Known(Some(header)), header.leader_epoch);
             *appended += bytes.len();
@@ -340,19 +338,18 @@ impl Copy {
         if to - end > GAP_MAX {
             return Err(format!("the source's offsets jump from {end} to {to}; the limit is a gap of {GAP_MAX}"));
         }
-        let broker = &mut *cx.broker;
         if self.skip_to > end {
             // The markers of the open transactions may be among the skipped records.
-            broker.replicas.abort_mirrored_transactions(cx!(broker, cx.out), log, (to - end) as usize);
+            cx.replicas.abort_mirrored_transactions(&mut cx.base, log, (to - end) as usize);
             self.skip_to = end;
         }
-        broker.replicas.fill_mirrored(cx!(broker, cx.out), log, to);
+        cx.replicas.fill_mirrored(&mut cx.base, log, to);
         Ok(())
     }
 }
 
 fn log_end(cx: &Cx<'_, '_>, log: LogId) -> Offset {
-    cx.broker.replicas.leader_at(log, -1).expect("the partition is led here").end()
+    cx.replicas.leader_at(log, -1).expect("the partition is led here").end()
 }
 
 fn diverged(offset: Offset) -> String {

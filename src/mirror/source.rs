@@ -1,7 +1,7 @@
 //! A mirror's connections to the brokers of its source. Each has one request in flight, and belongs to one kind of
 //! work, so that a long poll delays nothing else.
 
-use super::io::decode;
+use super::response::decode;
 use super::{Cx, ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};
 use crate::api::Api;
 use crate::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
@@ -20,13 +20,13 @@ const CONNECT_MS_MAX: Millis = 10_000;
 const RESPONSE_MS_MAX: Millis = 30_000;
 /// An unused connection is closed after this time.
 const IDLE_MS_MAX: Millis = 60_000;
-/// Stands for whichever broker answers a lane's Metadata requests.
+/// Stands for whichever broker answers a purpose's Metadata requests.
 const ANY_BROKER: NodeId = -1;
 /// Before this version, a Metadata request may create the topics that it names.
 const METADATA_VERSION_MIN: i16 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Lane {
+pub(super) enum Purpose {
     Fetch,
     /// A copier's lookups of leaders and of log start offsets.
     Lookup,
@@ -54,7 +54,7 @@ impl<A: Api> Reply<A> {
     }
 }
 
-/// A response on [`Lane::Fetch`], whose batches are appended without a copy.
+/// A response on [`Purpose::Fetch`], whose batches are appended without a copy.
 pub(super) struct Fetched<'a> {
     pub node: NodeId,
     pub version: i16,
@@ -85,7 +85,7 @@ struct Link {
 
 impl Link {
     fn fail(&mut self, cx: &mut Cx<'_, '_>, why: &str) {
-        cx.outbox.requests.push(SourceRequest::Close { id: self.id });
+        cx.request(SourceRequest::Close { id: self.id });
         (self.phase, self.until) = (Phase::Failed(format!("{}: {why}", self.address)), cx.now + IDLE_MS_MAX);
         cx.wake_at(cx.now);
     }
@@ -93,7 +93,7 @@ impl Link {
     fn negotiate(&mut self, cx: &mut Cx<'_, '_>, frame: &[u8]) {
         match self.connection.negotiated(frame.to_vec()) {
             Ok(Handshake::Ready) => (self.phase, self.until) = (Phase::Idle, cx.now + IDLE_MS_MAX),
-            Ok(Handshake::Again(frame)) => cx.outbox.requests.push(SourceRequest::Send { id: self.id, frame }),
+            Ok(Handshake::Again(frame)) => cx.request(SourceRequest::Send { id: self.id, frame }),
             Err(error) => self.fail(cx, &error.to_string()),
         }
     }
@@ -106,9 +106,9 @@ pub(super) struct Source {
     pub cluster_id: Option<String>,
     security: Arc<SourceSecurity>,
     brokers: BTreeMap<NodeId, (String, u16)>,
-    links: BTreeMap<(Lane, NodeId), Link>,
-    /// Selects the broker for a lane's next connection to [`ANY_BROKER`].
-    turns: BTreeMap<Lane, usize>,
+    links: BTreeMap<(Purpose, NodeId), Link>,
+    /// Selects the broker for a purpose's next connection to [`ANY_BROKER`].
+    turns: BTreeMap<Purpose, usize>,
 }
 
 impl Source {
@@ -117,33 +117,40 @@ impl Source {
         Source { settings, cluster_id: None, security: Arc::new(security), brokers, links, turns }
     }
 
+    pub fn check_invariants(&self) {
+        for ((purpose, node), link) in self.links.iter().filter(|((purpose, _), _)| *purpose == Purpose::Fetch) {
+            let is_kept = matches!(link.phase, Phase::Answered { .. });
+            assert!(!is_kept, "the response of {purpose:?} from {node} is appended at once, without a copy");
+        }
+    }
+
     pub fn owns(&self, id: SourceId) -> bool {
         self.links.values().any(|link| link.id == id)
     }
 
-    /// Closes the connections of some lanes, which abandons their calls.
-    pub fn close(&mut self, cx: &mut Cx<'_, '_>, is_closed: impl Fn(Lane) -> bool) {
-        self.close_where(cx, |(lane, _), _| is_closed(lane));
+    /// Closes the connections of some purposes, which abandons their calls.
+    pub fn close(&mut self, cx: &mut Cx<'_, '_>, is_closed: impl Fn(Purpose) -> bool) {
+        self.close_where(cx, |(purpose, _), _| is_closed(purpose));
     }
 
-    fn close_where(&mut self, cx: &mut Cx<'_, '_>, is_closed: impl Fn((Lane, NodeId), &Link) -> bool) {
+    fn close_where(&mut self, cx: &mut Cx<'_, '_>, is_closed: impl Fn((Purpose, NodeId), &Link) -> bool) {
         self.links.retain(|key, link| {
             let is_closed = is_closed(*key, link);
             if is_closed && !matches!(link.phase, Phase::Failed(_)) {
-                cx.outbox.requests.push(SourceRequest::Close { id: link.id });
+                cx.request(SourceRequest::Close { id: link.id });
             }
             !is_closed
         });
     }
 
     /// Abandons the call to one broker.
-    pub fn disconnect(&mut self, cx: &mut Cx<'_, '_>, lane: Lane, node: NodeId) {
-        self.close_where(cx, |key, _| key == (lane, node));
+    pub fn disconnect(&mut self, cx: &mut Cx<'_, '_>, purpose: Purpose, node: NodeId) {
+        self.close_where(cx, |key, _| key == (purpose, node));
     }
 
-    /// Takes a lane's metadata from another broker, because this one's may be outdated.
-    pub fn switch_broker(&mut self, cx: &mut Cx<'_, '_>, lane: Lane) {
-        self.disconnect(cx, lane, ANY_BROKER);
+    /// Takes a purpose's metadata from another broker, because this one's may be outdated.
+    pub fn switch_broker(&mut self, cx: &mut Cx<'_, '_>, purpose: Purpose) {
+        self.disconnect(cx, purpose, ANY_BROKER);
     }
 
     /// Fails the calls that have timed out, and closes unused connections.
@@ -158,10 +165,10 @@ impl Source {
     }
 
     pub fn on_event<'a>(&mut self, cx: &mut Cx<'_, '_>, id: SourceId, event: SourceEvent<'a>) -> Option<Fetched<'a>> {
-        let (&(lane, node), link) = self.links.iter_mut().find(|(_, link)| link.id == id)?;
+        let (&(purpose, node), link) = self.links.iter_mut().find(|(_, link)| link.id == id)?;
         match (event, &link.phase) {
             (_, Phase::Failed(_)) => {}
-            (SourceEvent::Lost { .. }, Phase::Idle) if lane != Lane::Fetch => self.disconnect(cx, lane, node),
+            (SourceEvent::Lost { .. }, Phase::Idle) if purpose != Purpose::Fetch => self.disconnect(cx, purpose, node),
             (SourceEvent::Lost { reason }, _) => link.fail(cx, &reason),
             (SourceEvent::Response { bytes, .. }, Phase::Negotiating) => link.negotiate(cx, bytes),
             (SourceEvent::Response { bytes, check }, &Phase::Waiting { correlation_id, version })
@@ -170,7 +177,7 @@ impl Source {
                 link.throttled_until = cx.now + Millis::from(link.connection.throttle_time_ms(0, bytes));
                 link.connection.forget_last();
                 link.until = link.throttled_until + IDLE_MS_MAX;
-                if lane == Lane::Fetch {
+                if purpose == Purpose::Fetch {
                     link.phase = Phase::Idle;
                     return Some(Fetched { node, version, frame: bytes, check });
                 }
@@ -186,15 +193,15 @@ impl Source {
     pub fn call<'r, A: Api>(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        (lane, node): (Lane, NodeId),
+        (purpose, node): (Purpose, NodeId),
         version_max: i16,
         build: impl FnOnce(&Cx<'_, '_>, i16) -> Option<A::Request<'r>>,
     ) -> Polled<Reply<A>> {
-        let Some(link) = self.links.get_mut(&(lane, node)) else { return self.connect(cx, lane, node).err().map(Err) };
+        let Some(link) = self.links.get_mut(&(purpose, node)) else { return self.connect(cx, purpose, node).err().map(Err) };
         match std::mem::replace(&mut link.phase, Phase::Idle) {
             Phase::Answered { frame, version } => return Some(Ok(Reply { frame, version, api: PhantomData })),
             Phase::Failed(why) => {
-                self.links.remove(&(lane, node));
+                self.links.remove(&(purpose, node));
                 return Some(Err(why));
             }
             Phase::Idle if cx.is_due(link.throttled_until) => {}
@@ -213,7 +220,7 @@ impl Source {
                 // It follows the length, the API key and the version.
                 let correlation_id = [frame[8], frame[9], frame[10], frame[11]];
                 (link.phase, link.until) = (Phase::Waiting { correlation_id, version }, cx.now + RESPONSE_MS_MAX);
-                cx.outbox.requests.push(SourceRequest::Send { id: link.id, frame });
+                cx.request(SourceRequest::Send { id: link.id, frame });
             }
             Ok(None) => {}
             Err(error) => link.fail(cx, &error.to_string()),
@@ -221,9 +228,9 @@ impl Source {
         None
     }
 
-    fn connect(&mut self, cx: &mut Cx<'_, '_>, lane: Lane, node: NodeId) -> Result<(), String> {
+    fn connect(&mut self, cx: &mut Cx<'_, '_>, purpose: Purpose, node: NodeId) -> Result<(), String> {
         let address = if node == ANY_BROKER {
-            let turn = self.turns.entry(lane).or_default();
+            let turn = self.turns.entry(purpose).or_default();
             let mut known = self.settings.bootstrap.iter().chain(self.brokers.values());
             *turn = turn.wrapping_add(1);
             known.nth(turn.wrapping_sub(1) % (self.settings.bootstrap.len() + self.brokers.len()))
@@ -233,35 +240,35 @@ impl Source {
         let (host, port) = address.cloned().ok_or_else(|| format!("the source's broker {node} is not available"))?;
         let (id, address) = (SourceId(cx.new_id()), format!("{}:{port}", excerpt(&host)));
         let mut connection = Connection::new(CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION")));
-        cx.outbox.requests.push(SourceRequest::Connect { id, host, port, security: Arc::clone(&self.security) });
-        cx.outbox.requests.push(SourceRequest::Send { id, frame: connection.negotiate() });
+        cx.request(SourceRequest::Connect { id, host, port, security: Arc::clone(&self.security) });
+        cx.request(SourceRequest::Send { id, frame: connection.negotiate() });
         let until = cx.now + CONNECT_MS_MAX;
         self.links.insert(
-            (lane, node),
+            (purpose, node),
             Link { id, address, connection, phase: Phase::Negotiating, until, throttled_until: 0 },
         );
         Ok(())
     }
 
-    /// A call to the broker that answers the lane's Metadata requests.
+    /// A call to the broker that answers the purpose's Metadata requests.
     pub fn call_any<'r, A: Api>(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        lane: Lane,
+        purpose: Purpose,
         build: impl FnOnce() -> A::Request<'r>,
     ) -> Polled<Reply<A>> {
-        self.call(cx, (lane, ANY_BROKER), i16::MAX, |_, _| Some(build()))
+        self.call(cx, (purpose, ANY_BROKER), i16::MAX, |_, _| Some(build()))
     }
 
     /// Reads the brokers, and the topics that `names` returns, or all for `None`. Fails if another cluster answers.
     pub fn metadata(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        lane: Lane,
+        purpose: Purpose,
         names: impl FnOnce() -> Option<Vec<String>>,
     ) -> Polled<Cluster> {
         let mut is_too_old = false;
-        let reply = self.call::<Metadata>(cx, (lane, ANY_BROKER), i16::MAX, |_, version| {
+        let reply = self.call::<Metadata>(cx, (purpose, ANY_BROKER), i16::MAX, |_, version| {
             is_too_old = version < METADATA_VERSION_MIN;
             let topic = |name: String| MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
             let topics = names().map(|names| names.into_iter().map(topic).collect());
@@ -273,7 +280,7 @@ impl Source {
             Some(reply) => reply.and_then(|reply| self.read_metadata(cx, &reply)),
         };
         if cluster.is_err() {
-            self.switch_broker(cx, lane);
+            self.switch_broker(cx, purpose);
         }
         Some(cluster)
     }
@@ -284,7 +291,7 @@ impl Source {
         let Some(id) = cluster.id.as_deref().filter(|_| !cluster.brokers.is_empty()) else {
             return Err("the source's broker is still starting".to_owned());
         };
-        if id == cx.broker.state.shown_cluster_id() {
+        if id == cx.base.state.shown_cluster_id() {
             return Err("the source is this cluster (hint: check bootstrap.servers)".to_owned());
         }
         if let Some(pinned) = self.cluster_id.as_deref().filter(|pinned| *pinned != id) {

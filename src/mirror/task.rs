@@ -3,11 +3,11 @@
 use super::control::Control;
 use super::copier::Copier;
 use super::groups::GroupSync;
-use super::source::{Lane, Source};
+use super::source::{Purpose, Source};
 use super::{Cx, SourceEvent, SourceId, SourceSecurity};
 use crate::api::describe_mirrors::DescribedMirror;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
-use crate::broker::{Broker, NodeState};
+use crate::broker::{NodeState, ReplicaManager};
 use crate::config::mirror::{MirrorSettings, source_security};
 use crate::meta::mirror::{Mirror, MirroredTopic, State};
 use crate::meta::tables::{Row, Table};
@@ -130,20 +130,21 @@ impl Task {
     }
 
     pub fn on_event<'a>(&mut self, cx: &mut Cx<'_, 'a>, id: SourceId, event: SourceEvent<'a>) {
-        let Ok(source) = &mut self.source else { return };
+        let source = self.source.as_mut().expect("only a mirror with valid settings has connections");
         if let Some(fetched) = source.on_event(cx, id, event) {
             self.copier.on_fetched(cx, source, &self.plan, fetched);
         }
     }
 
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>) {
-        let (status, Ok(source)) = (cx.broker.status(), &mut self.source) else { return };
+        // `describe` reports invalid settings.
+        let (status, Ok(source)) = (cx.base.status, &mut self.source) else { return };
         if status.is_controller && status.logs_loaded() {
             self.control.get_or_insert_default().poll(cx, source, &self.plan);
         } else if self.control.take().is_some() {
-            source.close(cx, |lane| matches!(lane, Lane::Topics | Lane::Ends));
+            source.close(cx, |purpose| matches!(purpose, Purpose::Topics | Purpose::Ends));
         }
-        if status.is_ready() && cx.broker.state.settings.cluster.roles.broker {
+        if status.is_ready() && cx.base.state.settings.cluster.roles.broker {
             self.copier.poll(cx, source, &self.plan);
             self.groups.poll(cx, source, &self.plan);
         }
@@ -154,7 +155,7 @@ impl Task {
         let mut report = self.groups.report(cx.now);
         report.name = self.plan.name.clone().into();
         report.bytes_per_second = self.copier.measure_rate(cx.now);
-        report.topics = self.copier.report(cx.broker, &self.plan);
+        report.topics = self.copier.report(cx.base.state, cx.replicas, &self.plan);
         self.groups.report_clamped(&self.plan, &mut report.topics);
         report
     }
@@ -175,15 +176,25 @@ impl Task {
 
     pub fn describe(&self, cx: &Cx<'_, '_>) -> DescribedMirror<'static> {
         let idle = Control::default();
-        let mut described = self.control.as_ref().unwrap_or(&idle).describe(&cx.broker.state, &self.plan);
+        let mut described = self.control.as_ref().unwrap_or(&idle).describe(cx.base.state, &self.plan);
         described.problems.extend(self.source.as_ref().err().map(|why| why.clone().into()));
         described
     }
 
-    pub fn collect_metrics(&self, broker: &Broker, sink: &mut dyn Sink) {
+    pub fn check_invariants(&self, replicas: &ReplicaManager) {
+        for (name, topic) in &self.plan.topics {
+            assert!(topic.state < State::Sealing || !topic.ends.is_empty(), "{name} is sealed at recorded ends");
+            assert!(!self.plan.deleted.contains(name), "{name} exists or was deleted");
+        }
+        self.source.iter().for_each(Source::check_invariants);
+        self.copier.check_invariants(replicas);
+        self.groups.check_invariants();
+    }
+
+    pub fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, sink: &mut dyn Sink) {
         let labels = [("mirror", self.plan.name.as_str())];
-        self.copier.collect_metrics(broker, &self.plan, &mut |metric, value| sink.sample(metric, &labels, value));
-        let problems = self.control.as_ref().map_or(0, |control| control.problems(broker.state.now, &self.plan).len());
+        self.copier.collect_metrics(state, replicas, &self.plan, &mut |metric, value| sink.sample(metric, &labels, value));
+        let problems = self.control.as_ref().map_or(0, |control| control.problems(state.now, &self.plan).len());
         sink.sample(&metrics::MIRROR_PROBLEMS, &labels, (problems + usize::from(self.source.is_err())) as f64);
     }
 }

@@ -168,7 +168,7 @@ impl<D: Disk> LogManager<D> {
                 (log, Effect::Open { log, generation, name, dir, config, replay, must_exist })
             }
             Effect::Truncate { log, generation, to } => (log, Effect::Truncate { log, generation, to }),
-            Effect::Restart { log, generation, start } => (log, Effect::Restart { log, generation, start }),
+            Effect::Restart { log, generation, start, seed } => (log, Effect::Restart { log, generation, start, seed }),
             // These may have the generation of one that is held.
             Effect::Carry { log, generation, dir } if self.uses_writers => {
                 (log, Effect::Carry { log, generation, dir })

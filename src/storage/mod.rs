@@ -27,7 +27,6 @@ mod open;
 mod promotion;
 mod query;
 mod recover;
-mod remote;
 mod roll;
 mod shutdown;
 mod strays;
@@ -37,6 +36,7 @@ mod tests;
 mod truncate;
 mod write;
 
+pub use crate::compat::storage::{LogManager, Output};
 pub use append::Pass;
 pub use batch::SharedBytes;
 pub use dir::LogDir;
@@ -46,7 +46,7 @@ pub use monitoring::MetricsCursor;
 use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
 use crate::event::{Effect, Input, Level, LogName, Opened, QueryResult, StorageError};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogSeed, Truncation};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
 use crate::types::{FileRange, LogId, Millis, Offset, Partition};
 use job::{Outcome, Work};
 use open::OpenRequest;
@@ -57,7 +57,8 @@ use std::path::{Path, PathBuf};
 const CHECKPOINT_DELAY_MS: Millis = 60_000;
 
 /// What the driver has to do next.
-pub struct Output<D: Disk> {
+#[doc(hidden)]
+pub struct StorageOutput<D: Disk> {
     /// Completions for the node, in order.
     pub inputs: Vec<Input<'static>>,
     /// Blocking work, in order.
@@ -73,6 +74,7 @@ pub struct StorageCounters {
 }
 
 /// See the [module documentation](self).
+#[doc(hidden)]
 pub struct LogManager<D: Disk> {
     dirs: Vec<LogDir<D>>,
     /// Configured directories that could not be used at startup.
@@ -97,8 +99,6 @@ pub struct LogManager<D: Disk> {
     /// Future logs that have caught up and wait to be promoted.
     future_logs: BTreeMap<LogId, moves::FutureLog<D>>,
     promotions: BTreeMap<LogId, promotion::Promotion<D>>,
-    /// The state to install with the restart of a log, by its new generation.
-    seeds: BTreeMap<(LogId, u32), LogSeed>,
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
     holds: hold::Holds<D>,
@@ -111,7 +111,7 @@ pub struct LogManager<D: Disk> {
     record_clock: Millis,
     counters: StorageCounters,
     changes: ChangeLog,
-    out: Output<D>,
+    out: StorageOutput<D>,
 }
 
 struct Timers {
@@ -177,7 +177,6 @@ impl<D: Disk> LogManager<D> {
             move_targets: BTreeMap::new(),
             future_logs: BTreeMap::new(),
             promotions: BTreeMap::new(),
-            seeds: BTreeMap::new(),
             loaded: Vec::new(),
             holds: hold::Holds::default(),
             uses_writers: false,
@@ -191,7 +190,7 @@ impl<D: Disk> LogManager<D> {
             record_clock: 0,
             counters: StorageCounters::default(),
             changes: ChangeLog::default(),
-            out: Output { inputs: Vec::new(), jobs: Vec::new(), log_events: Vec::new() },
+            out: StorageOutput { inputs: Vec::new(), jobs: Vec::new(), log_events: Vec::new() },
         };
         manager.configure(settings);
         for dir in 0..manager.dirs.len() {
@@ -239,7 +238,14 @@ impl<D: Disk> LogManager<D> {
                 self.run_cleaner(now);
                 return Some(effect);
             }
-            Effect::Reply { .. }
+            Effect::Remote(mut job) => {
+                if let Some((log, generation)) = job.log {
+                    self.write_appends(now, pass);
+                    job.snapshot = self.open_log(log, generation).ok().map(|(_, open)| open.export());
+                }
+                return Some(Effect::Remote(job));
+            }
+            Effect::Reply { .. } | Effect::Source(_) | Effect::Telemetry(_) | Effect::Admit { .. }
             | Effect::Close { .. }
             | Effect::Again { .. }
             | Effect::Peer { .. }
@@ -286,8 +292,8 @@ impl<D: Disk> LogManager<D> {
                     open.save_epochs(epochs);
                 }
             }
-            Effect::Truncate { log, generation, to } => self.truncate(now, log, generation, Truncation::From(to)),
-            Effect::Restart { log, generation, start } => self.truncate(now, log, generation, Truncation::All(start)),
+            Effect::Truncate { log, generation, to } => self.truncate(now, log, generation, Truncation::From(to), None),
+            Effect::Restart { log, generation, start, seed } => self.truncate(now, log, generation, Truncation::All(start), seed.map(|seed| *seed)),
             Effect::SaveHighWatermarks { offsets } => self.save_high_watermarks(&offsets),
             other => return Some(other),
         }
@@ -350,7 +356,7 @@ impl<D: Disk> LogManager<D> {
         self.start_flushes();
     }
 
-    pub fn output(&mut self) -> &mut Output<D> {
+    pub fn output(&mut self) -> &mut StorageOutput<D> {
         &mut self.out
     }
 

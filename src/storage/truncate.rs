@@ -38,8 +38,7 @@ impl<D: Disk> TruncatedLog<D> {
 }
 
 impl<D: Disk> LogManager<D> {
-    pub(super) fn truncate(&mut self, now: Millis, log: LogId, generation: u32, truncation: Truncation) {
-        let seed = self.seeds.remove(&(log, generation));
+    pub(super) fn truncate(&mut self, now: Millis, log: LogId, generation: u32, truncation: Truncation, seed: Option<LogSeed>) {
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         (entry.generation, entry.in_job) = (generation, false);
         let dir = entry.dir;

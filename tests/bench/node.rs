@@ -1,7 +1,7 @@
 //! `Node::step` for one Produce request, from frame to reply, including the append.
 
 use crate::build_batch;
-use crate::test_node::{new_node, parse_settings};
+use crate::test_node::{node_config, parse_settings};
 use divan::{Bencher, black_box};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -39,11 +39,11 @@ impl Bench {
     /// Creates a node with one topic.
     fn new(partitions: i32) -> Bench {
         let text = format!("node.id=1\nlog.flush.interval.messages={}\n", i64::MAX);
-        let node = new_node(&parse_settings(&text), Uuid([1; 16]), [1, 2]);
+        let node = Engine::new(node_config(&parse_settings(&text), Uuid([1; 16]), [1, 2]));
         let peer = Peer { listener: 0, host: "127.0.0.1".to_owned() };
         let mut bench = Bench { node, peer, slot: 0, ends: BTreeMap::new(), replies: 0 };
         let mut effects = Vec::new();
-        bench.node.start(&mut effects);
+        bench.node.step(NOW, Input::Start, &mut effects);
         bench.perform(effects);
         let topic = CreatableTopic {
             name: "orders".into(),

@@ -7,74 +7,29 @@ use crate::{
     CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, MIRRORS, SHARES, STREAMS, TIERED, TIERED_SCENARIOS, TRANSACTIONS,
     attempt, number,
 };
-use kq::flaw::{Flaw, MirrorFlaw, RemoteFlaw, StreamsFlaw};
-use std::any::Any;
-use std::fmt::Debug;
+use kq::engine::{Flaw, Planted};
 use std::io::{self, Write};
 
 /// Number of seeds within which each flaw must be detected.
 const SEEDS_MAX: u64 = 1_000;
 
-const FLAWS: [Flaw; 16] = [
-    Flaw::OldEpochResumed,
-    Flaw::EarlierFetchCounted,
-    Flaw::JoiningNotCounted,
-    Flaw::LateAnswerTaken,
-    Flaw::CutAtHighWatermark,
-    Flaw::TooFewCommit,
-    Flaw::DamageUntold,
-    Flaw::UncleanStopTrusted,
-    Flaw::CheckpointBeforeSync,
-    Flaw::FutureLogNotSynced,
-    Flaw::SyncOvertakesWrite,
-    Flaw::VerificationSkipped,
-    Flaw::MarkersNotResent,
-    Flaw::MarkerNotRetried,
-    Flaw::AcceptAnsweredBeforeWrite,
-    Flaw::UnstoredOffsetsSkipped,
-];
-
-const MIRROR_FLAWS: [MirrorFlaw; 2] = [MirrorFlaw::SourceProducersKept, MirrorFlaw::OpenTransactionsKept];
-const REMOTE_FLAWS: [RemoteFlaw; 3] =
-    [RemoteFlaw::ManifestOverwritten, RemoteFlaw::LocalDeletedBeforeUpload, RemoteFlaw::BucketIgnoredByUncleanLeader];
-
-trait AnyFlaw: Debug {
-    /// Plants the flaw until the result is dropped.
-    fn enable(&self) -> Box<dyn Any>;
-}
-
-macro_rules! any_flaw {
-    ($($kind:ty),*) => {
-        $(impl AnyFlaw for $kind {
-            fn enable(&self) -> Box<dyn Any> {
-                Box::new(self.plant())
-            }
-        })*
-    };
-}
-
-any_flaw!(Flaw, MirrorFlaw, RemoteFlaw, StreamsFlaw);
-
 /// Enables the flaw named by `KQ_FLAW`, for tracing one seed.
-pub fn from_env() -> Option<Box<dyn Any>> {
+pub fn from_env() -> Option<Planted> {
     let name = std::env::var("KQ_FLAW").ok()?;
-    let mut all: Vec<&dyn AnyFlaw> = FLAWS.iter().map(|flaw| flaw as &dyn AnyFlaw).collect();
-    all.extend(MIRROR_FLAWS.iter().map(|flaw| flaw as &dyn AnyFlaw));
-    all.extend(REMOTE_FLAWS.iter().map(|flaw| flaw as &dyn AnyFlaw));
-    all.push(&StreamsFlaw::TaskAssignedBeforeRelease);
+    let all = Flaw::ALL;
     let flaw = all.iter().find(|flaw| format!("{flaw:?}") == name);
-    Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {all:?}")).enable())
+    Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {all:?}")).plant())
 }
 
 /// Tries the `recorded` seed first. A change to the core or the simulator can outdate it, so the other seeds follow.
-fn assert_detected(flaw: impl AnyFlaw, kind: Kind, recorded: u64) {
+fn assert_detected(flaw: Flaw, kind: Kind, recorded: u64) {
     let mut noticed = 0;
     let wanted = number("KQ_FLAW_SEEDS");
     let first = number("KQ_FIRST_SEED").unwrap_or(0);
     let mut seeds: Vec<u64> = (first..first + wanted.unwrap_or(SEEDS_MAX)).collect();
     seeds.sort_by_key(|seed| *seed != recorded);
     for seed in seeds {
-        let planted = flaw.enable();
+        let planted = flaw.plant();
         let Err(what) = attempt(kind, seed, Verbosity::Quiet) else { continue };
         drop(planted);
         println!("{flaw:?}: {what}");

@@ -176,11 +176,6 @@ impl Storage {
         self.manager.end_pass(now, &mut self.pass);
     }
 
-    /// Takes the node's jobs for the remote store. The pass must have ended.
-    pub fn take_remote_jobs(&mut self, now: Millis, node: &mut Node) -> Vec<RemoteJob> {
-        node.take_remote_jobs(now, &mut self.manager)
-    }
-
     /// Takes the inputs for the node. As in the daemon, they must be delivered before time passes.
     pub fn take_inputs(&mut self) -> Vec<Input<'static>> {
         let inputs = std::mem::take(&mut self.manager.output().inputs);

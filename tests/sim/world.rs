@@ -11,7 +11,7 @@ use crate::auditor::Auditor;
 use crate::client::{Client, Cx, Topic};
 use crate::consumer::Consumer;
 use crate::member::Member;
-use crate::node::{new_node, parse_settings};
+use crate::node::{node_config, parse_settings};
 use crate::oracle::{Cleanup, Durability, Oracle};
 use crate::producer::Producer;
 use crate::rng::Rng;
@@ -200,7 +200,7 @@ impl World {
         clients: Vec<(AnyClient, Option<Conn>)>,
         settings: String,
     ) -> World {
-        let node = new_node(&parse_settings(&settings), CLUSTER_ID, [rng.bits(), rng.bits()]);
+        let node = Engine::new(node_config(&parse_settings(&settings), CLUSTER_ID, [rng.bits(), rng.bits()]));
         World {
             rng,
             shape,
@@ -340,6 +340,7 @@ impl World {
     fn step(&mut self, input: Input<'_>) {
         let mut effects = Vec::new();
         self.node.step(self.now, input, &mut effects);
+self.node.check_invariants();
         self.perform(effects);
         // Vary the number of steps per pass.
         if self.rng.one_in(3) {

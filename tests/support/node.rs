@@ -1,8 +1,8 @@
-//! Builds a [`Node`] from the text of a configuration file. Each caller performs its effects in its own way.
+//! Builds an [`EngineConfig`] from the text of a configuration file. Each caller performs its effects in its own way.
 
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, parse_properties};
-use kq::node::{Node, NodeConfig};
+use kq::engine::EngineConfig;
 use kq::types::Uuid;
 use std::sync::Arc;
 
@@ -12,9 +12,9 @@ pub fn parse_settings(properties: &str) -> Arc<BrokerSettings> {
     Arc::new(BrokerSettings::load(&entries).expect("valid settings").0)
 }
 
-/// A node that advertises its client listeners and is not started yet.
-pub fn new_node(settings: &Arc<BrokerSettings>, cluster_id: Uuid, seed: [u64; 2]) -> Node {
+/// A node that advertises its client listeners.
+pub fn node_config(settings: &Arc<BrokerSettings>, cluster_id: Uuid, seed: [u64; 2]) -> EngineConfig {
     let listeners = settings.listeners.iter();
     let endpoints = listeners.map(|listener| Endpoint { host: listener.host.clone(), port: listener.port }).collect();
-    Node::new(NodeConfig { settings: Arc::clone(settings), cluster_id, endpoints, seed })
+    EngineConfig::new(Arc::clone(settings), cluster_id, endpoints, seed)
 }

@@ -1,6 +1,6 @@
 //! Script runner: turns script lines into inputs, and effects into transcript lines.
 
-use crate::node::{new_node, parse_settings};
+use crate::node::{node_config, parse_settings};
 use kq::api::{create_topics::*, delete_records::*, delete_topics::*, fetch::*, produce::*};
 use kq::error::ErrorCode;
 use kq::event::*;
@@ -44,7 +44,7 @@ pub struct ScriptRunner {
 impl Default for ScriptRunner {
     fn default() -> Self {
         let settings = parse_settings("node.id=1\nauto.create.topics.enable=false\n");
-        let node = new_node(&settings, Uuid([1; 16]), [1, 2]);
+        let node = Engine::new(node_config(&settings, Uuid([1; 16]), [1, 2]));
         let mut teller = ScriptRunner {
             node,
             now: 0,
@@ -59,7 +59,7 @@ impl Default for ScriptRunner {
             out: String::new(),
         };
         let mut effects = Vec::new();
-        teller.node.start(&mut effects);
+        teller.node.step(teller.now, Input::Start, &mut effects);
         teller.perform(effects);
         teller.out.clear();
         assert!(teller.node.is_ready());

@@ -1,6 +1,7 @@
 //! Client telemetry (KIP-714) on in-memory clusters.
 
 use crate::trio::world::{World, call};
+use kq::engine::ConnectionFact;
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::get_telemetry_subscriptions::{
     GetTelemetrySubscriptions, GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
@@ -73,14 +74,14 @@ fn keys_are_listed_and_pushes_are_kept_only_with_a_collector() {
         assert_eq!(handshake(&mut world, conn), keys);
         let request = subscribe(&mut world, conn);
         push(&mut world, conn, &request, ErrorCode::None);
-        assert_eq!(world.node(1).take_telemetry().len(), pushes);
+        assert_eq!(world.take_telemetry(1).len(), pushes);
     }
 }
 
 #[test]
 fn a_client_gets_an_id_and_the_union_of_its_subscriptions() {
     let (mut world, conn) = start(&[1], COLLECTOR);
-    world.node(1).set_client_port(conn, 4711);
+    world.set_fact(1, conn, ConnectionFact::Port(4711));
     handshake(&mut world, conn);
     let mut ids = vec![Uuid::ZERO];
     for (name, metrics, interval, patterns, expected) in [
@@ -115,7 +116,7 @@ fn only_the_first_and_the_terminating_push_may_be_early() {
     push(&mut world, conn, &PushTelemetryRequest { terminating: true, ..request.clone() }, ErrorCode::None);
     world.run(1000, |_| false);
     push(&mut world, conn, &request, ErrorCode::InvalidRequest);
-    assert_eq!(world.node(1).take_telemetry().len(), 4);
+    assert_eq!(world.take_telemetry(1).len(), 4);
 }
 
 #[test]
@@ -129,7 +130,7 @@ fn refused_pushes_are_not_forwarded_and_a_stale_client_may_ask_again_at_once() {
     let large = PushTelemetryRequest { metrics: vec![1; 11].into(), ..subscribe(&mut world, conn) };
     push(&mut world, conn, &large, ErrorCode::TelemetryTooLarge);
     push(&mut world, conn, &PushTelemetryRequest::default(), ErrorCode::InvalidRequest);
-    assert!(world.node(1).take_telemetry().is_empty());
+    assert!(world.take_telemetry(1).is_empty());
 }
 
 #[test]
@@ -147,9 +148,9 @@ fn any_broker_accepts_a_subscription_id_and_identifies_the_client() {
     let (mut world, conn) = start(&[1, 2, 3], COLLECTOR);
     configure(&mut world, "s", &[("metrics", "a,b")]);
     let (request, other) = (subscribe(&mut world, conn), world.connect(2));
-    world.node(2).set_certificate_principal(other, "alice");
+    world.set_fact(2, other, ConnectionFact::CertificateUser("alice"));
     push(&mut world, other, &request, ErrorCode::None);
-    let pushed = world.node(2).take_telemetry().remove(0);
+    let pushed = world.take_telemetry(2).remove(0);
     assert_eq!((pushed.codec, pushed.metrics.as_slice()), (Codec::Zstd, &*request.metrics));
     let id = INSTANCE.to_text();
     for (name, value) in [("client_instance_id", id.as_str()), ("principal", "User:alice"), ("broker_id", "2")] {

@@ -22,7 +22,8 @@ use super::sasl_handshake::SaslHandshake;
 use super::{Api, Context, Frame};
 use crate::broker::security::{Amendment, Forwarded, PendingAmendment, Quoted, UNKNOWN_HOST};
 use crate::broker::{Access, Broker, Caller};
-use crate::event::Effect;
+use crate::event::{CloseKind, Effect};
+use crate::error::ErrorCode;
 use crate::security::acl::Operation;
 use crate::security::principal::Principal;
 use crate::wire::header::{decode_response, encode_response};
@@ -44,8 +45,8 @@ pub(super) enum Verdict<R> {
     /// Run the handler on what is left of the request, and change its response. If the request has no response
     /// (acks=0), the connection is closed after the handler has run.
     Amend(Amendment),
-    /// Close the connection, for this reason.
-    Close(String),
+    /// Close the connection, because a Produce request with acks=0 has no response for this error.
+    FailProduce(ErrorCode),
 }
 
 /// Makes an amendment that decodes the handler's response, passes it to `change`, and encodes it again.
@@ -90,7 +91,11 @@ pub(super) fn check<A: Authorize>(
             to.send(&response, out);
             return Ok(false);
         }
-        Verdict::Close(reason) => return Err(reason),
+        Verdict::FailProduce(code) => {
+out.push(Effect::close(to.conn, CloseKind::FailedProduce, code));
+broker.connections.release(to.conn, to.slot, out);
+return Ok(false);
+}
     };
     if let Some(describe) = changes::describer(A::KEY) {
         let mut authorized = Writer::new();

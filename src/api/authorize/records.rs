@@ -18,7 +18,6 @@ use crate::api::produce::{
 };
 use crate::broker::Access;
 use crate::error::ErrorCode;
-use crate::event::CloseKind;
 use crate::record::BatchHeader;
 use crate::security::acl::Operation::{ClusterAction, Delete, Describe, Read, Write};
 use crate::security::acl::ResourceKind::{Topic, TransactionalId};
@@ -37,7 +36,7 @@ impl Authorize for Produce {
         {
             let code = ErrorCode::TransactionalIdAuthorizationFailed;
             if request.acks == 0 {
-                return Verdict::Close(format!("{}: {code}", CloseKind::FailedProduce));
+                return Verdict::FailProduce(code);
             }
             let responses = request.topic_data.iter().map(|topic| produce_error(topic, code)).collect();
             return Verdict::Refuse(ProduceResponse { responses, ..Default::default() });
@@ -55,7 +54,7 @@ impl Authorize for Produce {
         });
         // With acks=0, an amendment closes the connection after the allowed batches are appended, as in Kafka.
         if request.acks == 0 && !denied.is_empty() && request.topic_data.is_empty() {
-            return Verdict::Close(format!("{}: {TOPIC_DENIED}", CloseKind::FailedProduce));
+            return Verdict::FailProduce(TOPIC_DENIED);
         }
         verdict!(Produce, denied, request.topic_data, ProduceResponse.responses)
     }

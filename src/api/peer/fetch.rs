@@ -10,19 +10,12 @@ use crate::error::ErrorCode;
 use crate::event::{Effect, PeerChannel};
 use crate::record::batch;
 use crate::replica::FetchPartitionResponse;
+use crate::step::VerifiedFetch;
 use crate::types::{Millis, NodeId};
 use crate::wire::{Reader, Records};
 use std::borrow::Cow;
 
-/// Proof that every complete batch of one fetch response is intact, from [`verify_fetch_response`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct VerifiedFetch {
-    /// These two identify the response, so that a proof that is passed with another one is ignored.
-    correlation_id: i32,
-    frame_bytes: usize,
-}
-
-/// Checks the batches of a response on [`PeerChannel::Fetch`], for `Node::step_verified_fetch`. It needs no state, so
+/// Checks the batches of a response on [`PeerChannel::Fetch`], for `Input::PeerReply`. It needs no state, so
 /// any thread can run it. `frame` has no length prefix. Returns `None` if the frame is not a Fetch response, or if a
 /// batch is damaged.
 pub fn verify_fetch_response(frame: &[u8]) -> Option<VerifiedFetch> {

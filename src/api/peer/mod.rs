@@ -10,6 +10,9 @@ pub(crate) mod fetch;
 mod share;
 mod txn;
 
+pub use crate::compat::api::{pump, reply};
+
+use crate::step::VerifiedFetch;
 use super::{Api, observe_quorum, quorum_message};
 use crate::broker::Broker;
 use crate::event::{Effect, PeerChannel};
@@ -21,11 +24,11 @@ use crate::wire::{Message, Reader, Writer};
 pub(super) const CLIENT_ID: &str = "kqd";
 
 /// Sends the requests that are due. Called after every step.
-pub fn pump(broker: &mut Broker, _now: Millis, out: &mut Vec<Effect<'_>>) {
+pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     if !broker.state.settings.cluster.is_cluster() {
         return;
     }
-    quorum_message::pump(broker, out);
+    quorum_message::send_due(broker, out);
     observe_quorum::pump(broker, out);
     control::pump(broker, out);
     fetch::pump(broker, out);
@@ -36,19 +39,20 @@ pub fn pump(broker: &mut Broker, _now: Millis, out: &mut Vec<Effect<'_>>) {
 }
 
 /// Handles the next response on a channel.
-pub fn reply<'a>(
+pub(crate) fn on_response<'a>(
     broker: &mut Broker,
     now: Millis,
     node: NodeId,
     channel: PeerChannel,
     bytes: &'a [u8],
+    verified: Option<VerifiedFetch>,
     out: &mut Vec<Effect<'a>>,
 ) {
     match channel {
         PeerChannel::Quorum => broker.on_invalid_response(node, channel, "no request is in flight", out),
         PeerChannel::Observe => observe_quorum::reply(broker, node, bytes, out),
         PeerChannel::Control => control::reply(broker, now, node, bytes, out),
-        PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, None, out),
+        PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, verified, out),
         PeerChannel::Share => share::reply(broker, node, bytes, out),
         PeerChannel::DeadLetters => dead_letters::reply(broker, node, bytes, out),
         PeerChannel::Markers if end_offsets::is_response(bytes) => end_offsets::reply(broker, node, bytes, out),

@@ -36,7 +36,7 @@ impl LeadershipChecks {
     pub fn defer_until_confirmed(&mut self, cx: &mut Cx<'_, '_>, metadata: &mut MetadataLog, request: DeferredRequest) {
         if self.requests.len() >= WAITING_MAX {
             let reason = "too many requests are waiting for the controller".to_owned();
-            return cx.out.push(Effect::Close { conn: request.conn, reason });
+            return cx.out.push(Effect::close_invalid(request.conn, reason));
         }
         match self.start_check(cx, metadata) {
             Some(id) => self.requests.push_back((id, request)),

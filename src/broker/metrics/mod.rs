@@ -9,7 +9,7 @@ mod groups;
 mod partitions;
 mod share;
 
-pub(crate) use counters::{Counters, report_errors};
+pub(crate) use counters::{Counters, request_failure_note};
 pub(crate) use end_offsets::EndOffsets;
 
 use super::backup::Backups;

@@ -1,73 +1,17 @@
-//! Work on the remote store, as values that a driver runs off the event loop.
+//! Queues the work on the remote store, and starts it within the limits.
 
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Completion};
-use crate::log::LocalLog;
+use crate::step::{Effect, Pool, RemoteJob, RemoteResult, Snapshot};
 use crate::remote::Store;
 use crate::types::LogId;
 use std::collections::VecDeque;
-use std::fmt;
-use std::future::Future;
-use std::pin::Pin;
-
-/// The jobs of each pool have their own limit, so that one kind of work cannot delay another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pool {
-    /// Consumers' reads and lookups.
-    Read,
-    /// Uploads.
-    Copy,
-    /// Short work on manifests.
-    Metadata,
-    /// The health check.
-    Probe,
-}
-
-/// A snapshot of the job's log, unless it has been closed.
-pub(super) type Snapshot = Option<Box<dyn LocalLog>>;
-
-type Work = Box<dyn FnOnce(Store, Snapshot) -> Pin<Box<dyn Future<Output = Completion>>> + Send>;
-
-/// A piece of work on the remote store.
-pub struct RemoteJob {
-    name: &'static str,
-    pool: Pool,
-    /// The log and generation of which the job needs a snapshot.
-    log: Option<(LogId, u32)>,
-    snapshot: Snapshot,
-    work: Work,
-}
-
-/// The result of a [`RemoteJob`], for [`Node::step_remote`](crate::node::Node::step_remote).
-#[derive(Debug)]
-pub struct RemoteResult {
-    pool: Pool,
-    completion: Completion,
-}
+use std::any::Any;
 
 /// The jobs that wait and the number that run, by pool.
 #[derive(Debug, Default)]
 pub(super) struct JobQueue {
     pools: [(VecDeque<RemoteJob>, usize); 4],
-}
-
-impl RemoteJob {
-    /// What the job does, for traces.
-    pub fn name(&self) -> &'static str {
-        self.name
-    }
-
-    /// Does the work. The future also reads local files and computes checksums, so it needs a thread that may block.
-    pub fn run(self, store: Store) -> Pin<Box<dyn Future<Output = RemoteResult>>> {
-        let RemoteJob { pool, snapshot, work, .. } = self;
-        Box::pin(async move { RemoteResult { pool, completion: work(store, snapshot).await } })
-    }
-}
-
-impl fmt::Debug for RemoteJob {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RemoteJob({})", self.name)
-    }
 }
 
 impl Cx<'_, '_> {
@@ -91,12 +35,9 @@ impl Cx<'_, '_> {
         work: impl FnOnce(Store, Snapshot) -> F + Send + 'static,
         operation: Callback<T>,
     ) {
-        let work: Work = Box::new(move |store: Store, snapshot: Snapshot| {
-            let future: Pin<Box<dyn Future<Output = Completion>>> =
-                Box::pin(async move { Completion::new(operation, work(store, snapshot).await) });
-            future
-        });
-        self.emit(Event::RemoteJob(Box::new(RemoteJob { name, pool, log, snapshot: None, work })));
+        let finish = |result| -> Box<dyn Any + Send> { Box::new(Completion::new(operation, result)) };
+        let job = RemoteJob::new(name, pool, log, Box::new(move |store, snapshot| Box::pin(async move { finish(work(store, snapshot).await) })));
+        self.emit(Event::RemoteJob(Box::new(job)));
     }
 }
 
@@ -105,21 +46,18 @@ impl JobQueue {
         self.pools[job.pool as usize].0.push_back(job);
     }
 
-    /// Takes the jobs that may start, given each pool's limit. `export` takes a snapshot of a log.
-    pub fn start(&mut self, limits: [usize; 4], mut export: impl FnMut(LogId, u32) -> Snapshot) -> Vec<RemoteJob> {
-        let mut started = Vec::new();
+    /// Starts the jobs that each pool's limit allows.
+    pub fn start(&mut self, limits: [usize; 4], out: &mut Vec<Effect<'_>>) {
         for ((waiting, running), limit) in self.pools.iter_mut().zip(limits) {
             while let Some(job) = waiting.pop_front_if(|_| *running < limit) {
                 *running += 1;
-                let snapshot = job.log.and_then(|(log, generation)| export(log, generation));
-                started.push(RemoteJob { snapshot, ..job });
+                out.push(Effect::Remote(Box::new(job)));
             }
         }
-        started
     }
 
     pub fn finish(&mut self, result: RemoteResult) -> Completion {
         self.pools[result.pool as usize].1 -= 1;
-        result.completion
+        *result.completion.downcast().expect("every job ends with a completion")
     }
 }

@@ -104,7 +104,7 @@ impl ReplicaManager {
         let generation = self.begin_truncation(cx, log, truncation);
         cx.out.push(match truncation {
             Truncation::From(to) => Effect::Truncate { log, generation, to },
-            Truncation::All(start) => Effect::Restart { log, generation, start },
+            Truncation::All(start) => Effect::Restart { log, generation, start, seed: None },
         });
         self.update_role_index(cx, log);
     }

@@ -64,8 +64,6 @@ pub struct ReplicaManager {
     compaction: cleanup::CompactionChecks,
     /// When to retry logs that failed to open for lack of space.
     reopen_at: Option<Millis>,
-    /// Logs that start again after remote records, each with its new generation.
-    seeded_restarts: Vec<(LogId, u32, LogSeed)>,
 }
 
 impl ReplicaManager {

@@ -104,14 +104,9 @@ impl ReplicaManager {
     pub(crate) fn restart_with(&mut self, cx: &mut Cx<'_, '_>, log: LogId, seed: LogSeed) {
         if self.hosted(log).is_some_and(|hosted| matches!(hosted.state, State::Following(_))) {
             let generation = self.begin_truncation(cx, log, Truncation::All(seed.start));
-            self.seeded_restarts.push((log, generation, seed));
+            cx.out.push(Effect::Restart { log, generation, start: seed.start, seed: Some(Box::new(seed)) });
             self.update_role_index(cx, log);
         }
-    }
-
-    /// The restarts that storage has yet to carry out. An [`Effect`] has no room for their state.
-    pub(crate) fn take_seeded_restarts(&mut self) -> Vec<(LogId, u32, LogSeed)> {
-        std::mem::take(&mut self.seeded_restarts)
     }
 
     /// Lets a tiered leader serve from `manifest`, and deletes the local records below its start.

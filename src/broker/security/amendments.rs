@@ -100,7 +100,7 @@ impl Amendments {
             let Some(pending) = self.pending.remove(&(conn, *slot)) else { continue };
             match pending.apply(state, chunks) {
                 Ok(amended) => *chunks = amended,
-                Err(reason) => *effect = Effect::Close { conn, reason },
+                Err(reason) => *effect = Effect::close_invalid(conn, reason),
             }
         }
     }

@@ -329,7 +329,7 @@ impl Sessions {
             CloseKind::FailedLogin,
             attempt.listener_name()
         );
-        response.push(Effect::Close { conn, reason });
+        response.push(Effect::Close { conn, kind: CloseKind::FailedLogin, reason });
         self.delayed_failures.insert((at, conn), response);
         self.by_conn.entry(conn).or_default().phase = Phase::Closing { at: Some(at) };
     }

@@ -1,7 +1,7 @@
 //! A mirror's entry in a DescribeMirrors response.
 
 use super::Control;
-use super::board::indexes;
+use super::reports::indexes;
 use crate::api::alter_mirror::MirrorSetting;
 use crate::api::describe_mirrors::{DescribedMirror, DescribedMirrorPartition, DescribedMirrorTopic};
 use crate::broker::NodeState;
@@ -16,7 +16,7 @@ impl Control {
     pub fn describe(&self, state: &NodeState, plan: &Plan) -> DescribedMirror<'static> {
         let (now, mirror) = (state.now, &plan.mirror);
         let setting = |(name, value): (&String, &String)| MirrorSetting { name: text(name), value: Some(text(value)) };
-        let coordinators = self.board.fresh_brokers(now).filter(|broker| broker.group_sync_age_ms >= 0);
+        let coordinators = self.reports.fresh_brokers(now).filter(|broker| broker.group_sync_age_ms >= 0);
         let warnings = self.promoter.grown.iter().filter(|(name, _)| plan.topics.contains_key(*name));
         DescribedMirror {
             name: text(&plan.name),
@@ -28,9 +28,9 @@ impl Control {
                 .map(|broker| broker.group_sync_age_ms + now - broker.at)
                 .max()
                 .unwrap_or(-1),
-            groups: self.board.fresh_brokers(now).map(|broker| broker.groups).sum(),
+            groups: self.reports.fresh_brokers(now).map(|broker| broker.groups).sum(),
             acls: state.image.tables().row(Table::MirroredAcls, &plan.name).map_or(0, Row::len) as i32,
-            bytes_per_second: self.board.fresh_brokers(now).map(|broker| broker.bytes_per_second).sum(),
+            bytes_per_second: self.reports.fresh_brokers(now).map(|broker| broker.bytes_per_second).sum(),
             promotion_step: mirror
                 .promotion
                 .map(|_| self.promoter.step().unwrap_or_else(|| "starting".to_owned()).into()),
@@ -75,7 +75,7 @@ impl Control {
         let failure = topic.failures.get(&index).map(|why| text(why));
         let mut described =
             DescribedMirrorPartition { partition_index: index, leader_id, failure, ..Default::default() };
-        if let Some(entry) = self.board.last(topic.id, index) {
+        if let Some(entry) = self.reports.last(topic.id, index) {
             let report = &entry.report;
             described.copied_offset = report.high_watermark;
             described.source_start_offset = report.source_start_offset;
@@ -91,7 +91,7 @@ impl Control {
         }
         if leader_id == NO_LEADER && topic.state != State::Stopped {
             described.delay = Some("the partition has no leader in this cluster".into());
-        } else if topic.state == State::Sealing && !self.board.has_clamped_groups(&state.image, topic) {
+        } else if topic.state == State::Sealing && !self.reports.has_clamped_groups(&state.image, topic) {
             described.delay = Some("waiting for this cluster's group coordinators".into());
         }
         described

@@ -4,7 +4,7 @@ use crate::client::Cluster;
 use crate::config::excerpt;
 use crate::mirror::Cx;
 use crate::mirror::offsets::{Bound, Offsets, OffsetsCall};
-use crate::mirror::source::{Lane, Polled, Source};
+use crate::mirror::source::{Purpose, Polled, Source};
 use crate::types::{Millis, Offset, Partition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,7 @@ impl EndsReader {
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source) -> Polled<&Ends> {
         let result = self.advance(cx, source)?;
         if result.is_err() {
-            source.switch_broker(cx, Lane::Ends);
+            source.switch_broker(cx, Purpose::Ends);
         }
         Some(result.map(|()| &self.ends))
     }
@@ -44,19 +44,19 @@ impl EndsReader {
     fn advance(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source) -> Polled<()> {
         loop {
             let next = match &mut self.call {
-                None => source.metadata(cx, Lane::Ends, || None)?.and_then(|cluster| {
+                None => source.metadata(cx, Purpose::Ends, || None)?.and_then(|cluster| {
                     self.ends.cluster = cluster;
                     self.begin(Bound::HighWatermark)
                 }),
                 Some((Bound::HighWatermark, call)) => {
-                    complete(call.poll(cx, source, Lane::Ends)?).and_then(|offsets| {
+                    complete(call.poll(cx, source, Purpose::Ends)?).and_then(|offsets| {
                         self.ends.high_watermarks = offsets;
                         self.begin(Bound::LastStable)
                     })
                 }
                 Some((_, call)) => {
                     return Some(
-                        complete(call.poll(cx, source, Lane::Ends)?).map(|offsets| self.ends.last_stable = offsets),
+                        complete(call.poll(cx, source, Purpose::Ends)?).map(|offsets| self.ends.last_stable = offsets),
                     );
                 }
             };

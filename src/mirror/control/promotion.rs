@@ -1,14 +1,14 @@
 //! A promotion: waits until the copy has everything that the source has, and refuses if the source is still in use.
 //! Afterwards it watches whether the source grows.
 
-use super::board::{Board, indexes};
+use super::reports::{Reports, indexes};
 use super::ends::{ByPartition, Ends, EndsReader};
 use super::topics::{TopicSync, is_wanted};
 use super::{decide, log};
 use crate::event::Level;
 use crate::meta::mirror::{MirroredTopic, Promotion, State};
 use crate::mirror::Cx;
-use crate::mirror::source::{Lane, Source};
+use crate::mirror::source::{Purpose, Source};
 use crate::mirror::task::Plan;
 use crate::types::{Millis, Offset};
 use std::collections::BTreeMap;
@@ -61,10 +61,10 @@ impl Promoter {
         self.attempt.as_ref().map(|attempt| attempt.error.clone().unwrap_or_else(|| attempt.waiting.0.clone()))
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan, board: &Board, sync: &mut TopicSync) {
+    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan, reports: &Reports, sync: &mut TopicSync) {
         let running = plan.mirror.promotion.map(|_| plan.mirror.promotions);
         if running != self.attempt.as_ref().map(|attempt| attempt.id) {
-            source.close(cx, |lane| lane == Lane::Ends);
+            source.close(cx, |purpose| purpose == Purpose::Ends);
             let (now, waiting) = (cx.now, ("reading the source's end offsets".to_owned(), cx.now));
             self.attempt =
                 running.map(|id| Attempt { id, started_at: now, reached_at: now, waiting, ..Attempt::default() });
@@ -94,7 +94,7 @@ impl Promoter {
             Ok(ends) => {
                 (attempt.reached_at, attempt.error) = (cx.now, None);
                 let verdict = check_source(attempt, source, plan, promotion, ends)
-                    .and_then(|()| check_copy(cx, attempt, (plan, promotion), (board, sync), source, ends));
+                    .and_then(|()| check_copy(cx, attempt, (plan, promotion), (reports, sync), source, ends));
                 match verdict {
                     Ok(Verdict::Wait(what)) if what != attempt.waiting.0 => attempt.waiting = (what, cx.now),
                     Ok(Verdict::Wait(_)) if cx.now - attempt.waiting.1 < STALLED_MS_MAX => {}
@@ -181,7 +181,7 @@ fn check_copy(
     cx: &Cx<'_, '_>,
     attempt: &mut Attempt,
     (plan, promotion): (&Plan, Promotion),
-    (board, sync): (&Board, &TopicSync),
+    (reports, sync): (&Reports, &TopicSync),
     source: &Source,
     ends: &Ends,
 ) -> Result<Verdict, String> {
@@ -201,7 +201,7 @@ fn check_copy(
         }
         for index in indexes(image, topic) {
             let end = ends.high_watermarks.get(&(name.clone(), index)).copied().unwrap_or(Offset::MAX);
-            let report = board.current(image, topic, index);
+            let report = reports.current(image, topic, index);
             if report.is_some_and(|report| report.is_verified && report.high_watermark == end) {
                 continue;
             }
@@ -220,8 +220,8 @@ fn check_copy(
     if !promotion.syncs_groups {
         return Ok(Verdict::SyncGroups);
     }
-    if !source.settings.groups.is_empty() && !board.has_synced_groups(image, attempt.id) {
-        let problem = board.group_problems(cx.now).next().map(|why| format!(" ({why})")).unwrap_or_default();
+    if !source.settings.groups.is_empty() && !reports.has_synced_groups(image, attempt.id) {
+        let problem = reports.group_problems(cx.now).next().map(|why| format!(" ({why})")).unwrap_or_default();
         return Ok(Verdict::Wait(format!("copying group offsets{problem}")));
     }
     let quiet_at = attempt.first.as_ref().map_or(cx.now, |(at, _)| *at) + QUIET_MS;

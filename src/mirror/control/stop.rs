@@ -1,6 +1,6 @@
 //! Stops topics step by step, as the brokers report each step done, and records the failures that they report.
 
-use super::board::{Board, indexes};
+use super::reports::{Reports, indexes};
 use super::{decide, log};
 use crate::event::Level;
 use crate::meta::Image;
@@ -12,11 +12,11 @@ use crate::types::Partition;
 /// Maximum number of failures that one decision records.
 const FAILURES_MAX: usize = 1_000;
 
-pub(super) fn record_failures(cx: &mut Cx<'_, '_>, plan: &Plan, board: &Board) {
+pub(super) fn record_failures(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
     let unrecorded = |image: &Image, topic: &MirroredTopic| -> Vec<(Partition, String)> {
         let open =
             indexes(image, topic).filter(|index| topic.state < State::Stopping && !topic.failures.contains_key(index));
-        open.filter_map(|index| Some((index, board.current(image, topic, index)?.failure.as_deref()?.to_owned())))
+        open.filter_map(|index| Some((index, reports.current(image, topic, index)?.failure.as_deref()?.to_owned())))
             .collect()
     };
     if plan.topics.values().all(|topic| unrecorded(cx.image(), topic).is_empty()) {
@@ -43,22 +43,22 @@ pub(super) fn record_failures(cx: &mut Cx<'_, '_>, plan: &Plan, board: &Board) {
 }
 
 /// Moves each stopping topic whose partitions and groups are ready to its next state.
-pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, board: &Board) {
-    if !plan.topics.values().any(|topic| is_step_done(cx.image(), board, topic)) {
+pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
+    if !plan.topics.values().any(|topic| is_step_done(cx.image(), reports, topic)) {
         return;
     }
     let mut stopped = Vec::new();
     decide(cx, |controller| {
         let image = controller.state();
         controller.decide_mirror_rows(&plan.name, |_, topics| {
-            for (name, topic) in topics.iter_mut().filter(|(_, topic)| is_step_done(image, board, topic)) {
+            for (name, topic) in topics.iter_mut().filter(|(_, topic)| is_step_done(image, reports, topic)) {
                 if topic.state == State::Sealing {
                     topic.state = State::Stopped;
                     stopped.push(name.clone());
                     continue;
                 }
                 for index in indexes(image, topic) {
-                    let report = board.current(image, topic, index).expect("every leader has reported");
+                    let report = reports.current(image, topic, index).expect("every leader has reported");
                     let promoted_at = topic.ends.insert(index, report.high_watermark).filter(|_| topic.is_promoted);
                     topic.source_ends.insert(index, promoted_at.unwrap_or(-1).max(report.source_end_offset));
                 }
@@ -73,8 +73,8 @@ pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, board: &Board) {
     }
 }
 
-fn is_step_done(image: &Image, board: &Board, topic: &MirroredTopic) -> bool {
-    let is_committed = |index| board.current(image, topic, index).is_some_and(|report| report.is_committed);
-    (topic.state == State::Stopping || (topic.state == State::Sealing && board.has_clamped_groups(image, topic)))
+fn is_step_done(image: &Image, reports: &Reports, topic: &MirroredTopic) -> bool {
+    let is_committed = |index| reports.current(image, topic, index).is_some_and(|report| report.is_committed);
+    (topic.state == State::Stopping || (topic.state == State::Sealing && reports.has_clamped_groups(image, topic)))
         && indexes(image, topic).all(is_committed)
 }

@@ -10,7 +10,7 @@ use crate::event::Level;
 use crate::meta::ResourceType;
 use crate::meta::controller::mirror_sync::SourceTopic;
 use crate::meta::mirror::State;
-use crate::mirror::source::{Lane, Reply, Source};
+use crate::mirror::source::{Purpose, Reply, Source};
 use crate::mirror::task::Plan;
 use crate::mirror::{Cx, copied_settings, is_internal_topic};
 use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
@@ -81,7 +81,7 @@ impl TopicSync {
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         if plan.mirror.state != State::Mirroring {
             if self.round.take().is_some() {
-                source.close(cx, |lane| lane == Lane::Topics);
+                source.close(cx, |purpose| purpose == Purpose::Topics);
             }
             return self.missing_since.clear();
         }
@@ -103,7 +103,7 @@ impl TopicSync {
             self.synced_at = Some(cx.now);
         }
         if !self.missing_since.is_empty() {
-            source.switch_broker(cx, Lane::Topics);
+            source.switch_broker(cx, Purpose::Topics);
         }
         if self.problem.is_none() && round.is_complete {
             self.complete_at = Some(round.started_at);
@@ -125,7 +125,7 @@ impl TopicSync {
     ) -> Option<Result<(), String>> {
         loop {
             let result = match &mut round.step {
-                Step::Topics => source.metadata(cx, Lane::Topics, || None)?.map(|cluster| {
+                Step::Topics => source.metadata(cx, Purpose::Topics, || None)?.map(|cluster| {
                     round.step = Step::Settings(self.on_topics(cx, source, plan, cluster, round.is_complete));
                 }),
                 Step::Settings(topics) if topics.is_empty() && !source.settings.copies_acls => return Some(Ok(())),
@@ -136,13 +136,13 @@ impl TopicSync {
                 Step::Settings(topics) => {
                     let first = topics.len().saturating_sub(TOPICS_PER_REQUEST);
                     let reply =
-                        source.call_any::<DescribeConfigs>(cx, Lane::Topics, || describe_configs(&topics[first..]))?;
+                        source.call_any::<DescribeConfigs>(cx, Purpose::Topics, || describe_configs(&topics[first..]))?;
                     let topics = topics.split_off(first);
                     let is_read = reply.and_then(|reply| self.on_settings(cx, source, plan, topics, &reply));
                     is_read.map(|is_read| round.is_complete &= is_read)
                 }
                 Step::Acls => {
-                    let reply = source.call_any::<DescribeAcls>(cx, Lane::Topics, describe_all_acls)?;
+                    let reply = source.call_any::<DescribeAcls>(cx, Purpose::Topics, describe_all_acls)?;
                     let copied =
                         reply.and_then(|reply| read_acls(&reply)).and_then(|acls| copy_acls(cx, source, plan, acls));
                     return Some(copied.map_err(|why| format!("ACLs are not copied: {why}")));

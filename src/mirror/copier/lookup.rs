@@ -6,7 +6,7 @@ use crate::error::ErrorCode;
 use crate::mirror::Cx;
 use crate::mirror::offsets::{Bound, OffsetsCall};
 use crate::mirror::partition::Copy;
-use crate::mirror::source::{Lane, Source};
+use crate::mirror::source::{Purpose, Source};
 use crate::mirror::task::Plan;
 use crate::types::{Epoch, Millis, NodeId, TopicId};
 use std::collections::BTreeSet;
@@ -53,14 +53,14 @@ impl Copier {
             let wanted = refused.filter_map(|copy| Some((copy.source_leader?, copy.topic.to_string(), copy.index)));
             self.lookup.starts = Some(OffsetsCall::new(Bound::Start, wanted));
         }
-        let Some(starts) = self.lookup.starts.as_mut().and_then(|call| call.poll(cx, source, Lane::Lookup)) else {
+        let Some(starts) = self.lookup.starts.as_mut().and_then(|call| call.poll(cx, source, Purpose::Lookup)) else {
             return;
         };
         self.lookup.starts = None;
         cx.wake_at(cx.now);
         for ((name, index), start) in starts {
-            let log = plan.topics.get(&name).and_then(|topic| cx.broker.replicas.find(topic.id, index));
-            let Some((log, Ok(leader))) = log.map(|log| (log, cx.broker.replicas.leader_at(log, -1))) else { continue };
+            let log = plan.topics.get(&name).and_then(|topic| cx.replicas.find(topic.id, index));
+            let Some((log, Ok(leader))) = log.map(|log| (log, cx.replicas.leader_at(log, -1))) else { continue };
             let Some(copy) = self.copies.get_mut(&log).filter(|copy| copy.needs_start) else { continue };
             let source_leader = copy.source_leader;
             match start {
@@ -79,12 +79,12 @@ impl Copier {
                 self.copies.values().filter(|copy| lacks_leader(copy)).map(|copy| &*copy.topic).collect();
             Some(names.into_iter().map(str::to_owned).collect())
         };
-        let Some(cluster) = source.metadata(cx, Lane::Lookup, names) else { return };
+        let Some(cluster) = source.metadata(cx, Purpose::Lookup, names) else { return };
         self.lookup.leaders_at = None;
         self.lookup.not_before = cx.now + if cluster.is_ok() { PAUSE_MS } else { BACKOFF_MS };
         self.lookup.requests = self.lookup.requests.wrapping_add(1);
         if self.lookup.requests.is_multiple_of(REQUESTS_PER_BROKER) {
-            source.switch_broker(cx, Lane::Lookup);
+            source.switch_broker(cx, Purpose::Lookup);
         }
         for (log, copy) in self.copies.iter_mut().filter(|(_, copy)| lacks_leader(copy)) {
             // A partition may have lost its leader after the request was sent.

@@ -2,7 +2,7 @@
 
 use super::Copier;
 use crate::api::report_mirrors::{PartitionReport, TopicReport};
-use crate::broker::Broker;
+use crate::broker::{NodeState, ReplicaManager};
 use crate::flaw::MirrorFlaw;
 use crate::meta::mirror::State;
 use crate::metrics::{self, Metric};
@@ -23,10 +23,10 @@ impl Copier {
         self.measured.2
     }
 
-    pub fn report(&self, broker: &Broker, plan: &Plan) -> Vec<TopicReport<'static>> {
+    pub fn report(&self, state: &NodeState, replicas: &ReplicaManager, plan: &Plan) -> Vec<TopicReport<'static>> {
         let mut topics: BTreeMap<&str, TopicReport<'static>> = BTreeMap::new();
         for (log, copy) in &self.copies {
-            let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), broker.replicas.leader_at(*log, -1)) else {
+            let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), replicas.leader_at(*log, -1)) else {
                 continue;
             };
             let is_sealed = topic.state != State::Sealing
@@ -41,8 +41,8 @@ impl Copier {
                 is_verified: copy.is_verified,
                 source_start_offset: copy.source_start,
                 source_end_offset: copy.source_end,
-                lag_ms: copy.lag_ms(broker.state.clocks().1, leader.end()),
-                contact_age_ms: if copy.source_end < 0 { -1 } else { broker.state.now - copy.contact_at },
+                lag_ms: copy.lag_ms(state.clocks().1, leader.end()),
+                contact_age_ms: if copy.source_end < 0 { -1 } else { state.now - copy.contact_at },
                 failure: copy.failure.clone().map(Into::into),
                 delay: under_min_isr().or_else(|| copy.delay.clone()).map(Into::into),
             };
@@ -57,18 +57,18 @@ impl Copier {
         topics.into_values().collect()
     }
 
-    pub fn collect_metrics(&self, broker: &Broker, plan: &Plan, sample: &mut dyn FnMut(&'static Metric, f64)) {
+    pub fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, plan: &Plan, sample: &mut dyn FnMut(&'static Metric, f64)) {
         let (mut failed, mut lag, mut lag_ms, mut silent_ms) = (0, 0, 0, 0);
         for (log, copy) in &self.copies {
-            let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), broker.replicas.leader_at(*log, -1)) else {
+            let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), replicas.leader_at(*log, -1)) else {
                 continue;
             };
             if copy.failure.is_some() || topic.failure.is_some() || topic.failures.contains_key(&copy.index) {
                 failed += 1;
             } else if copy.is_enabled {
                 lag += (copy.source_end - leader.high_watermark()).max(0);
-                lag_ms = copy.lag_ms(broker.state.clocks().1, leader.end()).max(lag_ms);
-                silent_ms = (broker.state.now - copy.contact_at).max(silent_ms);
+                lag_ms = copy.lag_ms(state.clocks().1, leader.end()).max(lag_ms);
+                silent_ms = (state.now - copy.contact_at).max(silent_ms);
             }
         }
         sample(&metrics::MIRROR_BYTES, self.bytes as f64);

@@ -6,7 +6,7 @@ use crate::api::offset_fetch::{OffsetFetch, OffsetFetchRequest, OffsetFetchReque
 use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::mirror::Cx;
-use crate::mirror::source::{Lane, Reply, Source};
+use crate::mirror::source::{Purpose, Reply, Source};
 use crate::types::{NodeId, Offset, Partition};
 use crate::wire::Str;
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ impl Reader {
     ) -> (Vec<GroupOffsets>, bool) {
         let mut found = Vec::new();
         if self.brokers.is_none() {
-            match source.metadata(cx, Lane::Groups, || Some(Vec::new())) {
+            match source.metadata(cx, Purpose::Groups, || Some(Vec::new())) {
                 None => return (found, false),
                 Some(Ok(cluster)) => self.brokers = Some(cluster.brokers.into_keys().map(|id| (id, None)).collect()),
                 Some(Err(why)) => self.error = Some(why),
@@ -69,7 +69,7 @@ impl Reader {
         is_own: &dyn Fn(&str) -> bool,
         found: &mut Vec<GroupOffsets>,
     ) -> Option<Result<(), String>> {
-        let to = (Lane::Groups, node);
+        let to = (Purpose::Groups, node);
         let groups = match groups {
             Some(groups) => groups,
             None => {

@@ -4,7 +4,7 @@
 //! Each part of the input is a byte of options and a frame. The lowest bit selects the listener, and the others are the
 //! seconds that pass first.
 
-use super::node::{new_node, parse_settings};
+use super::node::{node_config, parse_settings};
 use super::{contains, split};
 use kq::api::api_versions::ApiVersions;
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest, CreateTopicsResponse};
@@ -100,7 +100,9 @@ struct Harness {
 impl Harness {
     fn start(disk: MemoryDisk, now: Millis, incarnation: u64) -> Harness {
         let dir = LogDir::load("/data".into(), disk, None).expect("a working disk");
-        let node = new_node(&SETTINGS, Uuid([1; 16]), [1, incarnation]);
+        let node = Engine::new(config);
+let mut config = node_config(&SETTINGS, Uuid([1; 16]), [1, incarnation]);
+config.log_dirs.ids = vec![Uuid([1; 16])];
         let mut harness = Harness {
             node,
             logs: LogManager::new(vec![dir], Vec::new(), Vec::new(), &SETTINGS),
@@ -111,9 +113,8 @@ impl Harness {
             frames: VecDeque::new(),
             responses: Vec::new(),
         };
-        harness.node.set_log_dirs(vec![Uuid([1; 16])]);
         let mut effects = Vec::new();
-        harness.node.start(&mut effects);
+        harness.node.step(harness.now, Input::Start, &mut effects);
         harness.perform(effects);
         harness.drain();
         while !harness.node.is_ready() {
@@ -171,7 +172,7 @@ impl Harness {
 
     fn step(&mut self, input: Input<'_>) {
         let mut effects = Vec::new();
-        self.node.set_wall_clock(self.now);
+        self.node.step(self.now, Input::WallClock(self.now), &mut effects);
         self.node.step(self.now, input, &mut effects);
         self.perform(effects);
     }

@@ -4,7 +4,7 @@ use super::invariants::First;
 use super::net::{Direction, Packet};
 use super::tiering::{RemoteJobs, keeps_all_records};
 use super::{Cluster, Event};
-use crate::node::{new_node, parse_settings};
+use crate::node::{node_config, parse_settings};
 use crate::rng::Rng;
 use crate::storage::{Storage, StorageEvent};
 use crate::world::brief;
@@ -92,6 +92,8 @@ pub struct Process {
     pub store: Storage,
     /// The jobs for the remote store, if there is one.
     pub remote: Option<RemoteJobs>,
+    /// What the mirrors have asked of their sources.
+    pub source_requests: Vec<kq::mirror::SourceRequest>,
     /// Shutdown was requested.
     pub stopping: bool,
     /// The node keeps a replica offline, and its log asks the operator for `--accept-lost-logs`.
@@ -108,16 +110,6 @@ pub struct Process {
     failed: Vec<LogId>,
     /// Cached deadline of the node, on its own clock. Reset to `None` by each step.
     deadline: Option<Option<Millis>>,
-}
-
-impl Process {
-    fn end_pass(&mut self, now: Millis) {
-        self.store.end_pass(now);
-        if let Some(remote) = &mut self.remote {
-            remote.new.extend(self.store.take_remote_jobs(now, &mut self.node));
-            self.deadline = None;
-        }
-    }
 }
 
 impl Host {
@@ -221,17 +213,13 @@ impl Cluster {
         self.hosts[h].settings = Some(known.clone());
         let placeholder = known.cluster.new_cluster_id().filter(|_| self.hosts[h].cluster_id.is_none());
         let cluster_id = self.hosts[h].cluster_id.or(placeholder).unwrap_or(Uuid([7; 16]));
-        let mut node = new_node(&known, cluster_id, [self.rng.bits(), self.rng.bits()]);
-        if placeholder.is_some() {
-            node.mark_cluster_id_as_placeholder();
-        }
-        if std::mem::take(&mut self.hosts[h].accepts_lost_logs) {
-            node.accept_lost_logs();
-        }
+        let mut config = node_config(&known, cluster_id, [self.rng.bits(), self.rng.bits()]);
+        config.is_cluster_id_placeholder = placeholder.is_some();
+        config.accepts_lost_logs = std::mem::take(&mut self.hosts[h].accepts_lost_logs);
         let mounted = if std::mem::take(&mut self.hosts[h].loses_mount) { 1 } else { self.hosts[h].disks.len() };
-        node.set_log_dirs(self.hosts[h].disk_ids[..mounted].to_vec());
+        config.log_dirs.ids = self.hosts[h].disk_ids[..mounted].to_vec();
         if mounted < self.hosts[h].disks.len() {
-            node.mark_log_dirs_incomplete();
+            config.log_dirs.is_incomplete = true;
             self.hosts[h].has_bad_disk = true;
             // The operator mounts the disk and restarts the node.
             let restart_at = self.now + 1 + self.rng.below(self.profile.fault_ms);
@@ -242,7 +230,8 @@ impl Cluster {
         store.written = Some(Vec::new());
         let host = &mut self.hosts[h];
         host.process = Some(Process {
-            node,
+            node: Engine::new(config),
+ source_requests: Vec::new(),
             store,
             remote: self.store.is_some().then(RemoteJobs::default),
             stopping: false,
@@ -256,8 +245,8 @@ impl Cluster {
         });
         self.oracle.trace(|| format!("{} n{id} starts", self.now));
         let mut effects = Vec::new();
-        if let Some(process) = &mut self.hosts[h].process {
-            process.node.start(&mut effects);
+        if let Host { process: Some(process), skew_ms, .. } = &mut self.hosts[h] {
+            process.node.step(self.now + *skew_ms, Input::Start, &mut effects);
         }
         self.perform(h, effects);
         self.after_step(h);
@@ -354,15 +343,11 @@ impl Cluster {
 
     /// Steps a node, if it is running.
     pub(super) fn step(&mut self, h: usize, input: Input<'_>) {
-        self.step_with(h, |node, now, effects| node.step(now, input, effects));
-    }
-
-    /// Like [`Cluster::step`], for any of the node's entry points.
-    pub(super) fn step_with<'a>(&mut self, h: usize, step: impl FnOnce(&mut Node, Millis, &mut Vec<Effect<'a>>)) {
         let host = &mut self.hosts[h];
         let Some(process) = &mut host.process else { return };
         let mut effects = Vec::new();
-        step(&mut process.node, self.now + host.skew_ms, &mut effects);
+        process.node.step(self.now + host.skew_ms, input, &mut effects);
+process.node.check_invariants();
         process.deadline = None;
         self.perform(h, effects);
         // Vary the number of steps per pass.
@@ -386,7 +371,7 @@ impl Cluster {
                     brief(&effect)
                 ));
             }
-            if let Effect::Restart { log, start: 1.., .. } = &effect
+            if let Effect::Restart { log, start: 1.., seed: None, .. } = &effect
                 && let Some(partition_id) = process.store.partition_id(*log)
                 && !keeps_all_records(&self.topics, self.profile, partition_id)
             {
@@ -423,6 +408,8 @@ impl Cluster {
                 }
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
                 Some(Effect::Ensemble(request)) => self.send_zk_request(h, request),
+Some(Effect::Remote(job)) => process.remote.as_mut().expect("a remote store").new.push(*job),
+Some(Effect::Source(request)) => process.source_requests.push(request),
                 Some(Effect::Stopped) => stopped = true,
                 Some(Effect::Fatal { .. }) if self.hosts[h].has_bad_disk => return self.end(h, StopKind::Kill, 20),
                 Some(Effect::Fatal { reason }) => {
@@ -445,7 +432,7 @@ impl Cluster {
     pub(super) fn flush(&mut self, h: usize) {
         let now = self.now + self.hosts[h].skew_ms;
         let Some(process) = &mut self.hosts[h].process else { return };
-        process.end_pass(now);
+        process.store.end_pass(now);
         self.after_step(h);
     }
 
@@ -493,7 +480,7 @@ impl Cluster {
             self.perform(h, effects);
             if let Some(process) = &mut self.hosts[h].process {
                 process.failed.extend(failed);
-                process.end_pass(now);
+                process.store.end_pass(now);
             }
         }
     }

@@ -2,9 +2,10 @@
 //! one reads back all remaining data.
 
 use super::{AnyClient, CHECKPOINT_MS, CLUSTER_ID, Event, SETTLE_MS_MAX, Summary, Verbosity, World};
-use crate::node::{new_node, parse_settings};
+use crate::node::{node_config, parse_settings};
 use crate::oracle::Durability;
 use crate::storage::Storage;
+use kq::engine::Engine;
 use kq::event::Input;
 use kq::log::DiskErrorKind;
 use kq::log::memory::MemoryDisk;
@@ -145,7 +146,7 @@ impl World {
     /// Starts the node and waits until it is ready. Returns false if it crashed first.
     pub(super) fn start(&mut self) -> bool {
         let settings = parse_settings(&self.settings);
-        self.node = new_node(&settings, CLUSTER_ID, [self.rng.bits(), self.rng.bits()]);
+        let mut config = node_config(&settings, CLUSTER_ID, [self.rng.bits(), self.rng.bits()]);
         let mut disks = self.disks.clone();
         let mut ids: Vec<Uuid> = (1..=disks.len()).map(|dir| Uuid([dir as u8; 16])).collect();
         if self.unmounted && self.rng.one_in(2) {
@@ -156,9 +157,10 @@ impl World {
         } else if self.unmounted {
             disks.truncate(1);
             ids.truncate(1);
-            self.node.mark_log_dirs_incomplete();
+            config.log_dirs.is_incomplete = true;
         }
-        self.node.set_log_dirs(ids);
+        config.log_dirs.ids = ids;
+self.node = Engine::new(config);
         (self.stopped, self.dir_failed, self.metadata_offline, self.log_closed) = (false, false, false, false);
         let Ok(store) = Storage::open(&disks, &settings, CHECKPOINT_MS * self.pace, &self.shape) else {
             assert!(self.is_offline_or_frozen(), "the checkpoints cannot be read");
@@ -173,7 +175,7 @@ impl World {
             store.unreadable = 1;
         }
         let mut effects = Vec::new();
-        self.node.start(&mut effects);
+        self.node.step(self.now, Input::Start, &mut effects);
         self.perform(effects);
         self.after_step();
         if !self.unmounted && self.rng.one_in(2) {

@@ -9,7 +9,10 @@ mod share;
 mod tokens;
 mod wiring;
 
+pub use sasl::Validator;
+
 use crate::trio::world::{World, call};
+use kq::engine::ConnectionFact;
 use kq::api::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use kq::security::acl::{Operation, PatternType, Permission, ResourceKind};
@@ -31,7 +34,7 @@ fn start(ids: &[NodeId], properties: &str) -> World {
 /// Connects to a node's client listener as a user.
 fn connect_as(world: &mut World, id: NodeId, user: &str) -> ConnId {
     let conn = world.connect(id);
-    world.node(id).set_certificate_principal(conn, user);
+    world.set_fact(id, conn, ConnectionFact::CertificateUser(user));
     conn
 }
 

@@ -2,6 +2,8 @@
 
 use super::{AUTHORIZER, call, connect_as, create_topic, start};
 use crate::trio::world::{CONTROLLER, World};
+use kq::engine::{Effect, Input};
+use kq::engine::ConnectionFact;
 use kq::api::alter_client_quotas::{AlterClientQuotas, AlterClientQuotasRequest, EntityData, EntryData, OpData};
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
@@ -130,7 +132,7 @@ fn request_time_delays_by_at_most_one_sample() {
         world.client_id = client_id;
         let response = call::<ApiVersions>(&mut world, conn, 2, &ApiVersionsRequest::default());
         assert_eq!((response.throttle_time_ms, world.throttle_ms[&conn]), (delay_ms, delay_ms as u32));
-        world.node(1).record_request_time(conn, micros);
+        world.set_fact(1, conn, ConnectionFact::RequestMicros(micros));
     }
 }
 
@@ -207,7 +209,10 @@ fn new_connections_are_limited_per_address_and_per_broker() {
     let now = world.now;
     let mut admitted = |now: i64, listener: usize, host: u8| {
         let (node, ip) = (world.node(1), IpAddr::from([192, 0, 2, host]));
-        let delays: Vec<_> = (0..30).filter_map(|_| node.connection_delay_ms(now, listener, ip)).collect();
+let mut effects = Vec::new();
+(0..30).for_each(|id| node.step(now, Input::Accepted { conn: ConnId(id), listener, ip }, &mut effects));
+let delay = |effect| if let Effect::Admit { delay_ms, .. } = effect { delay_ms } else { None };
+let delays: Vec<_> = effects.into_iter().filter_map(delay).collect();
         assert!(delays.iter().all(|ms| (1..=1_000).contains(ms)), "{delays:?}");
         30 - delays.len()
     };

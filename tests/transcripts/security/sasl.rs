@@ -37,7 +37,7 @@ const REAUTHENTICATION: &str = "connections.max.reauth.ms=5000\n";
 
 /// Accepts tokens of the form `<user>.<remaining milliseconds>`. The daemon's validator is outside this crate.
 #[derive(Debug)]
-struct Validator;
+pub struct Validator;
 
 impl TokenValidator for Validator {
     fn validate(&self, _: usize, token: &str, wall_clock: Millis) -> Result<ValidToken, String> {
@@ -48,9 +48,7 @@ impl TokenValidator for Validator {
 }
 
 fn start_sasl(properties: &str) -> World {
-    let mut world = start(&[1], &format!("{SASL}{properties}"));
-    world.node(1).set_token_validator(Arc::new(Validator));
-    world
+    start(&[1], &format!("{SASL}{properties}"))
 }
 
 /// Logs in, and returns the session's lifetime.

@@ -2,6 +2,7 @@
 
 use super::{AUTHORIZER, add_acl, allow, call, connect_as, count_logged, create_topic, new_topic, start};
 use crate::trio::world::{CONTROLLER, World};
+use kq::engine::ConnectionFact;
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::create_topics::CreateTopics;
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
@@ -36,7 +37,7 @@ fn create(world: &mut World, conn: ConnId, topic: &str) -> ErrorCode {
 
 fn connect_to_controller(world: &mut World, id: NodeId, user: &str) -> ConnId {
     let conn = world.connect_from(id, CONTROLLER, "10.0.0.9");
-    world.node(id).set_certificate_principal(conn, user);
+    world.set_fact(id, conn, ConnectionFact::CertificateUser(user));
     conn
 }
 
@@ -51,7 +52,7 @@ fn a_forwarded_request_is_authorized_as_its_client_also_after_a_controller_chang
     let (controller, other) = controller_and_other(&mut world);
     allow(&mut world, "alice", Operation::Create, ResourceKind::Topic, "hers");
     let conn = world.connect_from(other, 0, "10.0.0.7");
-    world.node(other).set_certificate_principal(conn, "alice");
+    world.set_fact(other, conn, ConnectionFact::CertificateUser("alice"));
     assert_eq!(create(&mut world, conn, "his"), ErrorCode::TopicAuthorizationFailed);
     let denial = format!(r#" {controller} Info: audit: denied principal="User:alice" host=10.0.0.7 api=CreateTopics "#);
     assert!(count_logged(&world, &denial) > 0, "{:#?}", world.log_lines);

@@ -121,12 +121,7 @@ fn a_follower_skips_the_checksum_only_with_the_proof_for_that_response() {
         bytes[at] ^= 1;
         let (now, mut effects) = (world.now, Vec::new());
         let node = world.node(follower);
-        match verified {
-            Some(verified) => node.step_verified_fetch(now, leader, &bytes, verified, &mut effects),
-            None => {
-                node.step(now, Input::PeerReply { node: leader, lane: PeerChannel::Fetch, bytes: &bytes }, &mut effects)
-            }
-        }
+node.step(now, Input::PeerReply { node: leader, channel: PeerChannel::Fetch, bytes: &bytes, verified }, &mut effects);
         assert_eq!(has_append(&effects), is_appended, "proof: {proof}");
     }
 }
@@ -140,9 +135,9 @@ fn the_records_of_a_summarized_request_are_not_read() {
             summarize(&world.frame(9, &produce_request(1, batch.clone())), &mut (1 << 20)).expect("a summary");
         batch[HEADER_BYTES..].fill(0xff);
         let (bytes, peer) = (world.frame(9, &produce_request(1, batch)), Peer { listener: 0, host: "h".to_owned() });
-        let frame = Frame { conn: world.connect(1), slot: 0, peer: &peer, bytes: &bytes };
+        let frame = Input::Frame { conn: world.connect(1), slot: 0, peer: &peer, bytes: &bytes, summary: Some(summary) };
         let (now, mut effects) = (world.now, Vec::new());
-        world.node(1).step_summarized(now, frame, summary, &mut effects);
+        world.node(1).step(now, frame, &mut effects);
         assert!(has_append(&effects), "{codec}: {effects:?}");
     }
 }

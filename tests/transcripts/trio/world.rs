@@ -1,7 +1,9 @@
 //! In-memory cluster with lossless, instant connections and disks. Time advances only to the nodes' deadlines.
 
 use super::disk::Disk;
-use crate::node::{new_node, parse_settings};
+use crate::node::{node_config, parse_settings};
+use kq::engine::{ConnectionFact, TelemetryPush};
+use kq::mirror::SourceRequest;
 use kq::api::produce::summarize;
 use kq::api::{Api, Frame, verify_fetch_response};
 use kq::event::*;
@@ -56,6 +58,8 @@ struct NodeSlot {
     node: Option<Node>,
     disk: Disk,
     stopped: bool,
+    source_requests: Vec<SourceRequest>,
+    pushes: Vec<TelemetryPush>,
     incarnation: u64,
     has_authorizer: bool,
     peers: BTreeMap<(NodeId, PeerChannel), ()>,
@@ -150,10 +154,13 @@ impl World {
         node_slot.stopped = false;
         node_slot.has_authorizer = settings.security.authorizer.is_some();
         node_slot.disk.open(&settings);
-        let mut node = new_node(&settings, self.cluster_id, [id as u64, node_slot.incarnation]);
-        node.set_log_dirs(vec![Uuid([id as u8; 16])]);
+        let mut config = node_config(&settings, self.cluster_id, [id as u64, node_slot.incarnation]);
+        config.log_dirs.ids = vec![Uuid([id as u8; 16])];
+        config.token_validator = Some(std::sync::Arc::new(crate::security::Validator));
+        node_slot.source_requests.clear();
+        let mut node = Engine::new(config);
         let mut effects = Vec::new();
-        node.start(&mut effects);
+        node.step(self.now, Input::Start, &mut effects);
         node_slot.node = Some(node);
         self.perform(id, effects);
     }
@@ -307,7 +314,7 @@ impl World {
             && self.nodes[&to].has_authorizer
         {
             let user = if channel == PeerChannel::Control { self.control_user } else { "node" };
-            self.node(to).set_certificate_principal(conn, user);
+            self.set_fact(to, conn, ConnectionFact::CertificateUser(user));
         }
         conn
     }
@@ -408,22 +415,31 @@ impl World {
         }
     }
 
-    fn step(&mut self, id: NodeId, input: Input<'_>) {
+    pub fn set_fact(&mut self, id: NodeId, conn: ConnId, fact: ConnectionFact<'_>) {
+        let now = self.now;
+self.node(id).step(now, Input::Connection { conn, fact }, &mut Vec::new());
+    }
+
+    pub fn take_source_requests(&mut self, id: NodeId) -> Vec<SourceRequest> {
+        std::mem::take(&mut self.nodes.get_mut(&id).expect("a known node").source_requests)
+    }
+
+    pub fn take_telemetry(&mut self, id: NodeId) -> Vec<TelemetryPush> {
+        std::mem::take(&mut self.nodes.get_mut(&id).expect("a known node").pushes)
+    }
+
+    fn step(&mut self, id: NodeId, mut input: Input<'_>) {
         let mut effects = Vec::new();
         let Some(node) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.node.as_mut()) else { return };
-        if self.checks_ahead
-            && let Input::Frame { conn, slot, peer, bytes } = input
-            && let Some(summary) = summarize(bytes, &mut (1 << 20))
-        {
-            node.step_summarized(self.now, Frame { conn, slot, peer, bytes }, summary, &mut effects);
-        } else if self.checks_ahead
-            && let Input::PeerReply { node: leader, lane: PeerChannel::Fetch, bytes } = input
-        {
-            let verified = verify_fetch_response(bytes).expect("an intact response");
-            node.step_verified_fetch(self.now, leader, bytes, verified, &mut effects);
-        } else {
-            node.step(self.now, input, &mut effects);
+        match &mut input {
+            Input::Frame { bytes, summary, .. } if self.checks_ahead => *summary = summarize(bytes, &mut (1 << 20)),
+            Input::PeerReply { channel: PeerChannel::Fetch, bytes, verified, .. } if self.checks_ahead => {
+                *verified = Some(verify_fetch_response(bytes).expect("an intact response"));
+            }
+            _ => {}
         }
+        node.step(self.now, input, &mut effects);
+        node.check_invariants();
         self.perform(id, effects);
     }
 
@@ -461,6 +477,8 @@ impl World {
                 Effect::Note { level, message } => {
                     self.log_lines.push(format!("{} {id} {level:?}: {message}", self.now))
                 }
+Effect::Source(request) => node_slot.source_requests.push(request),
+Effect::Telemetry(push) => node_slot.pushes.push(push),
                 Effect::Fatal { reason } => panic!("{id}: {reason}"),
                 Effect::Stopped => node_slot.stopped = true,
                 _ => {}

@@ -4,6 +4,7 @@
 use crate::cluster::host::DATA_PORT;
 use crate::cluster::net::{Direction, Initiator, Packet};
 use crate::cluster::{CLIENT_LOCATIONS, Cluster};
+use kq::engine::Input;
 use kq::mirror::{ResponseCheck, SourceEvent, SourceId, SourceRequest, check_response};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -48,7 +49,7 @@ impl Link {
             is_alive
         });
         for host in 0..target.hosts.len() {
-            let requests = target.hosts[host].process.as_mut().map(|process| process.node.take_source_requests());
+            let requests = target.hosts[host].process.as_mut().map(|process| std::mem::take(&mut process.source_requests));
             for request in requests.unwrap_or_default() {
                 self.perform(source, (host, target.hosts[host].incarnation), request);
             }
@@ -113,7 +114,7 @@ impl Link {
                 let length = response.as_ref().map(Vec::len);
                 format!("{} n{} response of {length:?} bytes on {id:?}", target.now, host + 1)
             });
-            target.step_with(host, |node, now, effects| node.step_source(now, id, event, effects));
+            target.step(host, Input::Source { id, event });
             target.flush(host);
         }
     }

@@ -22,6 +22,7 @@ use crate::storage::DEAD_LETTER_TOPIC;
 use crate::world::{Summary, Verbosity};
 use bucket::Bucket;
 use jobs::{Request, Response, Slot};
+use kq::engine::Input;
 use kq::remote::{StoreError, StoreErrorKind, StoreResult};
 use kq::types::{Millis, Offset, TopicId};
 use std::collections::BTreeSet;
@@ -164,7 +165,8 @@ impl Cluster {
         let (results, requests) = process.remote.as_mut().expect("a store").poll();
         let mut effects = Vec::new();
         for result in results {
-            process.node.step_remote(self.now + host.skew_ms, result, &mut effects);
+            process.node.step(self.now + host.skew_ms, Input::Remote(result), &mut effects);
+process.node.check_invariants();
         }
         for (request, slot) in requests {
             self.send_to_bucket(BucketRequest { host: h, incarnation, request, slot: Some(slot), fault: Fault::None });

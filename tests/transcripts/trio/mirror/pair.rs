@@ -4,6 +4,7 @@
 use super::requests::{self, Log};
 use crate::trio::transactions::producer::result_of;
 use crate::trio::world::{World, call};
+use kq::engine::Input;
 use kq::api::Api;
 use kq::api::alter_mirror::{AlterMirror, AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
 use kq::api::describe_mirrors::*;
@@ -190,7 +191,7 @@ impl Pair {
     fn exchange(&mut self) -> bool {
         let running = self.target.running();
         for (node, starts) in running.iter().copied() {
-            for request in self.target.node(node).take_source_requests() {
+            for request in self.target.take_source_requests(node) {
                 self.perform((node, starts), request);
             }
         }
@@ -252,7 +253,7 @@ impl Pair {
 
     fn deliver(&mut self, node: NodeId, id: SourceId, event: SourceEvent<'_>) {
         let (now, mut effects) = (self.target.now, Vec::new());
-        self.target.node(node).step_source(now, id, event, &mut effects);
+        self.target.node(node).step(now, Input::Source { id, event }, &mut effects);
         self.target.perform(node, effects);
         self.target.run(0, |_| false);
     }

@@ -2,6 +2,7 @@
 
 use crate::trio::transactions::producer::result_of;
 use crate::trio::world::{World, call};
+use kq::engine::ConnectionFact;
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
@@ -52,7 +53,7 @@ pub fn connect(world: &mut World) -> ConnId {
 
 pub fn connect_as(world: &mut World, id: NodeId, user: &str) -> ConnId {
     let conn = world.connect(id);
-    world.node(id).set_certificate_principal(conn, user);
+    world.set_fact(id, conn, ConnectionFact::CertificateUser(user));
     conn
 }
 

@@ -1,40 +1,30 @@
 //! The users, ACLs and topics of the node, for the daemon's HTTP services. Audit entries are written by the next step.
 
-use super::Node;
+use super::Status;
 use crate::broker::{Access, Caller, internal_replication_factor};
 use crate::config::security::Mechanism;
 use crate::meta::backup::{RestoredTopic, TopicBackup};
 use crate::security::acl::{Operation, ResourceKind};
 use crate::security::principal::Principal;
 use crate::security::sasl::scram::ScramCredential;
-use crate::types::{ConnId, Millis, Offset};
+use crate::types::Offset;
 
-impl Node {
-    /// Marks a connection of a standalone node as the daemon's own. It needs no login, and has every right.
-    pub fn trust_connection(&mut self, conn: ConnId) {
-        self.broker.security.sessions.trust(conn);
-    }
+impl Status<'_> {
 
     /// The stored credential of a SCRAM user.
     pub fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
         self.broker.state.image.scram_credential(user, mechanism)
     }
 
-    /// Adds a failed login on an HTTP port to the audit log.
-    pub fn record_failed_login(&mut self, now: Millis, user: &str, host: &str, port: &str, scheme: &str, reason: &str) {
-        self.broker.state.audit.get_mut().record_failed_login(now, user, host, port, scheme, reason);
-    }
 
     /// Whether a principal at a host may perform an operation on a resource, or `None` until the ACLs are loaded.
     /// With `audit_as`, which names the API, a denial is added to the audit log.
     pub fn authorize(
-        &mut self,
-        now: Millis,
+        &self,
         (principal, host): (&Principal, &str),
         (operation, kind, name): (Operation, ResourceKind, &str),
         audit_as: Option<&'static str>,
     ) -> Option<bool> {
-        self.broker.state.now = now;
         let caller = Caller { principal: principal.clone(), host: host.to_owned() };
         let access = Access::new(&self.broker.state, &caller);
         access.can_decide().then(|| match audit_as {

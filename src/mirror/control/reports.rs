@@ -36,12 +36,12 @@ pub(super) struct BrokerEntry {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Board {
+pub(super) struct Reports {
     partitions: BTreeMap<(TopicId, Partition), PartitionEntry>,
     brokers: BTreeMap<NodeId, BrokerEntry>,
 }
 
-impl Board {
+impl Reports {
     pub fn on_report(&mut self, state: &NodeState, broker: NodeId, report: &MirrorReport<'_>) {
         let mut is_busy = report.bytes_per_second > 0;
         for topic in &report.topics {
@@ -55,7 +55,7 @@ impl Board {
                 is_busy |= partition.is_verified && partition.high_watermark < partition.source_end_offset;
                 let mut report = owned(partition);
                 if let Some(earlier) = self.partitions.get(&key).filter(|_| report.source_end_offset < 0) {
-                    // A new leader has not heard from the source, which may be gone for good.
+                    // A new leader has had no response from the source, which may be gone for good.
                     report.source_start_offset = earlier.report.source_start_offset;
                     report.source_end_offset = earlier.report.source_end_offset;
                 }

@@ -1,9 +1,21 @@
 //! Bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
 //! feature. Without it, [`Flaw::is_planted`] is a constant `false` and the code is compiled out.
 
-/// An injectable violation of a replication, storage, transaction or share group rule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flaw {
+macro_rules! flaws {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        /// An injectable violation of a safety rule.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Flaw {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Flaw {
+            pub const ALL: &[Flaw] = &[$(Flaw::$name),*];
+        }
+    };
+}
+
+flaws! {
     /// A restarted node keeps leading in a leader epoch in which its previous incarnation may have led. Disables both
     /// safeguards: the controller's epoch bump and the node's wait for it.
     OldEpochResumed,
@@ -39,38 +51,26 @@ pub enum Flaw {
     UnstoredOffsetsSkipped,
     /// A sync overtakes a write in flight, and the segment counts as clean although that write came too late for it.
     SyncOvertakesWrite,
-}
-
-/// An injectable violation of a mirroring rule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum MirrorFlaw {
     /// A promoted partition remembers the source's producers.
     SourceProducersKept,
     /// The source's open transactions are not aborted when a topic stops.
     OpenTransactionsKept,
     /// A leader continues to copy without comparing its last batch with the source's.
     CopyNotVerified,
-}
-
-/// An injectable violation of a rule of tiered storage.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum RemoteFlaw {
     /// After its claim, a leader writes the manifest without a condition.
     ManifestOverwritten,
     /// A leader's local retention does not wait for the upload.
     LocalDeletedBeforeUpload,
     /// The leader of an unclean election serves without comparing its log with the bucket.
     BucketIgnoredByUncleanLeader,
-}
-
-/// An injectable violation of a rule of streams groups.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum StreamsFlaw {
     /// A streams group gives an active task to its new owner before the previous one has revoked it.
     TaskAssignedBeforeRelease,
+}
+
+#[cfg(feature = "flaws")]
+thread_local! {
+    /// One bit for each flaw.
+    static PLANTED: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 
 /// While this guard lives, every node and job that runs on this thread has the bug.
@@ -78,43 +78,36 @@ pub enum StreamsFlaw {
 #[derive(Debug)]
 pub struct Planted(());
 
-/// Gives each kind of flaw a thread-local slot, and the methods that use it.
-macro_rules! plantable {
-    ($($kind:ident in $slot:ident),*) => {
-        #[cfg(feature = "flaws")]
-        thread_local! {
-            $(static $slot: std::cell::Cell<Option<$kind>> = const { std::cell::Cell::new(None) };)*
-        }
+#[cfg(feature = "flaws")]
+impl Flaw {
+    /// Injects this bug.
+    #[must_use]
+    pub fn plant(self) -> Planted {
+        PLANTED.set(PLANTED.get() | 1 << self as u32);
+        Planted(())
+    }
 
-        $(impl $kind {
-            /// Injects this bug, replacing any other of its kind.
-            #[cfg(feature = "flaws")]
-            #[must_use]
-            pub fn plant(self) -> Planted {
-                $slot.set(Some(self));
-                Planted(())
-            }
+    pub(crate) fn remove(self) {
+        PLANTED.set(PLANTED.get() & !(1 << self as u32));
+    }
 
-            /// Whether this bug is injected.
-            #[cfg(feature = "flaws")]
-            pub(crate) fn is_planted(self) -> bool {
-                $slot.get() == Some(self)
-            }
-
-            #[cfg(not(feature = "flaws"))]
-            #[inline(always)]
-            pub(crate) const fn is_planted(self) -> bool {
-                false
-            }
-        })*
-
-        #[cfg(feature = "flaws")]
-        impl Drop for Planted {
-            fn drop(&mut self) {
-                $($slot.set(None);)*
-            }
-        }
-    };
+    /// Whether this bug is injected.
+    pub(crate) fn is_planted(self) -> bool {
+        PLANTED.get() & 1 << self as u32 != 0
+    }
 }
 
-plantable!(Flaw in CORE, MirrorFlaw in MIRROR, RemoteFlaw in REMOTE, StreamsFlaw in STREAMS);
+#[cfg(not(feature = "flaws"))]
+impl Flaw {
+    #[inline(always)]
+    pub(crate) const fn is_planted(self) -> bool {
+        false
+    }
+}
+
+#[cfg(feature = "flaws")]
+impl Drop for Planted {
+    fn drop(&mut self) {
+        PLANTED.set(0);
+    }
+}

@@ -1,0 +1,121 @@
+//! Converts between the released inputs and effects and the engine's.
+
+use super::event::{Effect, Input};
+use crate::broker::request_failure_note;
+use crate::event::CloseKind;
+use crate::step;
+
+/// Defines both directions from the variants that are the same, and from the match arms for the others.
+macro_rules! conversions {
+    (
+        $kind:ident;
+        same { $($variant:ident $({ $($field:ident),* })? $(($value:ident))?,)* }
+        into_internal { $($inward:tt)* }
+        from_internal { $($outward:tt)* }
+    ) => {
+        impl<'a> $kind<'a> {
+            pub(super) fn into_internal(self) -> step::$kind<'a> {
+                match self {
+                    $($kind::$variant $({ $($field),* })? $(($value))? => {
+                        step::$kind::$variant $({ $($field),* })? $(($value))?
+                    })*
+                    $($inward)*
+                }
+            }
+
+            /// `None` if the released enum has no such variant.
+            pub(super) fn from_internal(internal: step::$kind<'a>) -> Option<Self> {
+                Some(match internal {
+                    $(step::$kind::$variant $({ $($field),* })? $(($value))? => {
+                        $kind::$variant $({ $($field),* })? $(($value))?
+                    })*
+                    $($outward)*
+                })
+            }
+        }
+    };
+}
+
+conversions! {
+    Input;
+    same {
+        Disconnected { conn },
+        Opened { log, generation, result },
+        Appended { log, generation, result },
+        Synced { log, generation, result },
+        Answer { token, answer },
+        Trimmed { log, generation, result },
+        AbortsRemoved { log, generation, markers },
+        Ensemble(value),
+        Carried { log, generation, dir },
+        DirFailed { dir },
+        Tick,
+        Stop,
+    }
+    into_internal {
+        Input::Frame { conn, slot, peer, bytes } => step::Input::Frame { conn, slot, peer, bytes, summary: None },
+        Input::PeerReply { node, lane, bytes } => step::Input::PeerReply { node, channel: lane, bytes, verified: None },
+        Input::PeerLost { node, lane, loss } => step::Input::PeerLost { node, channel: lane, loss },
+    }
+    from_internal {
+        // Only the results of storage take this direction.
+        _ => return None,
+    }
+}
+
+conversions! {
+    Effect;
+    same {
+        Reply { conn, slot, chunks, throttle_ms },
+        Again { conn, slot, peer, bytes },
+        Open { log, generation, name, dir, config, replay, must_exist },
+        Carry { log, generation, dir },
+        Settle { log, generation },
+        Delete { log },
+        Configure { log, config },
+        Append { log, generation, base_offset, epoch, batch },
+        Sync { log, generation },
+        Trim { log, generation, start },
+        Retain { log, generation, upto, tombstones },
+        SaveProducers { log, generation, offset, bytes },
+        SaveEpochs { log, generation, epochs },
+        SaveHighWatermarks { offsets },
+        Truncate { log, generation, to },
+        Ensemble(value),
+        Ask { token, question },
+        Note { level, message },
+        Settings { settings },
+        Fatal { reason },
+        Stopped,
+    }
+    into_internal {
+        Effect::Close { conn, reason } => {
+            step::Effect::Close { conn, kind: CloseKind::of(&reason).unwrap_or(CloseKind::InvalidRequest), reason }
+        }
+        Effect::Restart { log, generation, start } => step::Effect::Restart { log, generation, start, seed: None },
+        Effect::Peer { node, lane, address } => step::Effect::Peer { node, channel: lane, address },
+        Effect::Send { node, lane, frame } => step::Effect::Send { node, channel: lane, frame },
+    }
+    from_internal {
+        step::Effect::Close { conn, reason, .. } => Effect::Close { conn, reason },
+        step::Effect::Restart { log, generation, start, seed: None } => Effect::Restart { log, generation, start },
+        step::Effect::Peer { node, channel, address } => Effect::Peer { node, lane: channel, address },
+        step::Effect::Send { node, channel, frame } => Effect::Send { node, lane: channel, frame },
+        step::Effect::RequestFailed { api, code, count } => {
+            return Effect::from_internal(request_failure_note(api, code, count));
+        }
+        // The released node returns these from methods of their own.
+        step::Effect::Restart { seed: Some(_), .. }
+        | step::Effect::Remote(_)
+        | step::Effect::Source(_)
+        | step::Effect::Telemetry(_)
+        | step::Effect::Admit { .. } => return None,
+    }
+}
+
+/// Appends the effects of `call` to `out`.
+pub(super) fn with_effects<'a>(out: &mut Vec<Effect<'a>>, call: impl FnOnce(&mut Vec<step::Effect<'a>>)) {
+    let mut effects = Vec::new();
+    call(&mut effects);
+    out.extend(effects.into_iter().filter_map(Effect::from_internal));
+}

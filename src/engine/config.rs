@@ -1,0 +1,106 @@
+//! What a node knows when it starts.
+
+use crate::broker::{Broker, Endpoint};
+use crate::config::BrokerSettings;
+use crate::event::Level;
+use crate::meta::{InitialCredential, InitialFeatures, NewTopic};
+use crate::security::sasl::{GssAcceptor, TokenValidator};
+use crate::types::Uuid;
+use std::sync::Arc;
+
+/// Startup parameters of an [`Engine`](super::Engine).
+pub struct EngineConfig {
+    /// Settings from the config file and the command line.
+    pub settings: Arc<BrokerSettings>,
+    /// The cluster's id, from `meta.properties`.
+    pub cluster_id: Uuid,
+    /// Advertised endpoints by listener index, with the bound port where port 0 was configured.
+    pub endpoints: Vec<Endpoint>,
+    /// Seed for topic ids and session ids: 128 unpredictable bits, different at every start.
+    pub seed: [u64; 2],
+    /// The secret from which SCRAM nonces and salts are derived: unpredictable, and different at every start.
+    pub entropy: Option<[u8; 32]>,
+    /// The id in the metadata log replaces `cluster_id`. The driver then stores `Status::cluster_id`.
+    pub is_cluster_id_placeholder: bool,
+    /// The text that clients see as the cluster id. Kafka allows any text, from which the driver derives the id.
+    pub cluster_name: Option<String>,
+    pub log_dirs: LogDirFacts,
+    /// Logs in missing directories may be recreated empty, even without another replica.
+    pub accepts_lost_logs: bool,
+    /// The remains of a damaged metadata log are accepted, although other nodes may have had more of it.
+    pub accepts_damaged_metadata: bool,
+    pub log_level: Level,
+    /// Without one, every GSSAPI login is refused.
+    pub gss_acceptor: Option<Arc<dyn GssAcceptor>>,
+    /// Without one, every OAUTHBEARER token is refused.
+    pub token_validator: Option<Arc<dyn TokenValidator>>,
+    /// SCRAM users that this node creates as the controller, like those of `sasl.scram.initial.users`.
+    pub initial_credentials: Vec<InitialCredential>,
+    /// The levels that this node records as the first controller of a new cluster.
+    pub initial_features: InitialFeatures,
+    /// Topics to create once the node is ready.
+    pub startup_topics: Vec<NewTopic>,
+}
+
+/// What the driver has found in `log.dirs`.
+#[derive(Clone, Debug, Default)]
+pub struct LogDirFacts {
+    /// The ids of the usable directories. A broker that restarts with the same ids is assumed to have its data (KIP-858).
+    pub ids: Vec<Uuid>,
+    /// The real path of each configured directory. Storage reports directories by these paths.
+    pub real_paths: Vec<String>,
+    /// They hold partitions, so the node never forms a new cluster.
+    pub has_partitions: bool,
+    /// Some are unusable, and their partitions stay offline.
+    pub is_incomplete: bool,
+}
+
+impl EngineConfig {
+    /// The parameters that have no default.
+    pub fn new(settings: Arc<BrokerSettings>, cluster_id: Uuid, endpoints: Vec<Endpoint>, seed: [u64; 2]) -> Self {
+        EngineConfig {
+            settings, cluster_id, endpoints, seed, entropy: None, is_cluster_id_placeholder: false, cluster_name: None,
+            log_dirs: LogDirFacts::default(), accepts_lost_logs: false, accepts_damaged_metadata: false, log_level: Level::Info,
+            gss_acceptor: None, token_validator: None, initial_credentials: Vec::new(), initial_features: InitialFeatures::default(),
+            startup_topics: Vec::new(),
+        }
+    }
+
+    pub(super) fn into_broker(self) -> Broker {
+        let mut broker = Broker::new(self.settings, self.cluster_id, self.endpoints, self.seed);
+        let Broker { state, metadata, replicas, security, .. } = &mut broker;
+        (state.cluster_name, state.log_level) = (self.cluster_name, self.log_level);
+        if let Some(entropy) = self.entropy {
+            security.sessions.set_entropy(entropy);
+            metadata.set_entropy(entropy);
+        }
+        if let Some(acceptor) = self.gss_acceptor {
+            security.sessions.set_gss_acceptor(acceptor);
+        }
+        if let Some(validator) = self.token_validator {
+            security.sessions.set_token_validator(validator);
+        }
+        metadata.set_initial_credentials(self.initial_credentials);
+        metadata.set_initial_features(self.initial_features);
+        if self.is_cluster_id_placeholder {
+            metadata.mark_cluster_id_as_placeholder();
+        }
+        if self.log_dirs.has_partitions {
+            metadata.mark_partitions_found();
+        }
+        if self.accepts_damaged_metadata {
+            metadata.accept_damaged_metadata();
+        }
+        if !self.log_dirs.ids.is_empty() {
+            replicas.set_log_dirs(self.log_dirs.ids);
+        }
+        replicas.set_real_paths(self.log_dirs.real_paths);
+        if self.log_dirs.is_incomplete {
+            replicas.mark_log_dirs_incomplete();
+        }
+        if self.accepts_lost_logs {
+            replicas.accept_lost_logs();
+        }
+        broker
+    }
+}

@@ -1,0 +1,156 @@
+//! The one way into the core, for kq's own crates. Nothing here is an interface: it may change in any release.
+
+mod config;
+mod services;
+mod shutdown;
+mod startup_topics;
+mod status;
+
+pub use crate::broker::MetricsCursor;
+pub use crate::planted::*;
+pub use crate::step::{ConnectionFact, Effect, FailedLogin, Input, RemoteJob, RemoteResult, TelemetryPush};
+pub use config::{EngineConfig, LogDirFacts};
+pub use status::Status;
+
+use crate::api;
+use crate::broker::{Broker, Cx, cx};
+use crate::metrics::Sink;
+use crate::mirror::{self, Mirrors};
+use crate::types::Millis;
+use shutdown::ShutdownPhase;
+use startup_topics::StartupTopics;
+
+/// One node: a broker and its controller.
+#[derive(Debug)]
+pub struct Engine {
+    pub(crate) broker: Broker,
+    /// They speak the client protocol, which is in a layer above the broker.
+    mirrors: Mirrors,
+    startup_topics: StartupTopics,
+    stop: ShutdownPhase,
+}
+
+impl Engine {
+    /// A node that waits for [`Input::Start`].
+    pub fn new(mut config: EngineConfig) -> Self {
+        let startup_topics = StartupTopics::new(std::mem::take(&mut config.startup_topics));
+        Engine { broker: config.into_broker(), mirrors: Mirrors::default(), startup_topics, stop: ShutdownPhase::Running }
+    }
+
+    /// Processes one input and appends the resulting effects to `out`, in order.
+    pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
+        let broker = &mut self.broker;
+        broker.state.now = now;
+        let earlier = out.len();
+        match input {
+            Input::Start => return broker.begin(out),
+            Input::WallClock(wall) => return broker.state.wall_clock = wall,
+            Input::Connection { conn, fact } => return broker.on_connection_fact(conn, fact),
+            Input::Accepted { conn, listener, ip } => {
+                let delay_ms = broker.security.quotas.connection_delay_ms(&broker.state, listener, ip);
+                return out.push(Effect::Admit { conn, delay_ms });
+            }
+            Input::Remote(_) if self.stop == ShutdownPhase::Done => return,
+            // A standalone node drains without a deadline, so new requests could keep it from ever stopping. The
+            // connection closes with the process, and the client retries.
+            Input::Frame { conn, slot, .. }
+                if self.stop == (ShutdownPhase::Draining { until: None })
+                    && !broker.connections.is_active(conn, slot) => {}
+            Input::Frame { .. } if self.stop == ShutdownPhase::Done => {}
+            Input::Frame { conn, slot, peer, bytes, summary } => {
+                if let Some(summary) = summary {
+                    broker.connections.set_summary(conn, slot, summary);
+                }
+                api::dispatch_frame(broker, now, api::Frame { conn, slot, peer, bytes }, out);
+                self.finish_step(now, earlier, out);
+                if summary.is_some() {
+                    self.broker.connections.drop_unused_summary(conn, slot);
+                }
+                return;
+            }
+            Input::PeerReply { node, channel, bytes, verified } => api::peer::on_response(broker, now, node, channel, bytes, verified, out),
+            Input::Source { id, event } => self.mirrors.on_event(&mut mirror_context(broker, out), id, event),
+            Input::Stop if self.stop != ShutdownPhase::Running => {}
+            Input::Stop => {
+                (self.stop, self.startup_topics) = (ShutdownPhase::MovingLeaders, StartupTopics::default());
+                broker.on_input(input, out);
+            }
+            _ => broker.on_input(input, out),
+        }
+        self.finish_step(now, earlier, out);
+    }
+
+    /// When [`Input::Tick`] is due, unless another input arrives first.
+    pub fn deadline(&self) -> Option<Millis> {
+        let drained = match self.stop {
+            ShutdownPhase::Draining { until } => until,
+            _ => None,
+        };
+        [self.broker.deadline(), self.broker.mirror_inbox.deadline(), self.startup_topics.deadline(), drained].into_iter().flatten().min()
+    }
+
+    #[inline]
+    pub fn status(&self) -> Status<'_> {
+        Status { broker: &self.broker }
+    }
+
+    /// Collects one slice of a scrape, which takes a bounded time. Returns when to call again, or `None` once the
+    /// scrape is complete. The call may move [`Engine::deadline`], because group lag needs offsets from other brokers.
+    pub fn collect_metrics(&mut self, now: Millis, cursor: &mut MetricsCursor, sink: &mut dyn Sink) -> Option<Millis> {
+        self.broker.state.now = now;
+        let next = self.broker.collect_metrics(cursor, sink);
+        if next.is_none() {
+            self.mirrors.collect_metrics(&self.broker.state, &self.broker.replicas, sink);
+        }
+        next
+    }
+
+    /// Panics if the state of a component breaks one of its rules. It visits all of that state, so only tests call it.
+    pub fn check_invariants(&self) {
+        let broker = &self.broker;
+        self.mirrors.check_invariants(&broker.replicas);
+        broker.remote.check_invariants();
+        broker.backups.check_invariants();
+        broker.groups.check_invariants();
+    }
+
+    /// Runs the work that follows every input. The effects of this step begin at `out[earlier]`.
+    fn finish_step(&mut self, now: Millis, earlier: usize, out: &mut Vec<Effect<'_>>) {
+        self.broker.tick(out);
+        self.stop_if_due(now, out);
+        self.broker.route(out);
+        let broker = &mut self.broker;
+        if self.startup_topics.is_due(now) && broker.status().is_ready() {
+            self.startup_topics.create(cx!(broker, out));
+            broker.tick(out);
+            broker.route(out);
+        }
+        let mut is_due = broker.mirror_inbox.is_due(now);
+        while is_due {
+            self.mirrors.poll(&mut mirror_context(broker, out), self.stop == ShutdownPhase::Running);
+            broker.route(out);
+            is_due = !broker.mirror_inbox.is_empty();
+        }
+        api::peer::send_due(broker, out);
+        broker.remote.start_jobs(out);
+        broker.connections.release_completed(earlier, out);
+        api::finish_replies(broker, earlier, out);
+        broker.counters.count_errors(broker.state.log_level, earlier, out);
+        broker.state.flush_changes(now, out);
+        if broker.security.is_enabled() {
+            broker.security.finish_step(&broker.connections, &out[earlier..]);
+            broker.state.audit.get_mut().flush(now, out);
+            if !broker.state.are_acls_loaded {
+                let status = broker.status();
+                broker.state.are_acls_loaded = broker.security.has_loaded_acls(&broker.state, status, &broker.metadata);
+            }
+        }
+    }
+}
+
+fn mirror_context<'s, 'a>(broker: &'s mut Broker, out: &'s mut Vec<Effect<'a>>) -> mirror::Cx<'s, 'a> {
+    let status = broker.status();
+    let Broker { state, purgatory, events, replicas, remote, groups, metadata, cluster, mirror_inbox, .. } = broker;
+    let base = Cx::new(status, state, purgatory, events, out);
+    mirror::Cx { now: base.now, base, replicas, remote, groups, metadata, channel: &mut cluster.channel, inbox: mirror_inbox }
+}

@@ -1,0 +1,38 @@
+//! Creates the topics that a node was started with. An attempt is repeated until they exist, because their replicas may
+//! need brokers that start later.
+
+use crate::broker::{Cx, create_missing_topics};
+use crate::meta::NewTopic;
+use crate::types::Millis;
+
+const BACKOFF_MS_MIN: Millis = 250;
+const BACKOFF_MS_MAX: Millis = 30_000;
+
+#[derive(Debug, Default)]
+pub(super) struct StartupTopics {
+    /// The topics that have not been seen in the metadata yet.
+    missing: Vec<NewTopic>,
+    retry_at: Option<Millis>,
+    backoff_ms: Millis,
+}
+
+impl StartupTopics {
+    pub fn new(missing: Vec<NewTopic>) -> Self {
+        StartupTopics { missing, ..StartupTopics::default() }
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        self.retry_at
+    }
+
+    #[inline]
+    pub fn is_due(&self, now: Millis) -> bool {
+        !self.missing.is_empty() && self.retry_at.is_none_or(|at| at <= now)
+    }
+
+    pub fn create(&mut self, cx: &mut Cx<'_, '_>) {
+        create_missing_topics(cx, &mut self.missing);
+        self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+        self.retry_at = (!self.missing.is_empty()).then_some(cx.now + self.backoff_ms);
+    }
+}

@@ -1,0 +1,122 @@
+//! What a driver can read of a node between steps.
+
+use crate::broker::security::Quotas;
+use crate::broker::{AfterRestart, BeforeRestart, Broker, ShareCoordinator, internal_topic_problem};
+use crate::config::{BrokerSettings, Reload};
+use crate::event::Level;
+use crate::group::CoordinatorStats;
+use crate::meta::feature;
+use crate::share::SHARE_STATE_TOPIC;
+use crate::types::{ConnId, Epoch, Partition, TopicId};
+
+/// A read-only view of an [`Engine`](super::Engine).
+#[derive(Clone, Copy)]
+pub struct Status<'e> {
+    pub(super) broker: &'e Broker,
+}
+
+impl<'e> Status<'e> {
+    /// The cluster id; `None` while it is a placeholder.
+    pub fn cluster_id(&self) -> Option<&'e str> {
+        (!self.broker.metadata.awaits_cluster_id()).then_some(self.broker.state.cluster_id.as_str())
+    }
+
+    /// The lowest level that is to be logged. Clients change it through the broker's `root` logger.
+    pub fn log_level(&self) -> Level {
+        self.broker.state.log_level
+    }
+
+    /// Whether a connection has logged in with SASL.
+    pub fn is_authenticated(&self, conn: ConnId) -> bool {
+        self.broker.security.sessions.is_authenticated(conn)
+    }
+
+    /// Whether a request time quota is configured, which needs `ConnectionFact::RequestMicros`.
+    pub fn measures_request_time(&self) -> bool {
+        Quotas::measures_request_time(&self.broker.state)
+    }
+
+    /// Whether the node accepts clients.
+    pub fn is_ready(&self) -> bool {
+        self.broker.status().is_ready()
+    }
+
+    /// Whether all logs are open. The broker may still be fenced.
+    pub fn logs_loaded(&self) -> bool {
+        self.broker.status().logs_loaded()
+    }
+
+    /// Number of delayed requests, for metrics.
+    pub fn parked(&self) -> usize {
+        self.broker.purgatory.len()
+    }
+
+    /// Number of unclean leader elections by this node as the controller, for metrics.
+    pub fn unclean_elections(&self) -> u64 {
+        self.broker.metadata.unclean_elections()
+    }
+
+    /// Whether `transaction.version` is recorded in this node's metadata, for metrics.
+    pub fn transactions_enabled(&self) -> bool {
+        self.broker.state.image.feature_level(feature::TRANSACTION.name).is_some()
+    }
+
+    /// Whether the cluster may have stored share groups, for metrics. Disabling the feature does not delete them.
+    pub fn share_groups_enabled(&self) -> bool {
+        let image = &self.broker.state.image;
+        ShareCoordinator::is_enabled(image) || image.topic(SHARE_STATE_TOPIC).is_some()
+    }
+
+    /// Number of ACLs, quotas and SCRAM entries in this node's metadata, for metrics.
+    pub fn security_entries(&self) -> usize {
+        self.broker.state.image.security_entries()
+    }
+
+    /// The leader epoch and the log generation of a partition, if this node leads it.
+    pub fn leadership(&self, topic: TopicId, partition: Partition) -> Option<(Epoch, u32)> {
+        let replicas = &self.broker.replicas;
+        let leader = replicas.leader_at(replicas.find(topic, partition)?, -1).ok()?;
+        Some((leader.epoch, leader.generation))
+    }
+
+    /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.
+    pub fn deferred_request_bytes(&self) -> usize {
+        self.broker.connections.bytes()
+    }
+
+    /// The bytes decompressed to validate a connection's last Produce request, or 0 if a summary would not have helped.
+    /// The daemon uses it to choose the connections whose requests it summarizes.
+    pub fn decompressed_bytes(&self, conn: ConnId) -> usize {
+        self.broker.connections.decompressed_bytes(conn)
+    }
+
+    /// The impact of stopping this broker, according to its metadata.
+    pub fn before_restart(&self) -> BeforeRestart {
+        self.broker.cache().before_restart()
+    }
+
+    /// This broker's progress in catching up after a restart.
+    pub fn after_restart(&self) -> AfterRestart {
+        self.broker.cache().after_restart(self.is_ready())
+    }
+
+    /// Why the topic of the group, transaction or share coordinator is missing and cannot be created, if it is so.
+    pub fn internal_topic_problem(&self) -> Option<String> {
+        internal_topic_problem(&self.broker.state)
+    }
+
+    /// Statistics of the group coordinator.
+    pub fn coordinator_stats(&self) -> CoordinatorStats {
+        self.broker.groups.stats()
+    }
+
+    /// What is wrong with the remote store or with a partition's objects. `None` if all is well, or there is no store.
+    pub fn remote_error(&self) -> Option<String> {
+        self.broker.remote.error().map(str::to_owned)
+    }
+
+    /// What `Input::Reload` does with these settings.
+    pub fn preview_reload(&self, file: &BrokerSettings) -> Reload {
+        self.broker.state.file_settings.reloaded(file).1
+    }
+}

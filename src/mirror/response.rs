@@ -1,0 +1,37 @@
+//! Decodes and checks a source's responses.
+
+use crate::api::fetch::{FetchResponse, PartitionData};
+use crate::step::ResponseCheck;
+use crate::record::batch;
+use crate::wire::header::{RequestHeader, decode_response};
+use crate::wire::{Bytes, Message, Reader, Records, WireError};
+
+/// Verifies the batches of a fetch response, so that the event loop need not. `request` is the frame that was sent.
+pub fn check_response(request: &[u8], response: &[u8]) -> ResponseCheck {
+    let Ok((FetchResponse::KEY, version, _)) = RequestHeader::peek(request.get(4..).unwrap_or_default()) else {
+        return ResponseCheck::default();
+    };
+    let is_intact = decode::<FetchResponse<'_>>(response, version).is_ok_and(|fetched| {
+        let mut partitions = fetched.responses.iter().flat_map(|topic| &topic.partitions);
+        partitions.all(|partition| {
+            let mut batches = batch::batches(records_of(partition));
+            batches.all(|found| found.and_then(|(_, bytes)| batch::check(bytes)).is_ok())
+        })
+    });
+    ResponseCheck { is_intact }
+}
+
+/// Decodes a response frame without its length prefix.
+pub(super) fn decode<'a, M: Message<'a>>(frame: &'a [u8], version: i16) -> Result<M, WireError> {
+    let mut reader = Reader::new(frame);
+    decode_response(&mut reader, M::KEY, version >= M::FLEXIBLE_FROM)?;
+    M::read_prefix(&frame[reader.position()..], version)
+}
+
+/// The batches in a decoded fetch response, which borrows them from its frame.
+pub(super) fn records_of<'a>(partition: &PartitionData<'a>) -> &'a [u8] {
+    match partition.records {
+        Some(Records::Bytes(Bytes::Borrowed(bytes))) => bytes,
+        _ => &[],
+    }
+}

@@ -1,0 +1,211 @@
+//! The actions that the core asks of its driver.
+
+use super::{RemoteJob, SourceRequest};
+use crate::error::ErrorCode;
+use crate::event::{CloseKind, Level, LogName, Peer, PeerChannel, StorageQuery, Tombstones, ZkRequest};
+use crate::log::LogSeed;
+use crate::record::Codec;
+use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset};
+use crate::wire::Chunk;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// An action that the node asks the daemon to perform.
+#[derive(Debug)]
+pub enum Effect<'a> {
+    /// Send a reply, in request order. Empty `chunks` mean that the request has no reply (acks=0).
+    Reply {
+        conn: ConnId,
+        /// The sequence number of the request.
+        slot: u64,
+        /// The frame, without the length prefix.
+        chunks: Vec<Chunk>,
+        /// How long to mute the connection after sending the reply (KIP-219), in milliseconds.
+        throttle_ms: u32,
+    },
+    /// Close the connection after sending earlier replies.
+    Close {
+        conn: ConnId,
+        kind: CloseKind,
+        /// The reason, for the server log.
+        reason: String,
+    },
+    /// Redispatch this request as `Input::Frame`, after all other pending effects are performed.
+    Again {
+        conn: ConnId,
+        /// The request's sequence number on its connection.
+        slot: u64,
+        peer: Peer,
+        /// Header and body.
+        bytes: Vec<u8>,
+    },
+    /// Open a log, creating it if necessary. Completed by `Input::Opened`.
+    Open {
+        log: LogId,
+        /// The generation that later completions must carry.
+        generation: u32,
+        name: LogName,
+        /// The index of the log directory assigned in the metadata, if any.
+        dir: Option<usize>,
+        config: Arc<crate::log::LogConfig>,
+        /// Return the log's whole content. Used only for the metadata log.
+        replay: bool,
+        /// Fail if the log is missing, instead of creating it.
+        must_exist: bool,
+    },
+    /// Copy a live log to a future log in another directory (KIP-113). Completed by `Input::Carried`, or never if it
+    /// fails.
+    Carry {
+        log: LogId,
+        generation: u32,
+        /// The index of the destination directory.
+        dir: usize,
+    },
+    /// Copy the rest and promote the future log. On failure the log stays in its directory. Completed by
+    /// `Input::Opened`, unless the move is cancelled or the log is reopened first. With its current generation, the
+    /// log remains usable: its other effects are only delayed.
+    Settle {
+        log: LogId,
+        /// The generation that later completions must carry.
+        generation: u32,
+    },
+    /// Delete a log and its files.
+    Delete { log: LogId },
+    /// Change a log's settings, effective immediately.
+    Configure { log: LogId, config: Arc<crate::log::LogConfig> },
+    /// Append one batch. Completed by `Input::Appended`.
+    Append {
+        log: LogId,
+        generation: u32,
+        /// The offset of the batch's first record; equal to the log's end.
+        base_offset: Offset,
+        /// The leader epoch to stamp.
+        epoch: Epoch,
+        /// One record batch whose base offset and leader epoch are still to be patched (bytes 0..8 and 12..16).
+        batch: Cow<'a, [u8]>,
+    },
+    /// Flush all appended data to disk, batched with other pending flushes. Completed by `Input::Synced`.
+    Sync { log: LogId, generation: u32 },
+    /// Durably advance the log start offset to `start` (DeleteRecords). Completed by `Input::Trimmed`.
+    Trim {
+        log: LogId,
+        generation: u32,
+        /// The new log start offset.
+        start: Offset,
+    },
+    /// Apply retention and compaction below `upto`. Completed by `Input::Trimmed` if the log start offset moves.
+    Retain {
+        log: LogId,
+        generation: u32,
+        /// Records at or above this offset (the high watermark) must be kept. Compaction also stops at the last
+        /// stable offset, which the log derives from it.
+        upto: Offset,
+        /// Whether compaction may remove expired tombstones and transaction markers.
+        tombstones: Tombstones,
+    },
+    /// Write the producer snapshot for `offset`.
+    SaveProducers {
+        log: LogId,
+        generation: u32,
+        /// The snapshot covers all records below this offset.
+        offset: Offset,
+        /// The state, in the snapshot file's format.
+        bytes: Vec<u8>,
+    },
+    /// Write a log's leader epoch checkpoint.
+    SaveEpochs {
+        log: LogId,
+        generation: u32,
+        /// Epochs and start offsets, oldest first.
+        epochs: Vec<(Epoch, Offset)>,
+    },
+    /// Replace the high watermark checkpoint with these entries. Has no completion.
+    SaveHighWatermarks { offsets: Vec<(LogId, Offset)> },
+    /// Durably remove all records at or above `to`. Completed by `Input::Opened` with the remaining state.
+    Truncate {
+        log: LogId,
+        /// The generation that later completions must carry.
+        generation: u32,
+        /// The new log end offset. If it falls inside a batch, the whole batch is removed.
+        to: Offset,
+    },
+    /// Truncate the log fully and start it at `start`, because the leader has nothing older. Completed by
+    /// `Input::Opened`.
+    Restart {
+        log: LogId,
+        /// The generation that later completions must carry.
+        generation: u32,
+        /// Start and end offset of the empty log.
+        start: Offset,
+        /// The state of the remote records before `start`.
+        seed: Option<Box<LogSeed>>,
+    },
+    /// Set a node's address for a peer channel. `None` removes the address and closes the connection.
+    Peer {
+        node: NodeId,
+        channel: PeerChannel,
+        /// Host and port.
+        address: Option<(String, u16)>,
+    },
+    /// Send a request to another node, in order on its channel, connecting first if necessary. Completed by
+    /// `Input::PeerReply` (requests on [`PeerChannel::Quorum`] have no reply) or `Input::PeerLost`.
+    Send {
+        node: NodeId,
+        channel: PeerChannel,
+        /// The request frame, without the length prefix.
+        frame: Vec<u8>,
+    },
+    /// A request to the ZooKeeper ensemble that stores the metadata. Completed by `Input::Ensemble`.
+    Ensemble(ZkRequest),
+    /// Query storage or validate batches. Completed by `Input::Answer` with the same token.
+    Ask {
+        /// Identifies the query.
+        token: u64,
+        /// The query.
+        question: StorageQuery,
+    },
+    /// Run a job on the remote store at once. Storage first adds a snapshot of its log. Completed by `Input::Remote`.
+    Remote(Box<RemoteJob>),
+    /// Act on a connection to a mirror's source. Completed by `Input::Source`.
+    Source(SourceRequest),
+    /// Forward a client's metrics to the collector.
+    Telemetry(TelemetryPush),
+    /// Let a new connection proceed, or repeat `Input::Accepted` after the delay.
+    Admit { conn: ConnId, delay_ms: Option<Millis> },
+    /// A response has an error code `count` times. The step counts and removes these, so no driver sees one.
+    RequestFailed { api: &'static str, code: ErrorCode, count: u64 },
+    /// Write a log message to `server.log`.
+    Note { level: Level, message: String },
+    /// Dynamic broker configuration has changed. The daemon must apply the settings that it uses.
+    Settings {
+        /// All broker settings.
+        settings: Arc<crate::config::BrokerSettings>,
+    },
+    /// A fatal error: log the reason and exit.
+    Fatal { reason: String },
+    /// All requests received before `Input::Stop` are answered. The daemon may close the logs and exit.
+    Stopped,
+}
+
+impl Effect<'_> {
+    /// Closes a connection whose request is malformed, or cannot be answered.
+    pub(crate) fn close_invalid(conn: ConnId, reason: String) -> Self {
+        Effect::Close { conn, kind: CloseKind::InvalidRequest, reason }
+    }
+
+    /// Closes a connection for another reason.
+    pub(crate) fn close(conn: ConnId, kind: CloseKind, detail: impl std::fmt::Display) -> Self {
+        Effect::Close { conn, kind, reason: format!("{kind}: {detail}") }
+    }
+}
+
+/// A client's metrics, to be sent to the collector.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TelemetryPush {
+    /// The names and values that identify the client and this broker.
+    pub attributes: Vec<(&'static str, String)>,
+    pub codec: Codec,
+    /// OTLP `MetricsData`, compressed with `codec`. Only its size has been checked.
+    pub metrics: Vec<u8>,
+}

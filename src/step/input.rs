@@ -1,0 +1,157 @@
+//! The events that a driver passes to the core.
+
+use super::{RemoteResult, SourceEvent, SourceId};
+use crate::config::BrokerSettings;
+use crate::event::{Appended, DisconnectReason, Opened, Peer, PeerChannel, QueryResult, StorageError, ZkEvent};
+use crate::record::ValidationSummary;
+use crate::types::{ConnId, LogId, Millis, NodeId, Offset};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// An external event.
+#[derive(Debug)]
+pub enum Input<'a> {
+    /// The first input: open the logs.
+    Start,
+    /// The wall-clock time. The time of the steps follows a forward jump of the wall clock only slowly.
+    WallClock(Millis),
+    /// A new connection counts against the connection rate quotas (KIP-612). Answered by `Effect::Admit`.
+    Accepted { conn: ConnId, listener: usize, ip: IpAddr },
+    /// Has no effects.
+    Connection { conn: ConnId, fact: ConnectionFact<'a> },
+    /// A complete request frame, without the four-byte length prefix.
+    Frame {
+        conn: ConnId,
+        /// The frame's sequence number on its connection, from 0. Replies are sent in this order.
+        slot: u64,
+        /// The client's address and listener.
+        peer: &'a Peer,
+        /// Header and body.
+        bytes: &'a [u8],
+        /// The result of `api::produce::summarize` for these bytes. The checks that it covers are not repeated.
+        summary: Option<ValidationSummary>,
+    },
+    /// The connection has closed. Nothing more may be sent on it.
+    Disconnected { conn: ConnId },
+    /// Completes `Effect::Open`, `Effect::Truncate`, `Effect::Restart` or `Effect::Settle`.
+    Opened {
+        log: LogId,
+        /// The generation from the effect.
+        generation: u32,
+        /// The state of the log, or the error.
+        result: Result<Opened, StorageError>,
+    },
+    /// Completes `Effect::Append`: the bytes are in the page cache.
+    Appended {
+        log: LogId,
+        /// The generation from the effect.
+        generation: u32,
+        /// The log end offset after the append, or the error.
+        result: Result<Appended, StorageError>,
+    },
+    /// Completes `Effect::Sync`.
+    Synced {
+        log: LogId,
+        /// The generation from the effect.
+        generation: u32,
+        /// The first offset not known to be on disk, or the error.
+        result: Result<Offset, StorageError>,
+    },
+    /// Completes `Effect::Ask` with the query result.
+    Answer {
+        /// The token from the effect.
+        token: u64,
+        answer: QueryResult,
+    },
+    /// The log start offset has advanced, through retention or a durable `Effect::Trim`.
+    Trimmed {
+        log: LogId,
+        generation: u32,
+        /// The new log start offset, or the error.
+        result: Result<Offset, StorageError>,
+    },
+    /// Compaction has removed all batches of some aborted transactions, and will later remove their markers. Fetch
+    /// responses must no longer list them.
+    AbortsRemoved {
+        log: LogId,
+        generation: u32,
+        /// The offsets of their markers, ascending.
+        markers: Vec<Offset>,
+    },
+    /// The next response on a peer channel. Responses arrive in the order of their requests (`Effect::Send`).
+    PeerReply {
+        node: NodeId,
+        channel: PeerChannel,
+        /// Header and body, without the length prefix.
+        bytes: &'a [u8],
+        /// With this, the checksums of a fetch response are not computed again.
+        verified: Option<VerifiedFetch>,
+    },
+    /// A peer channel closed or failed to connect. Unanswered requests may or may not have arrived. The next
+    /// `Effect::Send` reconnects.
+    PeerLost {
+        node: NodeId,
+        channel: PeerChannel,
+        /// The disconnect reason.
+        loss: DisconnectReason,
+    },
+    /// An event from the ZooKeeper ensemble that stores the metadata.
+    Ensemble(ZkEvent),
+    /// Completes `Effect::Carry`: the future log has nearly caught up, and `Effect::Settle` may follow.
+    Carried {
+        log: LogId,
+        /// The generation of the log that was copied.
+        generation: u32,
+        /// The index of the destination directory.
+        dir: usize,
+    },
+    /// A log directory went offline after an I/O error.
+    DirFailed {
+        /// Its index among `log.dirs`.
+        dir: usize,
+    },
+    /// Completes `Effect::Remote`.
+    Remote(RemoteResult),
+    /// An event of a connection to a mirror's source.
+    Source { id: SourceId, event: SourceEvent<'a> },
+    /// The configuration file was read again. Only a node that is ready takes this input.
+    Reload(Arc<BrokerSettings>),
+    /// An entry for the audit log.
+    LoginFailed(&'a FailedLogin<'a>),
+    /// `Engine::deadline` has been reached.
+    Tick,
+    /// Shutdown was requested: finish delayed requests and accept no new ones.
+    Stop,
+}
+
+/// What only the driver knows about a connection.
+#[derive(Clone, Copy, Debug)]
+pub enum ConnectionFact<'a> {
+    /// The source port, which client metrics subscriptions can match. Before the first frame.
+    Port(u16),
+    /// The user that the client certificate maps to. Before the first frame.
+    CertificateUser(&'a str),
+    /// The daemon of a standalone node has opened the connection itself. It needs no login, and has every right.
+    Trusted,
+    /// How long the step for the last frame took, if a request time quota is configured.
+    RequestMicros(u64),
+}
+
+/// A failed login on an HTTP port.
+#[derive(Clone, Copy, Debug)]
+pub struct FailedLogin<'a> {
+    pub user: &'a str,
+    pub host: &'a str,
+    pub port: &'a str,
+    pub scheme: &'a str,
+    pub reason: &'a str,
+}
+
+/// Proof that every complete batch of one fetch response is intact, from `api::verify_fetch_response`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VerifiedFetch {
+    /// These two identify the response, so that a proof that is passed with another one is ignored.
+    pub(crate) correlation_id: i32,
+    pub(crate) frame_bytes: usize,
+}
+

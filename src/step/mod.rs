@@ -1,0 +1,15 @@
+//! What enters and leaves a step of the core: [`Input`] and [`Effect`]. It has no other way to interact with the outside.
+//!
+//! They are addressed by connection or by log. Record bytes are borrowed from their request frame, so an effect lives
+//! only for the event loop pass that processed its input.
+
+mod effect;
+mod input;
+mod remote_job;
+mod source;
+
+pub use effect::{Effect, TelemetryPush};
+pub use input::{ConnectionFact, FailedLogin, Input, VerifiedFetch};
+pub(crate) use remote_job::{Pool, Snapshot};
+pub use remote_job::{RemoteJob, RemoteResult};
+pub use source::{ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};
