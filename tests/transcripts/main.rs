@@ -6,6 +6,7 @@
 #[path = "../support/node.rs"]
 pub mod node;
 
+mod released;
 mod script_runner;
 mod security;
 mod telemetry;
