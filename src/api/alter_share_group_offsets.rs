@@ -129,13 +129,7 @@ fn alter(
         Ok(other) => unreachable!("the reply to AlterOffsets is {other:?}"),
         Err(refusal) => operation.complete(broker, Err(refusal), out),
     });
-    broker.groups.submit_share(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &group,
-        Command::AlterOffsets(start_offsets),
-        next,
-    );
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::AlterOffsets(start_offsets), next);
 }
 
 fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {

@@ -4,11 +4,11 @@
 //! v1 shows which members still use the classic protocol (KIP-1099).
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
-use crate::broker::{Broker, GroupResult, cx, respond};
+use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::consumer::Partitions;
-use crate::group::{Command, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::meta::feature;
 use crate::types::Uuid;
@@ -87,8 +87,8 @@ pub(super) fn handle(
         return to.send(&ConsumerGroupDescribeResponse { groups, ..Default::default() }, out);
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
-    let commands = names.iter().map(|name| (name.clone(), Command::DescribeConsumer)).collect();
-    let then = move |broker: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let commands = names.iter().map(|name| (name.clone(), GroupCommand::DescribeConsumer)).collect();
+    let then = move |broker: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
         let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
             authorized_operations: operations,
             ..described_group(broker, name, result)
@@ -98,11 +98,11 @@ pub(super) fn handle(
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }
 
-fn described_group(broker: &Broker, name: String, result: GroupResult) -> DescribedGroup<'static> {
+fn described_group(broker: &Broker, name: String, result: CoordinatorResult) -> DescribedGroup<'static> {
     let group_id = name.into();
     let group = match result {
-        Ok(Reply::Consumers(group)) => group,
-        Ok(Reply::Refused(refusal)) => {
+        Ok(GroupReply::Consumers(group)) => group,
+        Ok(GroupReply::Refused(refusal)) => {
             return DescribedGroup {
                 group_id,
                 error_code: refusal.code.code(),

@@ -4,11 +4,11 @@
 //! v1 adds regular expression subscriptions and client-generated member ids (KIP-1082).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::consumer::{Heartbeat, Partitions};
-use crate::group::{Command, Refusal, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply, Refusal};
 use crate::message;
 use crate::meta::feature;
 use crate::types::Uuid;
@@ -86,10 +86,10 @@ pub(super) fn handle(
         client_id: cx.client_id.to_owned(),
         client_host: cx.client_host(),
     };
-    let then = move |_broker: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_broker: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
         let reply = match result {
-            Ok(Reply::Consuming(reply)) => reply,
-            Ok(Reply::Refused(refusal)) => return refuse(to, refusal, out),
+            Ok(GroupReply::Consuming(reply)) => reply,
+            Ok(GroupReply::Refused(refusal)) => return refuse(to, refusal, out),
             other => return refuse(to, code_of(&other).into(), out),
         };
         let assignment = reply.assignment.map(|assigned| {
@@ -108,7 +108,7 @@ pub(super) fn handle(
         };
         to.send(&response, out);
     };
-    let command = Command::Consume(Box::new(heartbeat), to.version);
+    let command = GroupCommand::Consume(Box::new(heartbeat), to.version);
     let caller = broker.security.caller(to.conn, to.slot, cx.peer);
     broker.groups.submit_as(
         cx!(broker, out),

@@ -3,9 +3,9 @@
 
 use super::share_groups::{Deletions, delete_state, then};
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, Callback, GroupResult, cx, fan_out, respond};
+use crate::broker::{Broker, Callback, cx, fan_out, respond};
 use crate::event::Effect;
-use crate::group::{Command, GroupId, Refusal};
+use crate::group::{CoordinatorResult, GroupCommand, GroupId, Refusal};
 use crate::message;
 use crate::wire::Str;
 
@@ -86,7 +86,7 @@ pub(super) fn handle(
         return to.send(&v3::DeleteGroupsResponse::default(), out);
     }
     let groups = names.clone();
-    let answer = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let answer = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
         let results = names.into_iter().zip(&results).map(|(name, result)| v3::DeletableGroupResult {
             group_id: name.into(),
             error_code: code_of(result).code(),
@@ -98,13 +98,18 @@ pub(super) fn handle(
         if broker.groups.is_share_group(&broker.state.image, &group) {
             delete_share_group(broker, group, part, out);
         } else {
-            broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::Delete, part);
+            broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, GroupCommand::Delete, part);
         }
     }
 }
 
 /// Deletes the state first. If that fails the group is kept, because it is the only list of its share-partitions.
-fn delete_share_group(broker: &mut Broker, group: String, operation: Callback<GroupResult>, out: &mut Vec<Effect<'_>>) {
+fn delete_share_group(
+    broker: &mut Broker,
+    group: String,
+    operation: Callback<CoordinatorResult>,
+    out: &mut Vec<Effect<'_>>,
+) {
     let id = GroupId::from(group.as_str());
     let delete = then(move |broker, result: Result<Deletions, Refusal>, out| {
         let failure = match result {
@@ -113,7 +118,9 @@ fn delete_share_group(broker: &mut Broker, group: String, operation: Callback<Gr
         };
         match failure {
             Some(code) => operation.complete(broker, Err(code), out),
-            None => broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::Delete, operation),
+            None => {
+                broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, GroupCommand::Delete, operation)
+            }
         }
     });
     delete_state(broker, id, None, delete, out);

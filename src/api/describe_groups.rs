@@ -4,10 +4,10 @@
 //! a message (KIP-1043).
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
-use crate::broker::{Broker, GroupResult, cx, respond};
+use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::{Command, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::wire::{Bytes, Str};
 
@@ -64,8 +64,8 @@ pub(super) fn handle(
     let to = cx.to;
     let names = dedup_names(request.groups);
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
-    let commands = names.iter().map(|name| (name.clone(), Command::Describe)).collect();
-    let then = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let commands = names.iter().map(|name| (name.clone(), GroupCommand::Describe)).collect();
+    let then = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
         let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
             authorized_operations: operations,
             ..described_group(name, result, to.version)
@@ -75,10 +75,10 @@ pub(super) fn handle(
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }
 
-fn described_group(name: String, result: GroupResult, version: i16) -> DescribedGroup<'static> {
+fn described_group(name: String, result: CoordinatorResult, version: i16) -> DescribedGroup<'static> {
     let group_id = name.into();
     match result {
-        Ok(Reply::Described(group)) => {
+        Ok(GroupReply::Described(group)) => {
             let members = group.members.into_iter().map(|m| DescribedGroupMember {
                 member_id: m.member_id.into(),
                 group_instance_id: m.instance_id.map(Into::into),
@@ -97,7 +97,7 @@ fn described_group(name: String, result: GroupResult, version: i16) -> Described
             }
         }
         // Before v6 an unknown group is reported as Dead, without an error.
-        Ok(Reply::Refused(refusal)) if refusal.code == ErrorCode::GroupIdNotFound => DescribedGroup {
+        Ok(GroupReply::Refused(refusal)) if refusal.code == ErrorCode::GroupIdNotFound => DescribedGroup {
             group_id,
             group_state: "Dead".into(),
             error_code: if version >= 6 { refusal.code.code() } else { 0 },

@@ -153,7 +153,7 @@ fn read_all_offsets(broker: &mut Broker, group: GroupId, operation: Callback<Gro
         }
         read_offsets(broker, &id, topics, operation, out);
     });
-    broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &group, Command::ListPartitions, read);
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::ListPartitions, read);
 }
 
 /// Fills in `topics` from the share coordinator's summaries and the partitions' end offsets.

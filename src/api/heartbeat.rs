@@ -3,11 +3,11 @@
 //! v3 adds static membership (KIP-345).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::Command;
 use crate::group::command::Identity;
+use crate::group::{CoordinatorResult, GroupCommand};
 use crate::message;
 use crate::wire::Str;
 
@@ -49,7 +49,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatReq
         instance_id: request.group_instance_id.map(|id| id.into_owned()),
         generation: request.generation_id,
     };
-    let then = move |_broker: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_broker: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
         let code = match code_of(&result) {
             // Sessions cannot expire while the coordinator is loading, so report success, as Kafka does.
             ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,
@@ -61,7 +61,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatReq
         cx!(broker, out),
         &mut broker.replicas,
         &request.group_id,
-        Command::Heartbeat(identity),
+        GroupCommand::Heartbeat(identity),
         respond(then),
     );
 }

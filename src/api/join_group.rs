@@ -4,11 +4,11 @@
 //! and name in the response (KIP-559), v8 a reason (KIP-800), and v9 lets the leader skip the assignment (KIP-814).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::Join;
-use crate::group::{Command, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::wire::{Bytes, STRING_BYTES_MAX, Str};
 
@@ -94,9 +94,9 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         needs_member_id: to.version >= 4,
         may_skip_assignment: to.version >= 9,
     };
-    let then = move |_broker: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_broker: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
         let joined = match result {
-            Ok(Reply::Join(joined)) => joined,
+            Ok(GroupReply::Join(joined)) => joined,
             other => {
                 let code = match code_of(&other) {
                     // Java consumers before 2.8 treat this error as fatal, but rejoin after the substitute.
@@ -132,7 +132,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         &mut broker.replicas,
         Some(&caller),
         &request.group_id,
-        Command::Join(join),
+        GroupCommand::Join(join),
         respond(then),
     );
 }

@@ -4,11 +4,11 @@
 //! (KIP-800).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::Leaver;
-use crate::group::{Command, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::wire::Str;
 
@@ -65,8 +65,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
         request.members.into_iter().map(leaver).collect()
     };
     let requested = leavers.clone();
-    let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| match result {
-        Ok(Reply::Leave(codes)) => {
+    let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| match result {
+        Ok(GroupReply::Leave(codes)) => {
             let members = requested.into_iter().zip(codes).map(|(leaver, code)| MemberResponse {
                 member_id: leaver.member_id.into(),
                 group_instance_id: leaver.instance_id.map(Into::into),
@@ -80,7 +80,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
         cx!(broker, out),
         &mut broker.replicas,
         &request.group_id,
-        Command::Leave(leavers),
+        GroupCommand::Leave(leavers),
         respond(then),
     );
 }

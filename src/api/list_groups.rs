@@ -3,10 +3,10 @@
 //! v4 can filter by state (KIP-518), and v5 by type (KIP-848).
 
 use super::{Api, Context};
-use crate::broker::{Broker, GroupResult, cx, respond};
+use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::Reply;
+use crate::group::{CoordinatorResult, GroupReply};
 use crate::message;
 use crate::wire::Str;
 
@@ -47,11 +47,11 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRe
     let to = cx.to;
     let owned = |filter: Vec<Str<'_>>| filter.into_iter().map(|word| word.trim().to_owned()).collect::<Vec<String>>();
     let (states, kinds) = (owned(request.states_filter), owned(request.types_filter));
-    let then = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
         let mut groups = Vec::new();
         for result in results {
             match result {
-                Ok(Reply::Listed(listed)) => groups.extend(listed),
+                Ok(GroupReply::Listed(listed)) => groups.extend(listed),
                 // Groups whose coordinator has moved meanwhile are omitted.
                 Ok(_) | Err(ErrorCode::NotCoordinator) => {}
                 Err(code) => {

@@ -2,10 +2,10 @@
 //!
 //! An API is supported if it is in the table. Message declarations that disagree with their row do not compile.
 
-use crate::broker::{Broker, Callback, GroupResult, cx};
+use crate::broker::{Broker, Callback, cx};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::Reply;
+use crate::group::{CoordinatorResult, GroupReply};
 use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::txn;
 use crate::wire::{Message, Str};
@@ -139,9 +139,9 @@ pub(crate) use throttle::read_throttle_time_ms;
 const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
 /// The error code of a group result that is not the expected reply variant.
-fn code_of(result: &GroupResult) -> ErrorCode {
+fn code_of(result: &CoordinatorResult) -> ErrorCode {
     match result {
-        Ok(Reply::Refused(refusal)) => refusal.code,
+        Ok(GroupReply::Refused(refusal)) => refusal.code,
         Ok(_) => ErrorCode::None,
         Err(code) => *code,
     }

@@ -4,11 +4,11 @@
 //! topic ids (KIP-516).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, cx, respond};
+use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::{Commit, CommitTopic, Identity};
-use crate::group::{Command, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::meta::TopicImage;
 use crate::types::{Epoch, Offset, Partition, Uuid};
@@ -105,7 +105,7 @@ pub(super) fn handle(
         version: to.version,
         topics: commits,
     };
-    let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         fill_pending(partitions.map(|partition| &mut partition.error_code), result);
         to.send(&response, out);
@@ -114,7 +114,7 @@ pub(super) fn handle(
         cx!(broker, out),
         &mut broker.replicas,
         &request.group_id,
-        Command::Commit(commit),
+        GroupCommand::Commit(commit),
         respond(then),
     );
 }
@@ -150,9 +150,9 @@ pub(super) fn check_offsets<'a, T>(
 }
 
 /// Replaces the placeholders among a response's error codes with the coordinator's result.
-pub(super) fn fill_pending<'a>(error_codes: impl Iterator<Item = &'a mut i16>, result: GroupResult) {
+pub(super) fn fill_pending<'a>(error_codes: impl Iterator<Item = &'a mut i16>, result: CoordinatorResult) {
     let (mut codes, otherwise) = match result {
-        Ok(Reply::Committed(codes)) => (codes.into_iter(), ErrorCode::UnknownServerError),
+        Ok(GroupReply::Committed(codes)) => (codes.into_iter(), ErrorCode::UnknownServerError),
         other => (Vec::new().into_iter(), code_of(&other)),
     };
     for error_code in error_codes.filter(|error_code| **error_code == PENDING) {

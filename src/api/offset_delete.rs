@@ -1,10 +1,10 @@
 //! OffsetDelete (47), v0. Deletes a group's offsets for topics it is not subscribed to (KIP-496).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::{Command, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::wire::Str;
 
@@ -76,8 +76,8 @@ pub(super) fn handle(
             wanted.push((name, known));
         }
     }
-    let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| match result {
-        Ok(Reply::OffsetsDeleted(codes)) => {
+    let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| match result {
+        Ok(GroupReply::OffsetsDeleted(codes)) => {
             let mut codes = codes.into_iter();
             let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
             for partition in partitions.filter(|partition| partition.error_code == PENDING) {
@@ -91,7 +91,7 @@ pub(super) fn handle(
         cx!(broker, out),
         &mut broker.replicas,
         &request.group_id,
-        Command::DeleteOffsets(wanted),
+        GroupCommand::DeleteOffsets(wanted),
         respond(then),
     );
 }

@@ -7,11 +7,11 @@
 //! Kafka, a request for all topics lists only the partitions that have a committed offset.
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, cx, respond};
+use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::{FetchOffsets, UnstablePartitions};
-use crate::group::{Command, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::types::Uuid;
 use crate::wire::Str;
@@ -124,7 +124,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
                 }),
             }
         }
-        let command = Command::FetchOffsets(FetchOffsets {
+        let command = GroupCommand::FetchOffsets(FetchOffsets {
             member_id: group.member_id.map(|id| id.into_owned()),
             member_epoch: group.member_epoch,
             topics: (!wants_all_topics).then_some(wanted),
@@ -136,7 +136,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         commands.push((group.group_id.into_owned(), command));
         answers.push((answer, unstable));
     }
-    let then = move |broker: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
         let groups = answers.into_iter().zip(results);
         let groups: Vec<_> = groups
             .map(|((answer, unstable), result)| group_response(broker, to.version, answer, &unstable, result))
@@ -155,10 +155,10 @@ fn group_response(
     version: i16,
     mut answer: OffsetFetchResponseGroup<'static>,
     unstable: &UnstablePartitions,
-    result: GroupResult,
+    result: CoordinatorResult,
 ) -> OffsetFetchResponseGroup<'static> {
     let topics = match result {
-        Ok(Reply::Offsets(topics)) => topics,
+        Ok(GroupReply::Offsets(topics)) => topics,
         other => {
             let code = match code_of(&other) {
                 // Java consumers before 3.9 treat this error as fatal, but rediscover the coordinator after the

@@ -95,7 +95,7 @@ pub(super) fn handle(
             part.complete(broker, Err(ErrorCode::InvalidGroupId.into()), out);
             continue;
         }
-        broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &name, Command::Describe, part);
+        broker.groups.submit(cx!(broker, out), &mut broker.replicas, &name, Command::Describe, part);
     }
 }
 

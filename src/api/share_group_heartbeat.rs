@@ -115,7 +115,7 @@ fn submit(broker: &mut Broker, to: ReplyTo, group: GroupId, heartbeat: Heartbeat
         }
     });
     let command = Command::Heartbeat(Box::new(heartbeat), settings);
-    broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &group, command, answer);
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, command, answer);
 }
 
 fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {

@@ -84,7 +84,7 @@ pub(super) fn initialize(
         }
         let operation = map(operation, move |result: CommandResult| result.map(|_| results));
         let command = Command::EndInitialization(state_epoch, codes);
-        broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &id, command, operation);
+        broker.groups.submit(cx!(broker, out), &mut broker.replicas, &id, command, operation);
     });
     call_share_coordinator(broker, &group, commands, record, out);
 }
@@ -103,7 +103,7 @@ pub(super) fn delete_state(
         Ok(other) => unreachable!("the reply to BeginDeletion is {other:?}"),
         Err(refusal) => operation.complete(broker, Err(refusal), out),
     });
-    broker.groups.submit_share(cx!(broker, out), &mut broker.replicas, &group, Command::BeginDeletion(topics), delete);
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::BeginDeletion(topics), delete);
 }
 
 fn delete_partitions(
@@ -128,13 +128,7 @@ fn delete_partitions(
         let deleted: BTreeSet<TopicId> =
             deletions.iter().filter(|(_, error)| error.is_none()).map(|(topic, _)| *topic).collect();
         let operation = map(operation, move |result: CommandResult| result.map(|_| deletions));
-        broker.groups.submit_share(
-            cx!(broker, out),
-            &mut broker.replicas,
-            &id,
-            Command::EndDeletion(deleted),
-            operation,
-        );
+        broker.groups.submit(cx!(broker, out), &mut broker.replicas, &id, Command::EndDeletion(deleted), operation);
     });
     call_share_coordinator(broker, &group, commands, record, out);
 }

@@ -142,7 +142,7 @@ pub(super) fn handle(
             part.complete(broker, Err(ErrorCode::InvalidGroupId.into()), out);
             continue;
         }
-        broker.groups.submit_streams(cx!(broker, out), &mut broker.replicas, &name, Command::Describe, part);
+        broker.groups.submit(cx!(broker, out), &mut broker.replicas, &name, Command::Describe, part);
     }
 }
 

@@ -179,7 +179,7 @@ fn submit(broker: &mut Broker, sender: Sender, group: &str, heartbeat: Heartbeat
         });
         internal_topics::create(broker, &sender, missing, send, out);
     });
-    broker.groups.submit_streams(cx!(broker, out), &mut broker.replicas, group, command, answer);
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, group, command, answer);
 }
 
 fn to_response(

@@ -3,11 +3,11 @@
 //! v3 adds static membership (KIP-345), and v5 validates the protocol type and name (KIP-559).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::{Identity, Sync};
-use crate::group::{Command, Reply};
+use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::wire::{Bytes, Str};
 
@@ -65,9 +65,9 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
         protocol: request.protocol_name.map(|name| name.into_owned()),
         assignments: assignments.collect(),
     };
-    let then = move |_broker: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_broker: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
         let synced = match result {
-            Ok(Reply::Sync(synced)) => synced,
+            Ok(GroupReply::Sync(synced)) => synced,
             other => {
                 let code = match code_of(&other) {
                     // The Java consumer does not expect this error from SyncGroup, so make it rejoin, as Kafka does.
@@ -85,7 +85,13 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
         };
         to.send(&response, out);
     };
-    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &request.group_id, Command::Sync(sync), respond(then));
+    broker.groups.submit(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &request.group_id,
+        GroupCommand::Sync(sync),
+        respond(then),
+    );
 }
 
 fn refuse(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {

@@ -8,12 +8,12 @@ use super::offset_commit::{check_offsets, fill_pending};
 use super::txn_errors::verification_error;
 use super::{Api, Context};
 use crate::broker::{
-    Broker, Delayed, GroupResult, OrderingClass, ReplyTo, TxnProducer, Verification, VerificationGuard, cx, respond,
+    Broker, Delayed, OrderingClass, ReplyTo, TxnProducer, Verification, VerificationGuard, cx, respond,
 };
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::OFFSETS_TOPIC;
 use crate::group::command::{Commit, CommitTopic, Identity};
+use crate::group::{CoordinatorResult, OFFSETS_TOPIC};
 use crate::message;
 use crate::txn::{AddPartitions, Protocol};
 use crate::wire::Str;
@@ -205,7 +205,7 @@ struct PendingResponse {
 }
 
 impl PendingResponse {
-    fn send(self, result: GroupResult, out: &mut Vec<Effect<'_>>) {
+    fn send(self, result: CoordinatorResult, out: &mut Vec<Effect<'_>>) {
         let PendingResponse { to, mut topics } = self;
         let result = result.map_err(|code| match code {
             ErrorCode::CoordinatorLoadInProgress if to.version < LOAD_IN_PROGRESS_FROM => {
@@ -243,7 +243,7 @@ impl PendingCommit {
 
     fn submit(self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         let PendingCommit { response, group, commit, producer, guard } = self;
-        let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| response.send(result, out);
+        let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| response.send(result, out);
         let cx = cx!(broker, out);
         broker.groups.commit_transactional(
             cx,

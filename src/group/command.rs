@@ -1,39 +1,13 @@
-//! Commands to a coordinator shard and its replies.
+//! The contents of commands to classic groups and consumer groups, and of their replies.
 
-use super::consumer;
+pub use crate::compat::group::{Command, Reply};
+
 use crate::error::ErrorCode;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Identifies a request that is waiting for a reply.
 pub type Token = u64;
-
-/// A request to one group.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Command {
-    /// JoinGroup.
-    Join(Join),
-    /// SyncGroup.
-    Sync(Sync),
-    /// Heartbeat.
-    Heartbeat(Identity),
-    /// LeaveGroup. Each member gets its own error code.
-    Leave(Vec<Leaver>),
-    /// OffsetCommit.
-    Commit(Commit),
-    /// OffsetFetch.
-    FetchOffsets(FetchOffsets),
-    /// OffsetDelete: partitions by topic.
-    DeleteOffsets(Vec<(String, Vec<Partition>)>),
-    /// DescribeGroups.
-    Describe,
-    /// ConsumerGroupHeartbeat, and the request's version.
-    Consume(Box<consumer::Heartbeat>, i16),
-    /// ConsumerGroupDescribe.
-    DescribeConsumer,
-    /// DeleteGroups.
-    Delete,
-}
 
 /// Identifies the member that sent a request.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -139,41 +113,6 @@ pub type TopicOffsets = (String, Vec<(Partition, Option<Committed>)>);
 /// The partitions, by topic, for which a group has offsets in an open transaction.
 pub type UnstablePartitions = BTreeMap<String, BTreeSet<Partition>>;
 
-/// A shard's reply to a command.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Reply {
-    /// For [`Command::Join`].
-    Join(Box<Joined>),
-    /// For [`Command::Sync`].
-    Sync(Synced),
-    /// For [`Command::Leave`]: a code for each.
-    Leave(Vec<ErrorCode>),
-    /// For [`Command::Commit`]: a code for each partition, in the request's order.
-    Committed(Vec<ErrorCode>),
-    /// For [`Command::FetchOffsets`]: by topic; no offset where none is committed.
-    Offsets(Vec<TopicOffsets>),
-    /// For [`Command::DeleteOffsets`]: a code for each partition, in the request's order.
-    OffsetsDeleted(Vec<ErrorCode>),
-    /// For [`Command::Describe`].
-    Described(Box<Described>),
-    /// For [`Command::Consume`].
-    Consuming(Box<consumer::HeartbeatReply>),
-    /// For [`Command::DescribeConsumer`].
-    Consumers(Box<consumer::Description>),
-    /// All groups of the shard.
-    Listed(Vec<Listed>),
-    /// Success, for commands that return no data.
-    Done,
-    /// The command failed.
-    Refused(super::Refusal),
-}
-
-impl From<ErrorCode> for Reply {
-    fn from(code: ErrorCode) -> Reply {
-        if code.is_none() { Reply::Done } else { Reply::Refused(code.into()) }
-    }
-}
-
 /// A JoinGroup response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Joined {
@@ -190,22 +129,6 @@ pub struct Joined {
     pub skip_assignment: bool,
     /// All members. Only the leader receives them.
     pub members: Vec<JoinedMember>,
-}
-
-impl Joined {
-    /// Builds an error response.
-    pub fn refused(code: ErrorCode, member_id: &str) -> Reply {
-        Reply::Join(Box::new(Joined {
-            code,
-            member_id: member_id.to_owned(),
-            generation: -1,
-            protocol_type: None,
-            protocol: None,
-            leader: String::new(),
-            skip_assignment: false,
-            members: Vec::new(),
-        }))
-    }
 }
 
 /// A member as listed in the leader's JoinGroup response.

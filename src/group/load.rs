@@ -1,7 +1,7 @@
 //! Rebuilds a shard's state from its log, chunk by chunk. Unreadable records are skipped and counted, so that one
 //! corrupt record does not make all groups of the partition unavailable.
 
-use super::{AnyRecord, Shard};
+use super::{GroupRecord, Shard};
 use crate::record::{self, Marker, RecordError};
 use crate::types::Offset;
 
@@ -63,13 +63,12 @@ pub fn replay_batches(shard: &mut Shard, content: &[u8]) -> Result<Loaded, Recor
                 }
             };
             let Some(key) = one.key else { continue };
-            match AnyRecord::decode(key, one.value) {
-                Ok(Some(AnyRecord::Base(read))) if header.is_transactional() => {
-                    shard.load_transactional(header.producer_id, &read, one.timestamp)
+            match GroupRecord::decode(key, one.value) {
+                // As in Kafka, only offsets wait for the marker.
+                Ok(Some(GroupRecord::Offset(key, Some(value)))) if header.is_transactional() => {
+                    shard.apply_pending_offset(header.producer_id, &key, &value)
                 }
-                Ok(Some(AnyRecord::Base(read))) => shard.load(&read, one.timestamp),
-                Ok(Some(AnyRecord::Share(group, read))) => shard.load_share_record(&group, read),
-                Ok(Some(AnyRecord::Streams(group, read))) => shard.load_streams_record(&group, read, one.timestamp),
+                Ok(Some(read)) => shard.load_record(read, one.timestamp),
                 Ok(None) => {}
                 Err(error) => loaded.skip(one.offset, error),
             }

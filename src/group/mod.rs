@@ -3,9 +3,9 @@
 //!
 //! # Decide, then replay
 //!
-//! A group's durable state is in its records ([`record`], in Kafka's format). [`Shard::replay`] applies them, both
-//! while loading the log and in normal operation. A [`Command`] is evaluated against that state and yields an
-//! [`Outcome`]: records to append, replies to send and alarms to set. The state includes uncommitted records, but
+//! A group's durable state is in its records ([`record`], in Kafka's format). The shard applies them, both
+//! while loading the log and in normal operation. A `GroupCommand` is evaluated against that state and yields a
+//! `GroupOutcome`: records to append, replies to send and alarms to set. The state includes uncommitted records, but
 //! clients never observe them: *every* reply waits until all earlier records are committed (`broker::groups` counts
 //! them). After a failed append, the shard is discarded and reloaded from the log.
 //!
@@ -26,12 +26,11 @@
 //! - [`consumer`]: the KIP-848 protocol (ConsumerGroupHeartbeat), its assignors, and migration between protocols.
 //! - `share`: share groups (KIP-932).
 //! - `streams`: streams groups (KIP-1071).
-//! - `any`: the commands, replies and records of all group types, which the broker and the shard exchange.
+//! - `operation`: the commands, replies and outcomes of all group types, which the broker and the shard exchange.
 //! - [`Shard`]: all groups of one partition. Groups of all types have one namespace.
 //!
 //! The caller supplies topic metadata through [`Topics`], because state machines do not import each other.
 
-mod any;
 pub mod classic;
 pub mod command;
 pub mod consumer;
@@ -39,6 +38,7 @@ mod counts;
 mod deprecated;
 mod load;
 pub mod offsets;
+mod operation;
 mod pending;
 mod rebalance;
 pub mod record;
@@ -46,14 +46,16 @@ mod shard;
 pub(crate) mod share;
 pub(crate) mod streams;
 
-pub use command::{Command, Reply, Token};
+pub use crate::compat::group::{Command, Outcome, Record, Reply};
+pub use command::Token;
 #[allow(deprecated, reason = "the released paths")]
 pub use deprecated::{Kept, NO_OWN, OwnSettings};
 pub use load::{Loaded, replay_batches};
-pub use record::Record;
+#[doc(hidden)]
+pub use record::GroupRecord;
 pub use shard::Shard;
 
-pub(crate) use any::{AnyCommand, AnyOutcome, AnyRecord, AnyReply};
+pub(crate) use operation::{CoordinatorResult, GroupCommand, GroupOutcome, GroupReply, TypedCommand};
 pub(crate) use rebalance::{Cause, Rebalance};
 
 use crate::config::GroupSettings;
@@ -136,17 +138,6 @@ pub struct Decision<R, A> {
     pub alarms: Vec<(Millis, Alarm)>,
     /// The reply to send once the records are committed.
     pub reply: A,
-}
-
-/// The result of a shard command or an alarm.
-#[derive(Debug, Default)]
-pub struct Outcome {
-    /// Records to append. The shard has already applied them.
-    pub records: Vec<Record<'static>>,
-    /// Replies to send once all records up to this point are committed.
-    pub replies: Vec<(Token, Reply)>,
-    /// Alarms to set.
-    pub alarms: Vec<(Millis, Alarm)>,
 }
 
 /// Counts of the objects that a coordinator holds in memory.

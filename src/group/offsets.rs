@@ -2,9 +2,11 @@
 //! written for its partition.
 
 use super::GroupId;
+pub use crate::compat::group::tombstone;
+
 use super::command::Committed;
 use super::pending::PendingOffsets;
-use super::record::{OffsetCommitKey, OffsetCommitValue, Record, expires_at};
+use super::record::{GroupRecord, OffsetCommitKey, OffsetCommitValue, expires_at};
 use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -174,19 +176,19 @@ impl Offsets {
     }
 
     /// Appends tombstones for all offsets of a group.
-    pub fn forget_group(&self, group: &str, out: &mut Vec<Record<'static>>) {
+    pub(crate) fn delete_group(&self, group: &str, out: &mut Vec<GroupRecord<'static>>) {
         for (topic, partitions) in self.of_group(group) {
-            out.extend(partitions.keys().map(|partition| tombstone(group, topic, *partition)));
+            out.extend(partitions.keys().map(|partition| offset_tombstone(group, topic, *partition)));
         }
         for (topic, partition) in self.pending.of_group(group) {
             if self.get(group, topic, partition).is_none() {
-                out.push(tombstone(group, topic, partition));
+                out.push(offset_tombstone(group, topic, partition));
             }
         }
     }
 
     /// Appends tombstones for a topic's offsets in all groups. Offsets of a newer topic with the same name are kept.
-    pub fn forget_topic(&self, topic: &str, id: TopicId, out: &mut Vec<Record<'static>>) {
+    pub(crate) fn delete_topic(&self, topic: &str, id: TopicId, out: &mut Vec<GroupRecord<'static>>) {
         let is_dead = |at: &Stored| at.topic_id.is_zero() || at.topic_id == id;
         self.forget_pending(|name, at| name == topic && is_dead(at), out);
         if !self.names.contains_key(topic) {
@@ -195,21 +197,25 @@ impl Offsets {
         for (group, topics) in &self.groups {
             for (partition, at) in topics.get(topic).into_iter().flatten() {
                 if is_dead(at) && !self.pending.has_newer(group, topic, *partition) {
-                    out.push(tombstone(group, topic, *partition));
+                    out.push(offset_tombstone(group, topic, *partition));
                 }
             }
         }
     }
 
     /// Appends tombstones for offsets whose topic id no longer exists. Offsets without a topic id are kept.
-    pub fn forget_dead(&self, topic_exists: impl Fn(TopicId) -> bool, out: &mut Vec<Record<'static>>) {
+    pub(crate) fn delete_dead_topics(
+        &self,
+        topic_exists: impl Fn(TopicId) -> bool,
+        out: &mut Vec<GroupRecord<'static>>,
+    ) {
         let is_dead = |at: &Stored| !at.topic_id.is_zero() && !topic_exists(at.topic_id);
         self.forget_pending(|_, at| is_dead(at), out);
         for (group, topics) in &self.groups {
             for (topic, partitions) in topics {
                 for (partition, at) in partitions {
                     if is_dead(at) && !self.pending.has_newer(group, topic, *partition) {
-                        out.push(tombstone(group, topic, *partition));
+                        out.push(offset_tombstone(group, topic, *partition));
                     }
                 }
             }
@@ -218,22 +224,22 @@ impl Offsets {
 
     /// Appends tombstones for the partitions whose newest offset is pending and dead. One tombstone deletes both the
     /// committed and the pending offsets of a partition, so the newest one decides.
-    fn forget_pending(&self, is_dead: impl Fn(&str, &Stored) -> bool, out: &mut Vec<Record<'static>>) {
+    fn forget_pending(&self, is_dead: impl Fn(&str, &Stored) -> bool, out: &mut Vec<GroupRecord<'static>>) {
         for (group, topic, partition) in self.pending.keys_where(is_dead) {
-            out.push(tombstone(&group, &topic, partition));
+            out.push(offset_tombstone(&group, &topic, partition));
         }
     }
 
     /// Appends tombstones for a group's expired offsets, except where an offset is pending. Returns true if the group
     /// has no other offsets, committed or pending.
-    pub fn expire(
+    pub(crate) fn delete_expired(
         &self,
         now: Millis,
         retention_ms: Millis,
         group: &str,
         expiry: Expiry,
         is_subscribed: impl Fn(&str) -> bool,
-        out: &mut Vec<Record<'static>>,
+        out: &mut Vec<GroupRecord<'static>>,
     ) -> bool {
         let latest = || self.of_group(group).flat_map(|(_, of)| of.values()).map(|at| at.committed_at).max();
         let since = match expiry {
@@ -252,7 +258,7 @@ impl Offsets {
                 if kept || due > now || self.pending.contains(group, topic, *partition) {
                     all = false;
                 } else {
-                    out.push(tombstone(group, topic, *partition));
+                    out.push(offset_tombstone(group, topic, *partition));
                 }
             }
         }
@@ -261,9 +267,9 @@ impl Offsets {
 }
 
 /// The tombstone for an offset.
-pub fn tombstone(group: &str, topic: &str, partition: Partition) -> Record<'static> {
+pub(crate) fn offset_tombstone(group: &str, topic: &str, partition: Partition) -> GroupRecord<'static> {
     let key = OffsetCommitKey { group: group.to_owned().into(), topic: topic.to_owned().into(), partition };
-    Record::Offset(key, None)
+    GroupRecord::Offset(key, None)
 }
 
 pub use super::deprecated::gone;

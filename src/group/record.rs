@@ -1,7 +1,9 @@
 //! The records of `__consumer_offsets`, in Apache Kafka's format. A key starts with a two-byte type and a value with a
 //! two-byte version. A null value is a tombstone. Unknown types are skipped.
 
-use super::{GroupId, consumer};
+pub use crate::compat::group::Record;
+
+use super::{GroupId, consumer, share, streams};
 use crate::message;
 use crate::types::{Millis, Uuid};
 use crate::wire::{Bytes, Message, Reader, Str, WireError, Writer};
@@ -62,15 +64,18 @@ const LEGACY_OFFSET_COMMIT: i16 = 0;
 /// The version in which group metadata is written: the latest that every Kafka version can read.
 const GROUP_METADATA_VERSION: i16 = 3;
 
-/// One record of a group.
+/// One record of a group of any type. It is internal to kq's crates, and may change.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
-pub enum Record<'a> {
+pub enum GroupRecord<'a> {
     /// A committed offset, or its tombstone.
     Offset(OffsetCommitKey<'a>, Option<OffsetCommitValue<'a>>),
     /// A classic group's members and assignments, or its tombstone.
     Group(GroupMetadataKey<'a>, Option<GroupMetadataValue<'a>>),
     /// A consumer group record (KIP-848) and its group id.
     Consumer(GroupId, consumer::Record),
+    Share(GroupId, share::Record),
+    Streams(GroupId, streams::Record),
 }
 
 /// A record that cannot be read.
@@ -89,28 +94,21 @@ impl From<WireError> for BadRecord {
     }
 }
 
-impl<'a> Record<'a> {
-    /// The id of the record's group.
-    pub fn group(&self) -> &str {
-        match self {
-            Record::Offset(key, _) => &key.group,
-            Record::Group(key, _) => &key.group,
-            Record::Consumer(group, _) => group,
-        }
-    }
-
+impl<'a> GroupRecord<'a> {
     /// Serializes the key and value.
     pub fn encode(&self) -> (Vec<u8>, Option<Vec<u8>>) {
         match self {
-            Record::Offset(key, value) => {
+            GroupRecord::Offset(key, value) => {
                 // Only old clients set a per-commit expiry time, and only version 1 can store it.
                 let version = value.as_ref().map_or(0, |v| if v.expire_timestamp == -1 { 4 } else { 1 });
                 (encode_key(key), value.as_ref().map(|value| encode_value(value, version)))
             }
-            Record::Group(key, value) => {
+            GroupRecord::Group(key, value) => {
                 (encode_key(key), value.as_ref().map(|value| encode_value(value, GROUP_METADATA_VERSION)))
             }
-            Record::Consumer(group, record) => record.encode(group),
+            GroupRecord::Consumer(group, record) => record.encode(group),
+            GroupRecord::Share(group, record) => record.encode(group),
+            GroupRecord::Streams(group, record) => record.encode(group),
         }
     }
 
@@ -118,20 +116,34 @@ impl<'a> Record<'a> {
     ///
     /// # Errors
     /// [`BadRecord`] if the record is malformed.
-    pub fn decode(key: &'a [u8], value: Option<&'a [u8]>) -> Result<Option<Record<'a>>, BadRecord> {
+    pub fn decode(key: &'a [u8], value: Option<&'a [u8]>) -> Result<Option<GroupRecord<'a>>, BadRecord> {
+        if let Some(record) = GroupRecord::decode_classic_or_consumer(key, value)? {
+            return Ok(Some(record));
+        }
+        if let Some((group, record)) = streams::Record::decode(key, value)? {
+            return Ok(Some(GroupRecord::Streams(group.into(), record)));
+        }
+        Ok(share::Record::decode(key, value)?.map(|(group, record)| GroupRecord::Share(group.into(), record)))
+    }
+
+    /// Decodes an offset, or a record of a classic or consumer group. Returns `None` for any other type.
+    pub(crate) fn decode_classic_or_consumer(
+        key: &'a [u8],
+        value: Option<&'a [u8]>,
+    ) -> Result<Option<Self>, BadRecord> {
         let mut reader = Reader::new(key);
         let kind = reader.i16()?;
         let body = &key[reader.position()..];
         Ok(Some(match kind {
             LEGACY_OFFSET_COMMIT | OffsetCommitKey::KEY => {
-                Record::Offset(OffsetCommitKey::read(body, 0)?, value.map(decode_value).transpose()?)
+                GroupRecord::Offset(OffsetCommitKey::read(body, 0)?, value.map(decode_value).transpose()?)
             }
             GroupMetadataKey::KEY => {
-                Record::Group(GroupMetadataKey::read(body, 0)?, value.map(decode_value).transpose()?)
+                GroupRecord::Group(GroupMetadataKey::read(body, 0)?, value.map(decode_value).transpose()?)
             }
             _ => {
                 let read = consumer::record::decode(key, value)?;
-                return Ok(read.map(|(group, record)| Record::Consumer(group.into(), record)));
+                return Ok(read.map(|(group, record)| GroupRecord::Consumer(group.into(), record)));
             }
         }))
     }

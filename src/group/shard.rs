@@ -1,21 +1,20 @@
 //! All groups of one partition of `__consumer_offsets`, of any type, and their offsets.
 
 use super::classic::ClassicGroup;
-use super::command::{Command, Joined, Listed, Reply, Token};
+use super::command::{Listed, Token};
 use super::consumer::{self, ConsumerGroup};
 use super::offsets::{Expiry, Offsets};
 use super::record::GroupMetadataKey;
 use super::share::ShareGroup;
 use super::streams::StreamsGroup;
 use super::{
-    Alarm, AnyCommand, AnyOutcome, AnyReply, CoordinatorStats, Cx, GroupId, Outcome, Rebalance, Record, Refusal,
+    Alarm, CoordinatorStats, Cx, GroupCommand, GroupId, GroupOutcome, GroupRecord, GroupReply, Rebalance, Refusal,
 };
 use crate::error::ErrorCode;
 use crate::types::{Millis, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-mod base;
 mod mirrored;
 mod mixed;
 mod monitoring;
@@ -43,23 +42,23 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// Applies a record, either loaded from the log or just produced by a command.
-    pub fn replay(&mut self, record: &Record<'_>) {
+    /// Applies an offset or a record of a classic or consumer group, loaded from the log or just produced.
+    pub(crate) fn apply_record(&mut self, record: &GroupRecord<'_>) {
         match record {
-            Record::Offset(key, value) => {
+            GroupRecord::Offset(key, value) => {
                 // A client that only commits offsets gets a group without members.
                 if value.is_some() && !self.groups.contains_key(&*key.group) {
                     self.classic(&key.group);
                 }
                 self.offsets.replay(key, value.as_ref());
             }
-            Record::Group(key, None) => {
+            GroupRecord::Group(key, None) => {
                 if let Some(Group::Classic(_)) = self.groups.get(&*key.group) {
                     self.groups.remove(&*key.group);
                 }
             }
-            Record::Group(key, Some(value)) => self.classic(&key.group).replay(value),
-            Record::Consumer(id, record) => {
+            GroupRecord::Group(key, Some(value)) => self.classic(&key.group).replay(value),
+            GroupRecord::Consumer(id, record) => {
                 if record.makes_group() && !matches!(self.groups.get(id), Some(Group::Consumer(_))) {
                     // The group's offsets may precede its own records in the log.
                     self.groups.insert(Arc::clone(id), Group::Consumer(Box::new(ConsumerGroup::new(id))));
@@ -70,13 +69,20 @@ impl Shard {
                     self.groups.remove(id);
                 }
             }
+            GroupRecord::Share(..) | GroupRecord::Streams(..) => {
+                unreachable!("share groups and streams groups apply their own records")
+            }
         }
     }
 
     /// Applies a record loaded from the log. Its timestamp is the only evidence of when a consumer group became empty.
-    pub fn load(&mut self, record: &Record<'_>, written_at: Millis) {
-        self.replay(record);
-        if let Record::Consumer(id, consumer::Record::Epoch(Some(_))) = record
+    pub(crate) fn load_record(&mut self, record: GroupRecord<'_>, written_at: Millis) {
+        match record {
+            GroupRecord::Share(id, record) => return self.load_share_record(&id, record),
+            GroupRecord::Streams(id, record) => return self.load_streams_record(&id, record, written_at),
+            GroupRecord::Offset(..) | GroupRecord::Group(..) | GroupRecord::Consumer(..) => self.apply_record(&record),
+        }
+        if let GroupRecord::Consumer(id, consumer::Record::Epoch(Some(_))) = &record
             && let Some(Group::Consumer(group)) = self.groups.get_mut(id)
         {
             // Membership changes bump the epoch, so an empty group's last epoch record marks when it became empty.
@@ -85,22 +91,26 @@ impl Shard {
     }
 
     /// Starts the session timers of all members once the log is fully loaded.
-    pub(crate) fn activate(&mut self, cx: &Cx<'_>) -> AnyOutcome {
-        self.begin_sessions(cx, ClassicGroup::loaded)
+    pub(crate) fn activate(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+        self.begin_sessions(cx, ClassicGroup::activate)
     }
 
     /// Extends all sessions after this node was paused, because heartbeats sent meanwhile have not been read yet.
-    pub(crate) fn extend_sessions(&mut self, cx: &Cx<'_>) -> AnyOutcome {
-        self.begin_sessions(cx, ClassicGroup::extend_sessions)
+    pub(crate) fn extend_sessions(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+        self.begin_sessions(cx, ClassicGroup::renew_sessions)
     }
 
     /// Gives every member a full session timeout from now. `classic` does this for a classic group.
-    fn begin_sessions(&mut self, cx: &Cx<'_>, classic: fn(&mut ClassicGroup, &Cx<'_>, &mut Outcome)) -> AnyOutcome {
-        let mut all = AnyOutcome::default();
+    fn begin_sessions(
+        &mut self,
+        cx: &Cx<'_>,
+        classic: fn(&mut ClassicGroup, &Cx<'_>, &mut GroupOutcome),
+    ) -> GroupOutcome {
+        let mut all = GroupOutcome::default();
         let ids: Vec<GroupId> = self.groups.keys().cloned().collect();
         for id in ids {
             let cx = &cx.for_group(&id);
-            let mut out = Outcome::default();
+            let mut out = GroupOutcome::default();
             match self.groups.get_mut(&id) {
                 Some(Group::Classic(group)) => classic(group, cx, &mut out),
                 Some(Group::Consumer(group)) => out.alarms = group.loaded(cx),
@@ -113,92 +123,95 @@ impl Shard {
 
     /// Deletes the offsets of deleted topics, which a crash may have left behind. Call this only with up-to-date
     /// metadata: right after startup, the newest topics may still be missing.
-    pub(crate) fn remove_deleted_topics(&mut self, cx: &Cx<'_>) -> AnyOutcome {
-        let (mut out, mut all) = (Outcome::default(), AnyOutcome::default());
-        self.offsets.forget_dead(|id| cx.topics.name_of(id).is_some(), &mut out.records);
+    pub(crate) fn remove_deleted_topics(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+        let (mut out, mut all) = (GroupOutcome::default(), GroupOutcome::default());
+        self.offsets.delete_dead_topics(|id| cx.topics.name_of(id).is_some(), &mut out.records);
         self.apply_outcome(&Arc::from(""), out, &mut all);
         self.for_each_share_group(&mut all, &|_, group| group.retain_topics(&|id| cx.topics.name_of(id).is_some()));
         all
     }
 
     /// Handles a command to one group.
-    pub(crate) fn execute(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: AnyCommand) -> AnyOutcome {
+    pub(crate) fn execute(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: GroupCommand) -> GroupOutcome {
         let id: GroupId = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let cx = &cx.for_group(&id);
-        match command {
-            AnyCommand::Base(command) => self.execute_base(cx, token, id, command),
-            AnyCommand::Share(command) => {
-                let mut all = AnyOutcome::default();
-                let result = self.execute_share(cx, &id, command, &mut all);
-                all.replies.push((token, AnyReply::Share(result)));
-                all
-            }
-            AnyCommand::Streams(command) => {
-                let mut all = AnyOutcome::default();
-                let result = self.execute_streams(cx, &id, command, &mut all);
-                all.replies.push((token, AnyReply::Streams(result)));
-                all
-            }
-        }
-    }
-
-    fn execute_base(&mut self, cx: &Cx<'_>, token: Token, id: GroupId, command: Command) -> AnyOutcome {
-        let (mut out, mut all) = (Outcome::default(), AnyOutcome::default());
-        let refused = |code: ErrorCode| Reply::Refused(code.into());
+        let (mut out, mut all) = (GroupOutcome::default(), GroupOutcome::default());
+        let refused = |code: ErrorCode| GroupReply::Refused(code.into());
         let reply = match (command, self.groups.get_mut(&id)) {
-            (Command::Join(request), Some(Group::Consumer(group))) if !group.is_empty() => {
+            (GroupCommand::Join(request), Some(Group::Consumer(group))) if !group.is_empty() => {
                 self.join_mixed(cx, &id, request, &mut all)
             }
-            (Command::Join(_), Some(Group::Share(_))) => Joined::refused(ErrorCode::InconsistentGroupProtocol, ""),
-            (Command::Join(_), Some(Group::Streams(group))) if !group.is_empty() => {
-                Joined::refused(ErrorCode::InconsistentGroupProtocol, "")
+            (GroupCommand::Join(_), Some(Group::Share(_))) => {
+                GroupReply::join_refused(ErrorCode::InconsistentGroupProtocol, "")
             }
-            (Command::Join(request), _) => return self.join(cx, token, &id, request),
-            (Command::Consume(request, version), _) => {
+            (GroupCommand::Join(_), Some(Group::Streams(group))) if !group.is_empty() => {
+                GroupReply::join_refused(ErrorCode::InconsistentGroupProtocol, "")
+            }
+            (GroupCommand::Join(request), _) => return self.join(cx, token, &id, request),
+            (GroupCommand::Consume(request, version), _) => {
                 let reply = self.consumer_heartbeat(cx, &id, *request, version, &mut all);
-                reply.unwrap_or_else(Reply::Refused)
+                reply.unwrap_or_else(GroupReply::Refused)
             }
-            (Command::Sync(request), Some(Group::Classic(group))) => {
-                group.sync(cx, token, request, &mut out);
+            (GroupCommand::Sync(request), Some(Group::Classic(group))) => {
+                group.handle_sync(cx, token, request, &mut out);
                 self.apply_outcome(&id, out, &mut all);
                 return all;
             }
-            (Command::Sync(request), Some(Group::Consumer(_))) => self.sync_mixed(cx, &id, request, &mut all),
-            (Command::Heartbeat(identity), Some(Group::Classic(group))) => {
-                group.heartbeat(cx, &identity, &mut out).into()
+            (GroupCommand::Sync(request), Some(Group::Consumer(_))) => self.sync_mixed(cx, &id, request, &mut all),
+            (GroupCommand::Heartbeat(identity), Some(Group::Classic(group))) => {
+                group.handle_heartbeat(cx, &identity, &mut out).into()
             }
-            (Command::Heartbeat(identity), Some(Group::Consumer(_))) => {
+            (GroupCommand::Heartbeat(identity), Some(Group::Consumer(_))) => {
                 self.heartbeat_mixed(cx, &id, identity, &mut all)
             }
-            (Command::Sync(_) | Command::Heartbeat(_), Some(Group::Share(_) | Group::Streams(_)) | None)
-            | (Command::Leave(_), Some(Group::Share(_) | Group::Streams(_))) => refused(ErrorCode::UnknownMemberId),
-            (Command::Leave(leavers), Some(Group::Classic(group))) => Reply::Leave(group.leave(cx, &leavers, &mut out)),
-            (Command::Leave(leavers), Some(Group::Consumer(_))) => self.leave_mixed(cx, &id, &leavers, &mut all),
-            (Command::Leave(leavers), None) => Reply::Leave(vec![ErrorCode::UnknownMemberId; leavers.len()]),
-            (Command::Commit(request), _) => self.commit(cx, &id, request, &mut out).unwrap_or_else(Reply::Refused),
-            (Command::FetchOffsets(request), _) => self.fetch(&id, request).unwrap_or_else(Reply::Refused),
-            (Command::DeleteOffsets(topics), _) => {
-                self.delete_offsets(&id, &topics, &mut out).unwrap_or_else(Reply::Refused)
+            (GroupCommand::Sync(_) | GroupCommand::Heartbeat(_), Some(Group::Share(_) | Group::Streams(_)) | None)
+            | (GroupCommand::Leave(_), Some(Group::Share(_) | Group::Streams(_))) => {
+                refused(ErrorCode::UnknownMemberId)
             }
-            (Command::Describe, _) => self.describe(&id).unwrap_or_else(Reply::Refused),
-            (Command::DescribeConsumer, _) => self.describe_consumer(cx, &id).unwrap_or_else(Reply::Refused),
-            (Command::Delete, Some(Group::Share(group))) => match group.delete() {
+            (GroupCommand::Leave(leavers), Some(Group::Classic(group))) => {
+                GroupReply::Leave(group.handle_leave(cx, &leavers, &mut out))
+            }
+            (GroupCommand::Leave(leavers), Some(Group::Consumer(_))) => self.leave_mixed(cx, &id, &leavers, &mut all),
+            (GroupCommand::Leave(leavers), None) => GroupReply::Leave(vec![ErrorCode::UnknownMemberId; leavers.len()]),
+            (GroupCommand::Commit(request), _) => {
+                self.commit(cx, &id, request, &mut out).unwrap_or_else(GroupReply::Refused)
+            }
+            (GroupCommand::CommitTransactional(producer_id, request), _) => {
+                self.commit_pending(cx, &id, producer_id, request, &mut all)
+            }
+            (GroupCommand::CommitMirrored(topics), _) => mirrored::commit(cx, &id, topics, &mut out),
+            (GroupCommand::FetchOffsets(request), _) => self.fetch(&id, request).unwrap_or_else(GroupReply::Refused),
+            (GroupCommand::DeleteOffsets(topics), _) => {
+                self.delete_offsets(&id, &topics, &mut out).unwrap_or_else(GroupReply::Refused)
+            }
+            (GroupCommand::Describe, _) => self.describe(&id).unwrap_or_else(GroupReply::Refused),
+            (GroupCommand::DescribeConsumer, _) => self.describe_consumer(cx, &id).unwrap_or_else(GroupReply::Refused),
+            (GroupCommand::Delete, Some(Group::Share(group))) => match group.delete() {
                 Ok(()) => {
                     let tombstones = group.take_outcome();
                     self.apply_share_outcome(&id, tombstones, &mut all);
                     self.groups.remove(&id);
-                    Reply::Done
+                    GroupReply::Done
                 }
-                Err(refusal) => Reply::Refused(refusal),
+                Err(refusal) => GroupReply::Refused(refusal),
             },
-            (Command::Delete, Some(Group::Streams(group))) if !group.is_empty() => refused(ErrorCode::NonEmptyGroup),
-            (Command::Delete, Some(Group::Streams(_))) => {
-                self.offsets.forget_group(&id, &mut out.records);
+            (GroupCommand::Delete, Some(Group::Streams(group))) if !group.is_empty() => {
+                refused(ErrorCode::NonEmptyGroup)
+            }
+            (GroupCommand::Delete, Some(Group::Streams(_))) => {
+                self.offsets.delete_group(&id, &mut out.records);
                 self.apply_outcome(&id, std::mem::take(&mut out), &mut all);
                 self.remove_streams_group(&id, &mut all);
-                Reply::Done
+                GroupReply::Done
             }
-            (Command::Delete, _) => self.delete(&id, &mut out).err().map_or(Reply::Done, Reply::Refused),
+            (GroupCommand::Delete, _) => self.delete(&id, &mut out).err().map_or(GroupReply::Done, GroupReply::Refused),
+            (GroupCommand::List, _) => GroupReply::Listed(self.list().collect()),
+            (GroupCommand::Share(command), _) => {
+                self.execute_share(cx, &id, command, &mut all).map_or_else(GroupReply::Refused, GroupReply::Share)
+            }
+            (GroupCommand::Streams(command), _) => {
+                self.execute_streams(cx, &id, command, &mut all).map_or_else(GroupReply::Refused, GroupReply::Streams)
+            }
         };
         out.replies.push((token, reply));
         self.apply_outcome(&id, out, &mut all);
@@ -211,14 +224,14 @@ impl Shard {
     }
 
     /// Handles all alarms that are due.
-    pub(crate) fn run_alarms(&mut self, cx: &Cx<'_>) -> AnyOutcome {
-        let mut all = AnyOutcome::default();
+    pub(crate) fn run_alarms(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+        let mut all = GroupOutcome::default();
         while let Some((_, id, alarm)) = self.next_due(cx.now) {
             let cx = &cx.for_group(&id);
             match self.groups.get_mut(&id) {
                 Some(Group::Classic(group)) => {
-                    let mut out = Outcome::default();
-                    group.alarm(cx, &alarm, &mut out);
+                    let mut out = GroupOutcome::default();
+                    group.handle_alarm(cx, &alarm, &mut out);
                     self.apply_outcome(&id, out, &mut all);
                 }
                 Some(Group::Consumer(group)) => {
@@ -241,8 +254,8 @@ impl Shard {
     }
 
     /// Deletes expired offsets, and empty groups that have no offsets left.
-    pub(crate) fn remove_expired(&mut self, cx: &Cx<'_>) -> AnyOutcome {
-        let mut out = Outcome::default();
+    pub(crate) fn remove_expired(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+        let mut out = GroupOutcome::default();
         let (now, retention_ms) = (cx.now, cx.settings.offsets_retention_ms);
         let mut expired_streams = Vec::new();
         for (id, group) in &self.groups {
@@ -250,7 +263,8 @@ impl Shard {
             match group {
                 Group::Classic(group) => {
                     let subscribed = |topic: &str| group.is_subscribed(topic) || cx.topics.is_mirrored(topic);
-                    let all_expired = self.offsets.expire(now, retention_ms, id, group.expiry(), subscribed, records);
+                    let all_expired =
+                        self.offsets.delete_expired(now, retention_ms, id, group.expiry(), subscribed, records);
                     let is_unused = !self.offsets.has(id) && !self.offsets.pending().has_group(id);
                     if group.is_vacant() && (all_expired || is_unused) {
                         records.push(classic_group_tombstone(id));
@@ -263,9 +277,10 @@ impl Shard {
                         true => Expiry::SinceEmpty(group.empty_since),
                         false => Expiry::SinceCommit,
                     };
-                    let all_expired = self.offsets.expire(now, retention_ms, id, expiry, subscribed, records);
+                    let all_expired = self.offsets.delete_expired(now, retention_ms, id, expiry, subscribed, records);
                     if group.is_empty() && all_expired {
-                        records.extend(group.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
+                        records
+                            .extend(group.tombstones().into_iter().map(|r| GroupRecord::Consumer(Arc::clone(id), r)));
                     }
                 }
                 Group::Streams(group) => {
@@ -274,7 +289,9 @@ impl Shard {
                         true => Expiry::SinceEmpty(group.epoch_written_at),
                         false => Expiry::SinceCommit,
                     };
-                    if self.offsets.expire(now, retention_ms, id, expiry, subscribed, records) && group.is_empty() {
+                    if self.offsets.delete_expired(now, retention_ms, id, expiry, subscribed, records)
+                        && group.is_empty()
+                    {
                         expired_streams.push(Arc::clone(id));
                     }
                 }
@@ -282,16 +299,16 @@ impl Shard {
                 Group::Share(_) => {}
             }
         }
-        let mut all = AnyOutcome::default();
+        let mut all = GroupOutcome::default();
         self.apply_outcome(&Arc::from(""), out, &mut all);
         expired_streams.iter().for_each(|id| self.remove_streams_group(id, &mut all));
         all
     }
 
     /// Deletes the offsets of a deleted topic.
-    pub(crate) fn remove_topic(&mut self, topic: &str, id: TopicId) -> AnyOutcome {
-        let (mut out, mut all) = (Outcome::default(), AnyOutcome::default());
-        self.offsets.forget_topic(topic, id, &mut out.records);
+    pub(crate) fn remove_topic(&mut self, topic: &str, id: TopicId) -> GroupOutcome {
+        let (mut out, mut all) = (GroupOutcome::default(), GroupOutcome::default());
+        self.offsets.delete_topic(topic, id, &mut out.records);
         self.apply_outcome(&Arc::from(""), out, &mut all);
         self.for_each_share_group(&mut all, &|_, group| group.retain_topics(&|other| other != id));
         all
@@ -338,13 +355,13 @@ impl Shard {
     }
 
     /// Replays the records in `out`, sets its alarms, and adds its records and replies to `all`.
-    fn apply_outcome(&mut self, group: &GroupId, mut out: Outcome, all: &mut AnyOutcome) {
+    fn apply_outcome(&mut self, group: &GroupId, mut out: GroupOutcome, all: &mut GroupOutcome) {
         for record in &out.records {
-            self.replay(record);
+            self.apply_record(record);
         }
         self.note_rebalance(group);
         self.set_alarms(group, std::mem::take(&mut out.alarms));
-        all.add_base(out);
+        all.append(out);
     }
 
     fn set_alarms(&mut self, group: &GroupId, alarms: Vec<(Millis, Alarm)>) {
@@ -371,35 +388,35 @@ impl Shard {
     }
 
     /// Handles JoinGroup for a classic group, creating it or converting an empty consumer or streams group if needed.
-    fn join(&mut self, cx: &Cx<'_>, token: Token, id: &GroupId, request: super::command::Join) -> AnyOutcome {
-        let mut all = AnyOutcome::default();
+    fn join(&mut self, cx: &Cx<'_>, token: Token, id: &GroupId, request: super::command::Join) -> GroupOutcome {
+        let mut all = GroupOutcome::default();
         if !matches!(self.groups.get(id), Some(Group::Classic(_))) {
             if !request.member_id.is_empty() {
-                let reply = Joined::refused(ErrorCode::UnknownMemberId, &request.member_id);
-                all.replies.push((token, AnyReply::Base(reply)));
+                let reply = GroupReply::join_refused(ErrorCode::UnknownMemberId, &request.member_id);
+                all.replies.push((token, reply));
                 return all;
             }
-            let mut out = Outcome::default();
+            let mut out = GroupOutcome::default();
             if let Some(Group::Consumer(empty)) = self.groups.get(id) {
-                out.records.extend(empty.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
+                out.records.extend(empty.tombstones().into_iter().map(|r| GroupRecord::Consumer(Arc::clone(id), r)));
             }
             if self.streams_group(id).is_some() {
                 self.remove_streams_group(id, &mut all);
             }
             // Persist the group immediately, even though its first member may never rejoin.
-            out.records.push(ClassicGroup::new(Arc::clone(id)).with_state_timestamp(cx.written_at).record());
+            out.records.push(ClassicGroup::new(Arc::clone(id)).with_state_timestamp(cx.written_at).to_record());
             self.apply_outcome(id, out, &mut all);
         }
-        let mut out = Outcome::default();
-        self.classic(id).join(cx, token, request, &mut out);
+        let mut out = GroupOutcome::default();
+        self.classic(id).handle_join(cx, token, request, &mut out);
         self.apply_outcome(id, out, &mut all);
         all
     }
 }
 
 /// The tombstone for a classic group.
-fn classic_group_tombstone(group: &str) -> Record<'static> {
-    Record::Group(GroupMetadataKey { group: group.to_owned().into() }, None)
+fn classic_group_tombstone(group: &str) -> GroupRecord<'static> {
+    GroupRecord::Group(GroupMetadataKey { group: group.to_owned().into() }, None)
 }
 
 fn not_found(id: &GroupId) -> Refusal {

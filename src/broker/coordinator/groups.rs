@@ -14,8 +14,8 @@ use crate::error::ErrorCode;
 use crate::event::QueryResult;
 use crate::group::command::{Commit, CommitTopic, UnstablePartitions};
 use crate::group::{
-    self, AnyCommand, AnyOutcome, AnyRecord, AnyReply, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Topics,
-    partition_of, share, streams,
+    self, CoordinatorResult, GroupCommand, GroupOutcome, GroupOverrides, GroupRecord, GroupReply, Loaded,
+    OFFSETS_TOPIC, Topics, TypedCommand, partition_of,
 };
 use crate::meta::{Image, NewTopic, ResourceType};
 use crate::record::{Codec, Marker, RecordError};
@@ -26,12 +26,19 @@ use crate::types::{LogId, Millis, Offset, Partition, TopicId};
 /// A timer that fires this late means that the process was paused.
 const PAUSE_THRESHOLD_MS: Millis = 1_000;
 
-/// The reply to a group command, or a coordinator error.
-pub type GroupResult = Result<group::Reply, ErrorCode>;
+/// The sender of a command, where that affects how it runs.
+#[derive(Clone, Copy)]
+enum Sender<'a> {
+    Unspecified,
+    /// Regular expressions match only the topics that this client may describe.
+    Client(&'a Caller),
+    /// The records are part of this producer's transaction.
+    Producer(TxnProducer),
+}
 
 impl Shard for group::Shard {
     const TOPIC: &'static str = OFFSETS_TOPIC;
-    type Reply = AnyReply;
+    type Reply = GroupReply;
 
     fn codec(settings: &BrokerSettings) -> Codec {
         Codec::from_id(settings.groups.offsets_topic_codec).unwrap_or_default()
@@ -62,7 +69,7 @@ impl Shard for group::Shard {
         group::Shard::abandon(self)
     }
 
-    fn complete(cx: &mut Cx<'_, '_>, token: Token, result: Result<AnyReply, ErrorCode>) {
+    fn complete(cx: &mut Cx<'_, '_>, token: Token, result: CoordinatorResult) {
         cx.complete_group_command(token, result);
     }
 }
@@ -210,7 +217,7 @@ impl GroupCoordinator {
         replicas: &mut ReplicaManager,
         (group, commit): (&str, Commit),
         (producer, verified): (TxnProducer, Option<VerificationGuard>),
-        operation: Callback<GroupResult>,
+        operation: Callback<CoordinatorResult>,
     ) {
         let checked = self
             .locate(cx, replicas, group)
@@ -220,13 +227,8 @@ impl GroupCoordinator {
             Err(ErrorCode::NotLeaderOrFollower) => return cx.complete(operation, Err(ErrorCode::NotCoordinator)),
             Err(code) => return cx.complete(operation, Err(code)),
         };
-        let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
-        let token = cx.purgatory.put(Waiting::Group(map(operation, base_result)), Some(deadline));
-        self.write_as(cx, replicas, partition, Some(producer), |shard, group_cx| {
-            let mut outcome = AnyOutcome::default();
-            outcome.add_base(shard.commit_transactional_at_version(group_cx, token, group, producer.id, commit));
-            outcome
-        });
+        let command = GroupCommand::CommitTransactional(producer.id, commit);
+        self.execute(cx, replicas, Sender::Producer(producer), (partition, group), command, operation);
     }
 
     /// The partitions for which a group has offsets in an open transaction. The result is valid only together with the
@@ -255,15 +257,15 @@ impl GroupCoordinator {
     }
 
     /// Submits a command to a group. `operation` gets the reply once all records it depends on are committed.
-    pub fn submit(
+    pub fn submit<C: TypedCommand>(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         group: &str,
-        command: Command,
-        operation: Callback<GroupResult>,
+        command: C,
+        operation: Callback<C::Result>,
     ) {
-        self.submit_as(cx, replicas, None, group, command, operation);
+        self.submit_as(cx, replicas, None, group, command.into_command(), map(operation, C::result));
     }
 
     /// As [`GroupCoordinator::submit`]. A command that can resolve the group's regular expressions needs its `caller`.
@@ -273,76 +275,55 @@ impl GroupCoordinator {
         replicas: &mut ReplicaManager,
         caller: Option<&Caller>,
         group: &str,
-        command: Command,
-        operation: Callback<GroupResult>,
+        command: GroupCommand,
+        operation: Callback<CoordinatorResult>,
     ) {
-        self.execute(cx, replicas, caller, group, AnyCommand::Base(command), map(operation, base_result));
+        let sender = caller.map_or(Sender::Unspecified, Sender::Client);
+        match self.locate(cx, replicas, group) {
+            Ok((partition, _)) => self.execute(cx, replicas, sender, (partition, group), command, operation),
+            Err(code) => cx.complete(operation, Err(code)),
+        }
     }
 
-    /// As [`GroupCoordinator::submit`], for a share group.
-    pub fn submit_share(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        replicas: &mut ReplicaManager,
-        group: &str,
-        command: share::Command,
-        operation: Callback<share::CommandResult>,
-    ) {
-        self.execute(cx, replicas, None, group, AnyCommand::Share(command), map(operation, share_result));
-    }
-
-    /// As [`GroupCoordinator::submit`], for a streams group.
-    pub fn submit_streams(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        replicas: &mut ReplicaManager,
-        group: &str,
-        command: streams::Command,
-        operation: Callback<streams::CommandResult>,
-    ) {
-        self.execute(cx, replicas, None, group, AnyCommand::Streams(command), map(operation, streams_result));
-    }
-
+    /// Runs a command on a loaded shard. Every request takes this path.
     fn execute(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
-        caller: Option<&Caller>,
-        group: &str,
-        command: AnyCommand,
-        operation: Callback<Result<AnyReply, ErrorCode>>,
+        sender: Sender<'_>,
+        (partition, group): (Partition, &str),
+        command: GroupCommand,
+        operation: Callback<CoordinatorResult>,
     ) {
-        let partition = match self.locate(cx, replicas, group) {
-            Ok((partition, _)) => partition,
-            Err(code) => return cx.complete(operation, Err(code)),
-        };
+        let producer = if let Sender::Producer(producer) = sender { Some(producer) } else { None };
+        let is_transactional = matches!(command, GroupCommand::CommitTransactional(..));
+        assert_eq!(is_transactional, producer.is_some(), "exactly the transactional commits have a producer");
         // Joins and syncs wait for other members. Other commands wait only for the log, so they get a timeout.
-        let has_timeout = !matches!(command, AnyCommand::Base(Command::Join(_) | Command::Sync(_)));
+        let has_timeout = !matches!(command, GroupCommand::Join(_) | GroupCommand::Sync(_));
         let deadline = has_timeout.then(|| cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms));
         let token = cx.purgatory.put(Waiting::Group(operation), deadline);
         let state = cx.state;
-        self.write(cx, replicas, partition, |shard, group_cx| {
-            let Some(caller) = caller else { return shard.execute(group_cx, token, group, command) };
+        self.write_as(cx, replicas, partition, producer, |shard, group_cx| {
+            let Sender::Client(caller) = sender else { return shard.execute(group_cx, token, group, command) };
             let topics = VisibleTopics { all: group_cx.topics, access: Access::new(state, caller) };
             shard.execute(&group::Cx { topics: &topics, ..*group_cx }, token, group, command)
         });
     }
 
-    /// Commits a mirror's offsets. Without any, `operation` still waits until the shard's earlier records are committed.
+    /// Commits a mirror's offsets. Without any, `operation` still waits until all earlier records are committed.
     pub fn commit_mirrored(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         (partition, group): (Partition, &str),
         topics: Vec<CommitTopic>,
-        operation: Callback<GroupResult>,
+        operation: Callback<CoordinatorResult>,
     ) {
         if let Err(code) = self.runtime.check(cx, replicas, partition) {
             return cx.complete(operation, Err(code));
         }
-        let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
-        let token = cx.purgatory.put(Waiting::Group(map(operation, base_result)), Some(deadline));
-        self.write(cx, replicas, partition, |shard, group_cx| shard.commit_mirrored(group_cx, token, group, topics));
+        let command = GroupCommand::CommitMirrored(topics);
+        self.execute(cx, replicas, Sender::Unspecified, (partition, group), command, operation);
     }
 
     /// Submits commands to several groups. `operation` gets all results, in order.
@@ -350,8 +331,8 @@ impl GroupCoordinator {
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
-        commands: Vec<(String, Command)>,
-        operation: Callback<Vec<GroupResult>>,
+        commands: Vec<(String, GroupCommand)>,
+        operation: Callback<Vec<CoordinatorResult>>,
     ) {
         if commands.is_empty() {
             return cx.complete(operation, Vec::new());
@@ -362,7 +343,12 @@ impl GroupCoordinator {
     }
 
     /// Lists the groups of each shard, once their records are committed.
-    pub fn list(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, operation: Callback<Vec<GroupResult>>) {
+    pub fn list(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        operation: Callback<Vec<CoordinatorResult>>,
+    ) {
         let partitions = self.partitions();
         if self.runtime.is_loading() {
             return cx.complete(operation, vec![Err(ErrorCode::CoordinatorLoadInProgress)]);
@@ -373,13 +359,8 @@ impl GroupCoordinator {
         if cx.purgatory.len() + partitions.len() > PARKED_REQUESTS_MAX {
             return cx.complete(operation, vec![Err(ErrorCode::CoordinatorNotAvailable)]);
         }
-        let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
         for (part, partition) in fan_out(partitions.len(), operation).zip(partitions) {
-            let token = cx.purgatory.put(Waiting::Group(map(part, base_result)), Some(deadline));
-            self.write(cx, replicas, partition, |shard, _| AnyOutcome {
-                replies: vec![(token, AnyReply::Base(group::Reply::Listed(shard.list().collect())))],
-                ..AnyOutcome::default()
-            });
+            self.execute(cx, replicas, Sender::Unspecified, (partition, ""), GroupCommand::List, part);
         }
     }
 
@@ -473,13 +454,11 @@ impl GroupCoordinator {
                     self.begin_sessions(cx, replicas, partition);
                 }
                 self.write(cx, replicas, partition, |shard, group_cx| {
-                    let mut outcome = AnyOutcome::default();
+                    let mut outcome = GroupOutcome::default();
                     if overdue_ms >= PAUSE_THRESHOLD_MS {
                         outcome = shard.extend_sessions(group_cx);
                     }
-                    let timer_outcome = shard.run_alarms(group_cx);
-                    outcome.records.extend(timer_outcome.records);
-                    outcome.replies.extend(timer_outcome.replies);
+                    outcome.append(shard.run_alarms(group_cx));
                     outcome
                 });
             }
@@ -522,7 +501,7 @@ impl GroupCoordinator {
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         partition: Partition,
-        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> AnyOutcome,
+        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> GroupOutcome,
     ) {
         self.write_as(cx, replicas, partition, None, decide);
     }
@@ -533,7 +512,7 @@ impl GroupCoordinator {
         replicas: &mut ReplicaManager,
         partition: Partition,
         producer: Option<TxnProducer>,
-        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> AnyOutcome,
+        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> GroupOutcome,
     ) {
         let (state, fresh) = (cx.state, random_uuid(&mut self.seed));
         self.runtime.write_as(cx, replicas, partition, producer, |shard, record_bytes_max| {
@@ -551,25 +530,10 @@ impl GroupCoordinator {
                 self.rebalances += 1;
                 log_rebalance(state, &rebalance);
             }
-            let records = outcome.records.iter().map(AnyRecord::encode).collect();
+            let records = outcome.records.iter().map(GroupRecord::encode).collect();
             Write { records, replies: outcome.replies }
         });
     }
-}
-
-fn base_result(result: Result<AnyReply, ErrorCode>) -> GroupResult {
-    let AnyReply::Base(reply) = result? else { unreachable!("a reply has the type of its command") };
-    Ok(reply)
-}
-
-fn share_result(result: Result<AnyReply, ErrorCode>) -> share::CommandResult {
-    let AnyReply::Share(result) = result? else { unreachable!("a reply has the type of its command") };
-    result
-}
-
-fn streams_result(result: Result<AnyReply, ErrorCode>) -> streams::CommandResult {
-    let AnyReply::Streams(result) = result? else { unreachable!("a reply has the type of its command") };
-    result
 }
 
 fn log_rebalance(state: &NodeState, rebalance: &group::Rebalance) {

@@ -6,6 +6,6 @@ mod load;
 mod runtime;
 
 pub use end_offsets::{EndOffsetWaiters, PartitionEnds};
-pub use groups::{GroupCoordinator, GroupResult};
+pub use groups::GroupCoordinator;
 pub use load::ShardRead;
 pub use runtime::{CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, Write};

@@ -2,16 +2,17 @@
 
 use super::{ClassicGroup, Member, NEW_MEMBER_JOIN_TIMEOUT_MS, PENDING_MEMBERS_MAX, State, arm};
 use crate::error::ErrorCode;
-use crate::group::command::{Join, Joined, JoinedMember, Reply, Synced, Token};
-use crate::group::{Alarm, Cause, Cx, Outcome, Refusal};
+use crate::group::command::{Join, Joined, JoinedMember, Synced, Token};
+use crate::group::{Alarm, Cause, Cx, GroupOutcome, GroupReply, Refusal};
 use crate::types::{Millis, Uuid};
 use std::sync::Arc;
 
 impl ClassicGroup {
     /// Handles JoinGroup. The response is sent once all members have joined or the rebalance timeout expires.
-    pub fn join(&mut self, cx: &Cx<'_>, token: Token, request: Join, out: &mut Outcome) {
-        let refuse =
-            |out: &mut Outcome, code, member_id: &str| out.replies.push((token, Joined::refused(code, member_id)));
+    pub(crate) fn handle_join(&mut self, cx: &Cx<'_>, token: Token, request: Join, out: &mut GroupOutcome) {
+        let refuse = |out: &mut GroupOutcome, code, member_id: &str| {
+            out.replies.push((token, GroupReply::join_refused(code, member_id)))
+        };
         if request.protocols.iter().any(|(_, metadata)| metadata.len() > cx.record_bytes_max) {
             // The group's record would be too large to write.
             return refuse(out, ErrorCode::UnknownServerError, &request.member_id);
@@ -56,7 +57,7 @@ impl ClassicGroup {
         }
     }
 
-    fn join_new(&mut self, cx: &Cx<'_>, token: Token, request: Join, out: &mut Outcome) {
+    fn join_new(&mut self, cx: &Cx<'_>, token: Token, request: Join, out: &mut GroupOutcome) {
         let name = request.instance_id.as_ref().unwrap_or(&request.client_id);
         let id: Arc<str> = format!("{name}-{}", hyphenated(cx.fresh)).into();
         if let Some(known) =
@@ -68,20 +69,20 @@ impl ClassicGroup {
             return self.add(cx, token, id, request, out);
         }
         if self.pending.len() >= PENDING_MEMBERS_MAX {
-            return out.replies.push((token, Joined::refused(ErrorCode::GroupMaxSizeReached, "")));
+            return out.replies.push((token, GroupReply::join_refused(ErrorCode::GroupMaxSizeReached, "")));
         }
         let until = cx.now.saturating_add(Millis::from(request.session_timeout_ms));
         self.pending.insert(Arc::clone(&id), until);
         out.alarms.push((until, Alarm::Member(Arc::clone(&id))));
-        out.replies.push((token, Joined::refused(ErrorCode::MemberIdRequired, &id)));
+        out.replies.push((token, GroupReply::join_refused(ErrorCode::MemberIdRequired, &id)));
     }
 
     /// Handles JoinGroup from an existing member.
-    fn rejoin(&mut self, cx: &Cx<'_>, token: Token, id: Arc<str>, request: Join, out: &mut Outcome) {
+    fn rejoin(&mut self, cx: &Cx<'_>, token: Token, id: Arc<str>, request: Join, out: &mut GroupOutcome) {
         let same = self.members[&id].protocols == request.protocols;
         let is_leader = self.leader.as_ref() == Some(&id);
         match self.state {
-            State::Empty => out.replies.push((token, Joined::refused(ErrorCode::UnknownMemberId, &id))),
+            State::Empty => out.replies.push((token, GroupReply::join_refused(ErrorCode::UnknownMemberId, &id))),
             // The member missed the JoinGroup response for the current generation.
             State::CompletingRebalance if same => {
                 self.renew_session(cx, &id, out);
@@ -100,7 +101,7 @@ impl ClassicGroup {
         }
     }
 
-    fn add(&mut self, cx: &Cx<'_>, token: Token, id: Arc<str>, request: Join, out: &mut Outcome) {
+    fn add(&mut self, cx: &Cx<'_>, token: Token, id: Arc<str>, request: Join, out: &mut GroupOutcome) {
         self.new_member_added |= self.state == State::PreparingRebalance && self.was_empty;
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type.clone());
@@ -126,12 +127,14 @@ impl ClassicGroup {
         self.rebalance_or_complete(cx, cause, out);
     }
 
-    fn update(&mut self, id: &Arc<str>, token: Token, request: Join, out: &mut Outcome) {
+    fn update(&mut self, id: &Arc<str>, token: Token, request: Join, out: &mut GroupOutcome) {
         let mut member = self.members.remove(id).expect("the caller checked the member");
         self.uncount(&member.protocols);
         self.joining -= usize::from(member.joining.is_some());
         // A retried JoinGroup supersedes the earlier request.
-        Self::reply(out, member.joining.replace(token), || Joined::refused(ErrorCode::RebalanceInProgress, id));
+        Self::reply(out, member.joining.replace(token), || {
+            GroupReply::join_refused(ErrorCode::RebalanceInProgress, id)
+        });
         member.protocols = request.protocols;
         member.session_timeout_ms = request.session_timeout_ms;
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;
@@ -146,13 +149,13 @@ impl ClassicGroup {
         old: &Arc<str>,
         id: Arc<str>,
         request: Join,
-        out: &mut Outcome,
+        out: &mut GroupOutcome,
     ) {
         let Some(mut member) = self.members.remove(old) else { return };
         self.uncount(&member.protocols);
         self.joining -= usize::from(member.joining.is_some());
-        Self::reply(out, member.joining.take(), || Joined::refused(ErrorCode::FencedInstanceId, old));
-        let fenced = || Reply::Refused(Refusal::from(ErrorCode::FencedInstanceId));
+        Self::reply(out, member.joining.take(), || GroupReply::join_refused(ErrorCode::FencedInstanceId, old));
+        let fenced = || GroupReply::Refused(Refusal::from(ErrorCode::FencedInstanceId));
         Self::reply(out, member.syncing.take(), fenced);
         let was_leader = self.leader.as_ref() == Some(old);
         if was_leader {
@@ -170,7 +173,7 @@ impl ClassicGroup {
         let cause = Cause::member("a static member restarted", &id);
         match self.state {
             State::Stable if self.elect_protocol() == self.protocol => {
-                out.records.push(self.record());
+                out.records.push(self.to_record());
                 let mut joined = self.joined(&id, was_leader && may_skip);
                 joined.skip_assignment = was_leader && may_skip;
                 if was_leader && !may_skip {
@@ -178,7 +181,7 @@ impl ClassicGroup {
                     joined.leader = old.to_string();
                 }
                 self.take_join(&id);
-                out.replies.push((token, Reply::Join(joined)));
+                out.replies.push((token, GroupReply::Join(joined)));
             }
             State::Stable => self.rebalance_or_complete(cx, cause, out),
             // The leader may already have the old id, and an assignment to that id would be lost.
@@ -195,8 +198,8 @@ impl ClassicGroup {
     }
 
     /// Builds a member's JoinGroup response for the current generation.
-    pub(super) fn join_response(&self, id: &str, with_members: bool) -> Reply {
-        Reply::Join(self.joined(id, with_members))
+    pub(super) fn join_response(&self, id: &str, with_members: bool) -> GroupReply {
+        GroupReply::Join(self.joined(id, with_members))
     }
 
     fn joined(&self, id: &str, with_members: bool) -> Box<Joined> {
@@ -219,8 +222,8 @@ impl ClassicGroup {
     }
 
     /// Builds a SyncGroup response.
-    pub(super) fn sync_response(&self, assignment: &[u8]) -> Reply {
-        Reply::Sync(Synced {
+    pub(super) fn sync_response(&self, assignment: &[u8]) -> GroupReply {
+        GroupReply::Sync(Synced {
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
             assignment: assignment.to_vec(),

@@ -18,10 +18,10 @@ mod join;
 mod phase;
 mod sync;
 
-use super::command::{Described, DescribedMember, Reply, Token};
+use super::command::{Described, DescribedMember, Token};
 use super::offsets::Expiry;
 use super::record::{GroupMetadataKey, GroupMetadataValue, MemberMetadata};
-use super::{Alarm, Cause, Cx, GroupId, Outcome, Record};
+use super::{Alarm, Cause, Cx, GroupId, GroupOutcome, GroupRecord, GroupReply};
 use crate::error::ErrorCode;
 use crate::types::Millis;
 use crate::wire::Reader;
@@ -258,7 +258,7 @@ impl ClassicGroup {
     }
 
     /// Builds the group's record, taking each member's assignment from `assignment`.
-    fn snapshot<'s>(&'s self, assignment: impl Fn(&'s str, &'s Member) -> &'s [u8]) -> Record<'static> {
+    fn snapshot<'s>(&'s self, assignment: impl Fn(&'s str, &'s Member) -> &'s [u8]) -> GroupRecord<'static> {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let member = |(id, m): (&'s Arc<str>, &'s Member)| MemberMetadata {
             member_id: id.to_string().into(),
@@ -278,18 +278,18 @@ impl ClassicGroup {
             current_state_timestamp: self.state_timestamp.unwrap_or(-1),
             members: self.members.iter().map(member).collect(),
         };
-        Record::Group(GroupMetadataKey { group: self.id.to_string().into() }, Some(value))
+        GroupRecord::Group(GroupMetadataKey { group: self.id.to_string().into() }, Some(value))
     }
 
     /// Builds the group's record with the current assignments.
-    pub fn record(&self) -> Record<'static> {
+    pub(crate) fn to_record(&self) -> GroupRecord<'static> {
         self.snapshot(|_, member| &member.assignment)
     }
 
     /// Starts every member's session timer after a load. Also starts a rebalance if the group exceeds its maximum size
     /// or was downgraded and has not rebalanced yet.
-    pub fn loaded(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
-        self.extend_sessions(cx, out);
+    pub(crate) fn activate(&mut self, cx: &Cx<'_>, out: &mut GroupOutcome) {
+        self.renew_sessions(cx, out);
         if self.members.len() > cx.settings.max_size.max(1) as usize {
             self.prepare_rebalance(cx, Cause::group("the group is larger than group.max.size"), out);
         } else if self.needs_rebalance() {
@@ -298,7 +298,7 @@ impl ClassicGroup {
     }
 
     /// Extends every member's deadline to at least a full session timeout from now.
-    pub fn extend_sessions(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+    pub(crate) fn renew_sessions(&mut self, cx: &Cx<'_>, out: &mut GroupOutcome) {
         // A member loaded from the log has no deadline yet.
         let until = |m: &Member| cx.now.saturating_add(Millis::from(m.session_timeout_ms));
         let has_less = |m: &Member| m.deadline == Millis::MAX || m.deadline < until(m);
@@ -315,7 +315,7 @@ impl ClassicGroup {
     }
 
     /// Handles an alarm.
-    pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm, out: &mut Outcome) {
+    pub(crate) fn handle_alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm, out: &mut GroupOutcome) {
         match alarm {
             Alarm::Group => self.phase_alarm(cx, out),
             Alarm::Member(id) => self.member_alarm(cx, id, out),
@@ -479,7 +479,7 @@ impl ClassicGroup {
     }
 
     /// Restarts the member's session timer.
-    fn renew_session(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
+    fn renew_session(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut GroupOutcome) {
         let Some(member) = self.members.get_mut(id) else { return };
         member.deadline = cx.now.saturating_add(Millis::from(member.session_timeout_ms));
         arm(member, id, out);
@@ -491,7 +491,7 @@ impl ClassicGroup {
         self.state_timestamp = Some(now);
     }
 
-    fn reply(out: &mut Outcome, token: Option<Token>, reply: impl FnOnce() -> Reply) {
+    fn reply(out: &mut GroupOutcome, token: Option<Token>, reply: impl FnOnce() -> GroupReply) {
         if let Some(token) = token {
             out.replies.push((token, reply()));
         }
@@ -499,7 +499,7 @@ impl ClassicGroup {
 }
 
 /// Sets an alarm for the member's deadline, unless an earlier alarm is already set.
-fn arm(member: &mut Member, id: &Arc<str>, out: &mut Outcome) {
+fn arm(member: &mut Member, id: &Arc<str>, out: &mut GroupOutcome) {
     if member.armed > member.deadline {
         member.armed = member.deadline;
         out.alarms.push((member.deadline, Alarm::Member(Arc::clone(id))));
@@ -550,6 +550,6 @@ mod tests {
         assert_eq!(group.members["m"].session_timeout_ms, 6);
         let mut other = ClassicGroup::new("g".into());
         other.replay(&snapshot(2, b"new", 6));
-        assert_eq!(group.record(), other.record());
+        assert_eq!(group.to_record(), other.to_record());
     }
 }

@@ -2,8 +2,7 @@
 
 use super::{ClassicGroup, JoinPhase, State};
 use crate::error::ErrorCode;
-use crate::group::command::{Joined, Reply};
-use crate::group::{Alarm, Cause, Cx, Outcome, Refusal};
+use crate::group::{Alarm, Cause, Cx, GroupOutcome, GroupReply, Refusal};
 use crate::types::Millis;
 use std::sync::Arc;
 
@@ -13,7 +12,7 @@ impl ClassicGroup {
         self.completed.take()
     }
 
-    pub(super) fn rebalance_or_complete(&mut self, cx: &Cx<'_>, cause: Cause, out: &mut Outcome) {
+    pub(super) fn rebalance_or_complete(&mut self, cx: &Cx<'_>, cause: Cause, out: &mut GroupOutcome) {
         if self.state == State::PreparingRebalance {
             self.maybe_complete_join(cx, out);
         } else {
@@ -22,7 +21,7 @@ impl ClassicGroup {
     }
 
     /// Starts a rebalance: all members must rejoin.
-    pub(super) fn prepare_rebalance(&mut self, cx: &Cx<'_>, cause: Cause, out: &mut Outcome) {
+    pub(super) fn prepare_rebalance(&mut self, cx: &Cx<'_>, cause: Cause, out: &mut GroupOutcome) {
         self.cause = Some(cause);
         // Session timeouts are not enforced while a member waits for its assignment, so restart those timers.
         let unwatched = self.members.iter().filter(|(_, m)| m.syncing.is_some() || m.armed == Millis::MAX);
@@ -34,7 +33,7 @@ impl ClassicGroup {
             // matters if the group is upgraded to a consumer group.
             for member in self.members.values_mut() {
                 member.is_outdated = true;
-                let rebalance_in_progress = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
+                let rebalance_in_progress = || GroupReply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
                 Self::reply(out, member.syncing.take(), rebalance_in_progress);
             }
         }
@@ -57,7 +56,7 @@ impl ClassicGroup {
     }
 
     /// Ends the join phase if all members have joined, except during the initial rebalance delay.
-    pub(super) fn maybe_complete_join(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+    pub(super) fn maybe_complete_join(&mut self, cx: &Cx<'_>, out: &mut GroupOutcome) {
         if self.state == State::PreparingRebalance && !self.was_empty && self.all_joined() {
             self.complete_join(cx, out);
         }
@@ -71,14 +70,14 @@ impl ClassicGroup {
         Millis::from(self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0).max(0))
     }
 
-    fn set_phase(&mut self, phase: JoinPhase, out: &mut Outcome) {
+    fn set_phase(&mut self, phase: JoinPhase, out: &mut GroupOutcome) {
         let (JoinPhase::Until(at) | JoinPhase::Initial { at, .. }) = phase;
         self.phase = Some(phase);
         out.alarms.push((at, Alarm::Group));
     }
 
     /// Starts the next generation. Dynamic members that have not rejoined are removed.
-    fn complete_join(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+    fn complete_join(&mut self, cx: &Cx<'_>, out: &mut GroupOutcome) {
         self.phase = None;
         let late = self.members.iter().filter(|(_, m)| m.joining.is_none() && m.instance_id.is_none());
         let late: Vec<Arc<str>> = late.map(|(id, _)| Arc::clone(id)).collect();
@@ -99,7 +98,7 @@ impl ClassicGroup {
             self.leader = None;
             self.transition_to(cx.written_at, State::Empty);
             self.update_subscribed_topics();
-            return out.records.push(self.record());
+            return out.records.push(self.to_record());
         }
         self.protocol = self.elect_protocol();
         self.transition_to(cx.written_at, State::CompletingRebalance);
@@ -137,7 +136,7 @@ impl ClassicGroup {
         }
     }
 
-    pub(super) fn phase_alarm(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+    pub(super) fn phase_alarm(&mut self, cx: &Cx<'_>, out: &mut GroupOutcome) {
         match self.phase {
             Some(JoinPhase::Until(at)) if at <= cx.now => self.complete_join(cx, out),
             Some(JoinPhase::Initial { at, delay_ms, remaining_ms }) if at <= cx.now => {
@@ -167,7 +166,7 @@ impl ClassicGroup {
         }
     }
 
-    pub(super) fn member_alarm(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
+    pub(super) fn member_alarm(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut GroupOutcome) {
         if let Some(until) = self.pending.get(id) {
             if *until <= cx.now {
                 self.pending.remove(id);
@@ -186,7 +185,7 @@ impl ClassicGroup {
     }
 
     /// Removes a member whose session has expired, and starts or advances the rebalance.
-    pub(super) fn remove_and_rebalance(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
+    pub(super) fn remove_and_rebalance(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut GroupOutcome) {
         self.remove_and_fail_requests(id, out);
         match self.state {
             State::Stable | State::CompletingRebalance => {
@@ -198,16 +197,16 @@ impl ClassicGroup {
     }
 
     /// Removes a member and fails its pending requests with UNKNOWN_MEMBER_ID.
-    pub(super) fn remove_and_fail_requests(&mut self, id: &Arc<str>, out: &mut Outcome) {
+    pub(super) fn remove_and_fail_requests(&mut self, id: &Arc<str>, out: &mut GroupOutcome) {
         let join = self.take_join(id);
-        Self::reply(out, join, || Joined::refused(ErrorCode::UnknownMemberId, ""));
+        Self::reply(out, join, || GroupReply::join_refused(ErrorCode::UnknownMemberId, ""));
         let sync = self.members.get_mut(id).and_then(|member| member.syncing.take());
-        Self::reply(out, sync, || Reply::Refused(Refusal::from(ErrorCode::UnknownMemberId)));
+        Self::reply(out, sync, || GroupReply::Refused(Refusal::from(ErrorCode::UnknownMemberId)));
         self.remove(id);
     }
 
     /// Ends the join phase if all remaining members have joined. As in Kafka, this also cuts the initial delay short.
-    fn maybe_complete_join_after_removal(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+    fn maybe_complete_join_after_removal(&mut self, cx: &Cx<'_>, out: &mut GroupOutcome) {
         if self.state == State::PreparingRebalance && self.all_joined() {
             self.complete_join(cx, out);
         }

@@ -2,17 +2,17 @@
 
 use super::{ClassicGroup, State};
 use crate::error::ErrorCode;
-use crate::group::command::{Identity, Leaver, Reply, Sync, Token};
-use crate::group::{Cause, Cx, Outcome, Refusal};
+use crate::group::command::{Identity, Leaver, Sync, Token};
+use crate::group::{Cause, Cx, GroupOutcome, GroupReply, Refusal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl ClassicGroup {
     /// Handles SyncGroup. Followers get their response once the leader has sent the assignment.
-    pub fn sync(&mut self, cx: &Cx<'_>, token: Token, request: Sync, out: &mut Outcome) {
+    pub(crate) fn handle_sync(&mut self, cx: &Cx<'_>, token: Token, request: Sync, out: &mut GroupOutcome) {
         let id = match self.check_sync(&request) {
             Ok(id) => id,
-            Err(code) => return out.replies.push((token, Reply::Refused(code.into()))),
+            Err(code) => return out.replies.push((token, GroupReply::Refused(code.into()))),
         };
         match self.state {
             State::Empty => out.replies.push((token, ErrorCode::UnknownMemberId.into())),
@@ -26,7 +26,7 @@ impl ClassicGroup {
             State::CompletingRebalance => {
                 self.unsynced.remove(&id);
                 let member = self.members.get_mut(&id).expect("the member was checked above");
-                let rebalance_in_progress = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
+                let rebalance_in_progress = || GroupReply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
                 Self::reply(out, member.syncing.replace(token), rebalance_in_progress);
                 if self.leader.as_ref() == Some(&id) {
                     self.assign(cx, request.assignments, out);
@@ -48,7 +48,7 @@ impl ClassicGroup {
     }
 
     /// Writes the leader's assignment as a snapshot. Waiting members get their assignments once it is committed.
-    fn assign(&mut self, cx: &Cx<'_>, assignments: Vec<(String, Vec<u8>)>, out: &mut Outcome) {
+    fn assign(&mut self, cx: &Cx<'_>, assignments: Vec<(String, Vec<u8>)>, out: &mut GroupOutcome) {
         let shares: BTreeMap<String, Vec<u8>> = assignments.into_iter().collect();
         let share = |id: &str| shares.get(id).map_or(&[][..], Vec::as_slice);
         let sizes = self.members.iter().map(|(id, m)| {
@@ -74,7 +74,7 @@ impl ClassicGroup {
     }
 
     /// Handles Heartbeat.
-    pub fn heartbeat(&mut self, cx: &Cx<'_>, identity: &Identity, out: &mut Outcome) -> ErrorCode {
+    pub(crate) fn handle_heartbeat(&mut self, cx: &Cx<'_>, identity: &Identity, out: &mut GroupOutcome) -> ErrorCode {
         let id = match self.check_member(&identity.member_id, identity.instance_id.as_deref()) {
             Ok(id) => id,
             Err(code) => return code,
@@ -91,7 +91,7 @@ impl ClassicGroup {
     }
 
     /// Handles LeaveGroup. Returns an error code for each leaving member.
-    pub fn leave(&mut self, cx: &Cx<'_>, leavers: &[Leaver], out: &mut Outcome) -> Vec<ErrorCode> {
+    pub(crate) fn handle_leave(&mut self, cx: &Cx<'_>, leavers: &[Leaver], out: &mut GroupOutcome) -> Vec<ErrorCode> {
         let codes: Vec<ErrorCode> = leavers.iter().map(|leaver| self.leave_one(leaver, out)).collect();
         if let Some((leaver, _)) = leavers.iter().zip(&codes).find(|(_, code)| **code == ErrorCode::None) {
             let cause = Cause::member("a member left", leaver.instance_id.as_deref().unwrap_or(&leaver.member_id));
@@ -104,7 +104,7 @@ impl ClassicGroup {
         codes
     }
 
-    fn leave_one(&mut self, leaver: &Leaver, out: &mut Outcome) -> ErrorCode {
+    fn leave_one(&mut self, leaver: &Leaver, out: &mut GroupOutcome) -> ErrorCode {
         let instance = leaver.instance_id.as_deref();
         let id = if leaver.member_id.is_empty() {
             // An admin client identifies a static member by its instance id alone.
@@ -128,7 +128,12 @@ impl ClassicGroup {
     ///
     /// # Errors
     /// The error code to return to the client.
-    pub fn check_commit(&mut self, cx: &Cx<'_>, identity: &Identity, out: &mut Outcome) -> Result<(), ErrorCode> {
+    pub(crate) fn admit_commit(
+        &mut self,
+        cx: &Cx<'_>,
+        identity: &Identity,
+        out: &mut GroupOutcome,
+    ) -> Result<(), ErrorCode> {
         let anonymous = identity.generation < 0 && identity.member_id.is_empty() && identity.instance_id.is_none();
         if self.state == State::Empty && identity.generation < 0 {
             return Ok(());

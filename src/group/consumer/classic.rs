@@ -12,8 +12,8 @@ use super::update::{MemberUpdate, check_instance, check_size, find, find_static,
 use super::{Answer, ConsumerGroup, Decision};
 use crate::config::MigrationPolicy;
 use crate::error::ErrorCode;
-use crate::group::command::{Identity, Join, Joined, Leaver, Reply, Sync, Synced};
-use crate::group::{Cx, Refusal};
+use crate::group::command::{Identity, Join, Joined, Leaver, Sync, Synced};
+use crate::group::{Cx, GroupReply, Refusal};
 use crate::wire::consumer_protocol::{ConsumerProtocolSubscription, PROTOCOL_TYPE};
 use std::collections::BTreeSet;
 
@@ -135,7 +135,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`, `INCONSISTENT_GROUP_PROTOCOL`.
-    pub fn sync(&mut self, cx: &Cx<'_>, request: &Sync) -> Result<Decision<Reply>, Refusal> {
+    pub(crate) fn classic_sync(&mut self, cx: &Cx<'_>, request: &Sync) -> Result<Decision<GroupReply>, Refusal> {
         let member = self.classic_member(&request.who)?;
         let classic = member.classic.clone().unwrap_or_default();
         let first = classic.protocols.first().map_or("", |(name, _)| name);
@@ -167,7 +167,7 @@ impl ConsumerGroup {
         let session = Timer::Session(i64::from(classic.session_timeout_ms));
         let timers = [(id.clone(), Timer::NoSync), (id, session)];
         let (protocol_type, protocol) = (request.protocol_type.clone(), request.protocol.clone());
-        let reply = Reply::Sync(Synced { protocol_type, protocol, assignment });
+        let reply = GroupReply::Sync(Synced { protocol_type, protocol, assignment });
         Ok(self.decided(cx, Vec::new(), &timers, Answer::plain(reply)))
     }
 

@@ -41,7 +41,7 @@ mod topics;
 mod update;
 
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;
 
 pub use self::regex::compile as compile_regex;
 pub use assign::{Assignor, Subscriber};

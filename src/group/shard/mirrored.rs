@@ -4,7 +4,7 @@ use super::offsets_and_admin::commit_records;
 use super::{Group, Shard};
 use crate::group::command::{Commit, CommitTopic};
 use crate::group::offsets::Stored;
-use crate::group::{AnyOutcome, Cx, GroupId, Outcome, Token};
+use crate::group::{Cx, GroupOutcome, GroupReply};
 use crate::types::Partition;
 
 impl Shard {
@@ -22,20 +22,9 @@ impl Shard {
     pub(crate) fn stored_offset(&self, group: &str, topic: &str, partition: Partition) -> Option<&Stored> {
         self.offsets.get(group, topic, partition)
     }
+}
 
-    /// Commits offsets whether or not the group has members.
-    pub(crate) fn commit_mirrored(
-        &mut self,
-        cx: &Cx<'_>,
-        token: Token,
-        group: &str,
-        topics: Vec<CommitTopic>,
-    ) -> AnyOutcome {
-        let (mut out, mut all) = (Outcome::default(), AnyOutcome::default());
-        let commit = Commit { retention_ms: -1, topics, ..Commit::default() };
-        let reply = commit_records(cx, group, commit, &mut out.records);
-        out.replies.push((token, reply));
-        self.apply_outcome(&GroupId::from(group), out, &mut all);
-        all
-    }
+/// Commits offsets whether or not the group has members.
+pub(super) fn commit(cx: &Cx<'_>, group: &str, topics: Vec<CommitTopic>, out: &mut GroupOutcome) -> GroupReply {
+    commit_records(cx, group, Commit { retention_ms: -1, topics, ..Commit::default() }, &mut out.records)
 }

@@ -3,8 +3,8 @@
 use super::{ConsumerGroup, Group, Shard, classic_group_tombstone, consumer, not_a_consumer_group, not_found};
 use crate::error::ErrorCode;
 use crate::group::classic::State;
-use crate::group::command::{Identity, Join, Joined, Leaver, Reply, Sync};
-use crate::group::{AnyOutcome, AnyRecord, Cx, GroupId, Outcome, Record, Refusal};
+use crate::group::command::{Identity, Join, Leaver, Sync};
+use crate::group::{Cx, GroupId, GroupOutcome, GroupRecord, GroupReply, Refusal};
 use std::sync::Arc;
 
 impl Shard {
@@ -16,8 +16,8 @@ impl Shard {
         id: &GroupId,
         mut request: consumer::Heartbeat,
         version: i16,
-        all: &mut AnyOutcome,
-    ) -> Result<Reply, Refusal> {
+        all: &mut GroupOutcome,
+    ) -> Result<GroupReply, Refusal> {
         consumer::check_heartbeat(cx, version, id, &request)?;
         if request.member_id.is_empty() {
             request.member_id = cx.fresh.to_text();
@@ -25,7 +25,7 @@ impl Shard {
         if let Some(Group::Consumer(group)) = self.groups.get_mut(id) {
             let decision = group.heartbeat(cx, &request)?;
             let reply = self.apply_decision(cx, id, decision, all);
-            return Ok(Reply::Consuming(Box::new(reply)));
+            return Ok(GroupReply::Consuming(Box::new(reply)));
         }
         let joins = request.member_epoch == consumer::JOIN_EPOCH;
         let (records, mut waiting) = match self.groups.get_mut(id) {
@@ -52,20 +52,20 @@ impl Shard {
         let decision = group.heartbeat(cx, &request)?;
         decision.records.iter().for_each(|record| group.replay(record));
         alarms.extend(decision.alarms);
-        let mut out = Outcome::default();
+        let mut out = GroupOutcome::default();
         if let Some(old) = waiting.pop() {
             out.records.push(classic_group_tombstone(id));
             let rebalance_in_progress = ErrorCode::RebalanceInProgress;
-            let refuse = |token| (token, Reply::Refused(rebalance_in_progress.into()));
+            let refuse = |token| (token, GroupReply::Refused(rebalance_in_progress.into()));
             out.replies.extend(old.abandon().into_iter().map(refuse));
         }
         let records = records.into_iter().chain(decision.records);
-        out.records.extend(records.map(|record| Record::Consumer(Arc::clone(id), record)));
-        all.add_base(out);
+        out.records.extend(records.map(|record| GroupRecord::Consumer(Arc::clone(id), record)));
+        all.append(out);
         self.set_alarms(id, alarms);
         self.groups.insert(Arc::clone(id), Group::Consumer(Box::new(group)));
         self.note_rebalance(id);
-        Ok(Reply::Consuming(Box::new(decision.reply.reply)))
+        Ok(GroupReply::Consuming(Box::new(decision.reply.reply)))
     }
 
     /// Applies a consumer group's decision, including a downgrade to a classic group.
@@ -74,15 +74,15 @@ impl Shard {
         cx: &Cx<'_>,
         id: &GroupId,
         decision: consumer::Decision<A>,
-        all: &mut AnyOutcome,
+        all: &mut GroupOutcome,
     ) -> A {
-        let records = decision.records.into_iter().map(|record| Record::Consumer(Arc::clone(id), record));
-        let out = Outcome { records: records.collect(), replies: Vec::new(), alarms: decision.alarms };
+        let records = decision.records.into_iter().map(|record| GroupRecord::Consumer(Arc::clone(id), record));
+        let out = GroupOutcome { records: records.collect(), replies: Vec::new(), alarms: decision.alarms };
         self.apply_outcome(id, out, all);
         if let Some(mut group) = decision.reply.becomes {
-            all.records.push(AnyRecord::Base(group.record()));
-            let mut out = Outcome::default();
-            group.loaded(cx, &mut out);
+            all.records.push(group.to_record());
+            let mut out = GroupOutcome::default();
+            group.activate(cx, &mut out);
             self.groups.insert(Arc::clone(id), Group::Classic(group));
             self.apply_outcome(id, out, all);
         }
@@ -90,23 +90,35 @@ impl Shard {
     }
 
     /// JoinGroup to a consumer group.
-    pub(super) fn join_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Join, all: &mut AnyOutcome) -> Reply {
+    pub(super) fn join_mixed(
+        &mut self,
+        cx: &Cx<'_>,
+        id: &GroupId,
+        request: Join,
+        all: &mut GroupOutcome,
+    ) -> GroupReply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
         match group.join(cx, &request) {
-            Err(refusal) => Joined::refused(refusal.code, ""),
-            Ok(decision) => Reply::Join(Box::new(self.apply_decision(cx, id, decision, all))),
+            Err(refusal) => GroupReply::join_refused(refusal.code, ""),
+            Ok(decision) => GroupReply::Join(Box::new(self.apply_decision(cx, id, decision, all))),
         }
     }
 
     /// SyncGroup to a consumer group.
-    pub(super) fn sync_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Sync, all: &mut AnyOutcome) -> Reply {
+    pub(super) fn sync_mixed(
+        &mut self,
+        cx: &Cx<'_>,
+        id: &GroupId,
+        request: Sync,
+        all: &mut GroupOutcome,
+    ) -> GroupReply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
-        match group.sync(cx, &request) {
-            Err(refusal) => Reply::Refused(refusal),
+        match group.classic_sync(cx, &request) {
+            Err(refusal) => GroupReply::Refused(refusal),
             Ok(decision) => self.apply_decision(cx, id, decision, all),
         }
     }
@@ -117,23 +129,29 @@ impl Shard {
         cx: &Cx<'_>,
         id: &GroupId,
         identity: Identity,
-        all: &mut AnyOutcome,
-    ) -> Reply {
+        all: &mut GroupOutcome,
+    ) -> GroupReply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
         match group.classic_heartbeat(cx, &identity) {
-            Err(refusal) => Reply::Refused(refusal),
+            Err(refusal) => GroupReply::Refused(refusal),
             Ok(decision) => self.apply_decision(cx, id, decision, all).into(),
         }
     }
 
     /// LeaveGroup to a consumer group.
-    pub(super) fn leave_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, leavers: &[Leaver], all: &mut AnyOutcome) -> Reply {
+    pub(super) fn leave_mixed(
+        &mut self,
+        cx: &Cx<'_>,
+        id: &GroupId,
+        leavers: &[Leaver],
+        all: &mut GroupOutcome,
+    ) -> GroupReply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
         let decision = group.leave(cx, leavers);
-        Reply::Leave(self.apply_decision(cx, id, decision, all))
+        GroupReply::Leave(self.apply_decision(cx, id, decision, all))
     }
 }

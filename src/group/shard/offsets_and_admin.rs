@@ -2,10 +2,10 @@
 
 use super::{Group, Shard, classic_group_tombstone, not_a_consumer_group, not_found};
 use crate::error::ErrorCode;
-use crate::group::command::{Commit, FetchOffsets, Reply};
+use crate::group::command::{Commit, FetchOffsets};
 use crate::group::consumer::{Committer, ConsumerGroup};
 use crate::group::record::{OffsetCommitKey, OffsetCommitValue};
-use crate::group::{Cx, GroupId, Outcome, Record, Refusal, offsets};
+use crate::group::{Cx, GroupId, GroupOutcome, GroupRecord, GroupReply, Refusal, offsets};
 use crate::types::{Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,10 +17,10 @@ impl Shard {
         cx: &Cx<'_>,
         id: &GroupId,
         request: Commit,
-        out: &mut Outcome,
-    ) -> Result<Reply, Refusal> {
+        out: &mut GroupOutcome,
+    ) -> Result<GroupReply, Refusal> {
         match self.groups.get_mut(id) {
-            Some(Group::Classic(group)) => group.check_commit(cx, &request.who, out)?,
+            Some(Group::Classic(group)) => group.admit_commit(cx, &request.who, out)?,
             Some(Group::Consumer(group)) => check_consumer_commit(group, &request, Some(request.version))?,
             Some(Group::Streams(group)) => group.check_commit(&request, Some(request.version))?,
             Some(Group::Share(_)) => return Err(not_a_consumer_group(id)),
@@ -33,7 +33,7 @@ impl Shard {
     }
 
     /// OffsetFetch. An unknown group has no committed offsets.
-    pub(super) fn fetch(&self, id: &GroupId, request: FetchOffsets) -> Result<Reply, Refusal> {
+    pub(super) fn fetch(&self, id: &GroupId, request: FetchOffsets) -> Result<GroupReply, Refusal> {
         match self.groups.get(id) {
             Some(Group::Consumer(group)) => group.check_fetch(request.member_id.as_deref(), request.member_epoch)?,
             Some(Group::Streams(group)) => group.check_fetch(request.member_id.as_deref(), request.member_epoch)?,
@@ -57,7 +57,7 @@ impl Shard {
                 .map(|(topic, at)| (topic.to_owned(), at.iter().map(|(p, at)| (*p, Some(at.to_committed()))).collect()))
                 .collect(),
         };
-        Ok(Reply::Offsets(fetched))
+        Ok(GroupReply::Offsets(fetched))
     }
 
     /// OffsetDelete.
@@ -65,8 +65,8 @@ impl Shard {
         &self,
         id: &GroupId,
         topics: &[(String, Vec<Partition>)],
-        out: &mut Outcome,
-    ) -> Result<Reply, Refusal> {
+        out: &mut GroupOutcome,
+    ) -> Result<GroupReply, Refusal> {
         let group = self.groups.get(id).ok_or_else(|| not_found(id))?;
         match group {
             Group::Classic(group) => group.check_delete_offsets()?,
@@ -89,17 +89,17 @@ impl Shard {
                 codes.push(ErrorCode::None);
                 let is_pending = self.offsets.pending().contains(id, topic, *partition);
                 if is_pending || self.offsets.get(id, topic, *partition).is_some() {
-                    out.records.push(offsets::tombstone(id, topic, *partition));
+                    out.records.push(offsets::offset_tombstone(id, topic, *partition));
                 }
             }
         }
-        Ok(Reply::OffsetsDeleted(codes))
+        Ok(GroupReply::OffsetsDeleted(codes))
     }
 
     /// DescribeGroups.
-    pub(super) fn describe(&self, id: &GroupId) -> Result<Reply, Refusal> {
+    pub(super) fn describe(&self, id: &GroupId) -> Result<GroupReply, Refusal> {
         match self.groups.get(id) {
-            Some(Group::Classic(group)) => Ok(Reply::Described(Box::new(group.describe()))),
+            Some(Group::Classic(group)) => Ok(GroupReply::Described(Box::new(group.describe()))),
             Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) => {
                 Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a classic group.")))
             }
@@ -108,27 +108,27 @@ impl Shard {
     }
 
     /// ConsumerGroupDescribe.
-    pub(super) fn describe_consumer(&self, cx: &Cx<'_>, id: &GroupId) -> Result<Reply, Refusal> {
+    pub(super) fn describe_consumer(&self, cx: &Cx<'_>, id: &GroupId) -> Result<GroupReply, Refusal> {
         match self.groups.get(id) {
-            Some(Group::Consumer(group)) => Ok(Reply::Consumers(Box::new(group.describe(cx)))),
+            Some(Group::Consumer(group)) => Ok(GroupReply::Consumers(Box::new(group.describe(cx)))),
             Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => Err(not_a_consumer_group(id)),
             None => Err(not_found(id)),
         }
     }
 
     /// DeleteGroups.
-    pub(super) fn delete(&self, id: &GroupId, out: &mut Outcome) -> Result<(), Refusal> {
+    pub(super) fn delete(&self, id: &GroupId, out: &mut GroupOutcome) -> Result<(), Refusal> {
         let group = self.groups.get(id).ok_or_else(|| not_found(id))?;
         match group {
             Group::Classic(group) => {
                 group.check_delete()?;
-                self.offsets.forget_group(id, &mut out.records);
+                self.offsets.delete_group(id, &mut out.records);
                 out.records.push(classic_group_tombstone(id));
             }
             Group::Consumer(group) => {
                 group.check_delete()?;
-                self.offsets.forget_group(id, &mut out.records);
-                out.records.extend(group.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
+                self.offsets.delete_group(id, &mut out.records);
+                out.records.extend(group.tombstones().into_iter().map(|r| GroupRecord::Consumer(Arc::clone(id), r)));
             }
             Group::Share(_) | Group::Streams(_) => unreachable!("the caller checked the group type"),
         }
@@ -157,7 +157,12 @@ pub(super) fn check_consumer_commit(
 }
 
 /// Appends the records of an accepted commit, and returns its reply.
-pub(super) fn commit_records(cx: &Cx<'_>, id: &str, request: Commit, records: &mut Vec<Record<'static>>) -> Reply {
+pub(super) fn commit_records(
+    cx: &Cx<'_>,
+    id: &str,
+    request: Commit,
+    records: &mut Vec<GroupRecord<'static>>,
+) -> GroupReply {
     let expire_timestamp = match request.retention_ms {
         -1 => -1,
         ms => cx.written_at.saturating_add(ms),
@@ -185,8 +190,8 @@ pub(super) fn commit_records(cx: &Cx<'_>, id: &str, request: Commit, records: &m
                 expire_timestamp,
                 topic_id,
             };
-            records.push(Record::Offset(key, Some(value)));
+            records.push(GroupRecord::Offset(key, Some(value)));
         }
     }
-    Reply::Committed(codes)
+    GroupReply::Committed(codes)
 }

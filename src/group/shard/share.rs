@@ -4,7 +4,7 @@ use super::{Group, Shard, not_found};
 use crate::error::ErrorCode;
 use crate::group::consumer::{JOIN_EPOCH, LEAVE_EPOCH};
 use crate::group::share::{Command, CommandResult, Outcome, Record, ShareGroup};
-use crate::group::{AnyOutcome, AnyRecord, Cx, GroupId, Refusal};
+use crate::group::{Cx, GroupId, GroupOutcome, GroupRecord, Refusal};
 use crate::types::Millis;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ impl Shard {
         cx: &Cx<'_>,
         id: &GroupId,
         command: Command,
-        all: &mut AnyOutcome,
+        all: &mut GroupOutcome,
     ) -> CommandResult {
         let is_new = !self.groups.contains_key(id);
         if is_new {
@@ -46,8 +46,8 @@ impl Shard {
 
     /// Gives every member of a share group a full session timeout, after a load or a pause. `timeout_ms` gives the
     /// timeout of a group.
-    pub(crate) fn begin_share_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> AnyOutcome {
-        let mut all = AnyOutcome::default();
+    pub(crate) fn begin_share_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> GroupOutcome {
+        let mut all = GroupOutcome::default();
         self.for_each_share_group(&mut all, &|id, group| {
             group.begin_sessions(now.saturating_add(timeout_ms(id)));
             group.resume_deletion(now);
@@ -56,7 +56,7 @@ impl Shard {
     }
 
     /// Applies a record loaded from the log.
-    pub(in crate::group) fn load_share_record(&mut self, id: &str, record: Record) {
+    pub(super) fn load_share_record(&mut self, id: &str, record: Record) {
         if !record.is_tombstone() && !self.is_share_group(id) {
             self.insert_share_group(id);
         }
@@ -68,7 +68,7 @@ impl Shard {
         }
     }
 
-    pub(super) fn for_each_share_group(&mut self, all: &mut AnyOutcome, operation: &dyn Fn(&str, &mut ShareGroup)) {
+    pub(super) fn for_each_share_group(&mut self, all: &mut GroupOutcome, operation: &dyn Fn(&str, &mut ShareGroup)) {
         let mut outcomes = Vec::new();
         for (id, group) in &mut self.groups {
             if let Group::Share(group) = group {
@@ -82,8 +82,8 @@ impl Shard {
     }
 
     /// Sets the alarms in `out`, and adds its records to `all`.
-    pub(super) fn apply_share_outcome(&mut self, id: &GroupId, out: Outcome, all: &mut AnyOutcome) {
-        all.records.extend(out.records.into_iter().map(|record| AnyRecord::Share(Arc::clone(id), record)));
+    pub(super) fn apply_share_outcome(&mut self, id: &GroupId, out: Outcome, all: &mut GroupOutcome) {
+        all.records.extend(out.records.into_iter().map(|record| GroupRecord::Share(Arc::clone(id), record)));
         self.set_alarms(id, out.alarms);
         self.note_rebalance(id);
     }

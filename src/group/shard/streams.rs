@@ -5,7 +5,7 @@ use crate::error::ErrorCode;
 use crate::group::classic::State;
 use crate::group::consumer::JOIN_EPOCH;
 use crate::group::streams::{Command, CommandResult, Record, StreamsGroup};
-use crate::group::{AnyOutcome, AnyRecord, Cx, GroupId, Refusal};
+use crate::group::{Cx, GroupId, GroupOutcome, GroupRecord, Refusal};
 use crate::types::Millis;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ impl Shard {
         cx: &Cx<'_>,
         id: &GroupId,
         command: Command,
-        all: &mut AnyOutcome,
+        all: &mut GroupOutcome,
     ) -> CommandResult {
         let joins = matches!(&command, Command::Heartbeat(request, _) if request.member_epoch == JOIN_EPOCH);
         match self.groups.get_mut(id) {
@@ -36,7 +36,7 @@ impl Shard {
         let mut group = Box::new(StreamsGroup::new(id));
         let reply = group.execute(cx, command)?;
         if self.groups.insert(Arc::clone(id), Group::Streams(group)).is_some() {
-            all.records.push(AnyRecord::Base(classic_group_tombstone(id)));
+            all.records.push(classic_group_tombstone(id));
         }
         self.apply_streams_outcome(id, all);
         Ok(reply)
@@ -49,8 +49,8 @@ impl Shard {
 
     /// Restarts the timeouts of all members of streams groups, after a load or a pause. `timeout_ms` gives the session
     /// timeout of a group.
-    pub(crate) fn begin_streams_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> AnyOutcome {
-        let (mut all, mut ids) = (AnyOutcome::default(), Vec::new());
+    pub(crate) fn begin_streams_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> GroupOutcome {
+        let (mut all, mut ids) = (GroupOutcome::default(), Vec::new());
         for (id, group) in &mut self.groups {
             if let Group::Streams(group) = group {
                 group.begin_sessions(now, timeout_ms(id));
@@ -63,7 +63,7 @@ impl Shard {
 
     /// Applies a record loaded from the log. It replaces a classic group, which the group's offsets create if they come
     /// first.
-    pub(in crate::group) fn load_streams_record(&mut self, id: &GroupId, record: Record, written_at: Millis) {
+    pub(super) fn load_streams_record(&mut self, id: &GroupId, record: Record, written_at: Millis) {
         if !record.is_tombstone() && self.streams_group(id).is_none() {
             self.groups.insert(Arc::clone(id), Group::Streams(Box::new(StreamsGroup::new(id))));
         }
@@ -81,19 +81,19 @@ impl Shard {
     }
 
     /// Sets the alarms of a group's last operation, and adds its records to `all`.
-    pub(super) fn apply_streams_outcome(&mut self, id: &GroupId, all: &mut AnyOutcome) {
+    pub(super) fn apply_streams_outcome(&mut self, id: &GroupId, all: &mut GroupOutcome) {
         let Some(Group::Streams(group)) = self.groups.get_mut(id) else {
             unreachable!("the caller checked the group type")
         };
         let out = group.take_outcome();
-        all.records.extend(out.records.into_iter().map(|record| AnyRecord::Streams(Arc::clone(id), record)));
+        all.records.extend(out.records.into_iter().map(|record| GroupRecord::Streams(Arc::clone(id), record)));
         self.set_alarms(id, out.alarms);
         self.note_rebalance(id);
     }
 
     /// Deletes an empty streams group, but not its offsets.
-    pub(super) fn remove_streams_group(&mut self, id: &GroupId, all: &mut AnyOutcome) {
-        all.records.extend(Record::GROUP_TOMBSTONES.map(|record| AnyRecord::Streams(Arc::clone(id), record)));
+    pub(super) fn remove_streams_group(&mut self, id: &GroupId, all: &mut GroupOutcome) {
+        all.records.extend(Record::GROUP_TOMBSTONES.map(|record| GroupRecord::Streams(Arc::clone(id), record)));
         self.groups.remove(id);
     }
 }

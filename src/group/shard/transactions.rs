@@ -3,50 +3,38 @@
 use super::offsets_and_admin::{check_consumer_commit, commit_records};
 use super::{Group, Shard, not_a_consumer_group};
 use crate::error::ErrorCode;
-use crate::group::command::{Commit, Reply, Token, UnstablePartitions};
-use crate::group::{Cx, Outcome, Record, Refusal};
-use crate::types::{Millis, ProducerId};
+use crate::group::command::{Commit, UnstablePartitions};
+use crate::group::record::{OffsetCommitKey, OffsetCommitValue};
+use crate::group::{Cx, GroupOutcome, GroupRecord, GroupReply, Refusal};
+use crate::types::ProducerId;
 
 /// The first version of TxnOffsetCommit that knows STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (KIP-1319).
 const GROUP_ERRORS_FROM: i16 = 6;
 
 impl Shard {
-    /// TxnOffsetCommit. The caller must append all records of the outcome as part of the producer's transaction. The
-    /// request's retention and version are ignored.
-    pub fn commit_transactional(
+    /// TxnOffsetCommit, with the errors of the request's version. Applies the records, and adds them to `all`.
+    pub(super) fn commit_pending(
         &mut self,
         cx: &Cx<'_>,
-        token: Token,
         group: &str,
         producer_id: ProducerId,
         commit: Commit,
-    ) -> Outcome {
-        self.commit_transactional_at_version(cx, token, group, producer_id, Commit { version: 0, ..commit })
-    }
-
-    /// Like [`Self::commit_transactional`], with the errors of the request's version.
-    pub(crate) fn commit_transactional_at_version(
-        &mut self,
-        cx: &Cx<'_>,
-        token: Token,
-        group: &str,
-        producer_id: ProducerId,
-        commit: Commit,
-    ) -> Outcome {
-        let cx = &cx.for_group(group);
-        let mut out = Outcome::default();
+        all: &mut GroupOutcome,
+    ) -> GroupReply {
+        let mut records = Vec::new();
         let reply = match self.check_transactional_commit(group, &commit) {
-            Ok(()) => commit_records(cx, group, Commit { retention_ms: -1, ..commit }, &mut out.records),
+            Ok(()) => commit_records(cx, group, Commit { retention_ms: -1, ..commit }, &mut records),
             Err(refusal) if refusal.code == ErrorCode::StaleMemberEpoch && commit.version < GROUP_ERRORS_FROM => {
-                Reply::Refused(Refusal { code: ErrorCode::IllegalGeneration, ..refusal })
+                GroupReply::Refused(Refusal { code: ErrorCode::IllegalGeneration, ..refusal })
             }
-            Err(refusal) => Reply::Refused(refusal),
+            Err(refusal) => GroupReply::Refused(refusal),
         };
-        for record in &out.records {
-            self.load_transactional(producer_id, record, cx.written_at);
+        for record in &records {
+            let GroupRecord::Offset(key, Some(value)) = record else { unreachable!("a commit writes only offsets") };
+            self.apply_pending_offset(producer_id, key, value);
         }
-        out.replies.push((token, reply));
-        out
+        all.records.extend(records);
+        reply
     }
 
     /// Applies a transaction marker: the producer's pending offsets take effect, or are dropped.
@@ -63,14 +51,13 @@ impl Shard {
         unstable
     }
 
-    /// Applies a record of a transactional batch. As in Kafka, only offsets wait for the marker.
-    pub(in crate::group) fn load_transactional(
+    /// Applies an offset that waits for the marker of its transaction.
+    pub(in crate::group) fn apply_pending_offset(
         &mut self,
         producer_id: ProducerId,
-        record: &Record<'_>,
-        written_at: Millis,
+        key: &OffsetCommitKey<'_>,
+        value: &OffsetCommitValue<'_>,
     ) {
-        let Record::Offset(key, Some(value)) = record else { return self.load(record, written_at) };
         if !self.groups.contains_key(&*key.group) {
             self.classic(&key.group);
         }

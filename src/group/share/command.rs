@@ -7,7 +7,7 @@ use crate::group::{Cx, Refusal};
 use crate::types::{Epoch, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Command {
     /// ShareGroupHeartbeat. The first join creates the group.
     Heartbeat(Box<Heartbeat>, Settings),
@@ -25,7 +25,7 @@ pub enum Command {
     EndDeletion(BTreeSet<TopicId>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub enum Reply {
     Heartbeat(HeartbeatReply),
     Described(Description),

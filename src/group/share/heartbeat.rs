@@ -49,7 +49,7 @@ pub struct Heartbeat {
     pub client_host: String,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub struct HeartbeatReply {
     pub member_epoch: Epoch,
     /// 0 if the member left.

@@ -29,7 +29,7 @@ const INITIALIZE_BACKOFF_MS: Millis = 1_000;
 const CHANGE_MS_MAX: Millis = 30_000;
 
 /// Share-partitions for the share coordinator to initialize.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub struct Initialization {
     pub state_epoch: Epoch,
     pub start_offsets: BTreeMap<TopicPartition, Offset>,

@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::config::BrokerSettings;
-use crate::group::command::{Commit, Identity, Join, Joined};
+use crate::group::command::{Commit, Identity, Join};
 use crate::group::{
-    self, AnyCommand, AnyOutcome, AnyRecord, AnyReply, NO_OVERRIDES, Shard, Topics, consumer, replay_batches,
+    GroupCommand, GroupOutcome, GroupRecord, GroupReply, NO_OVERRIDES, Shard, Topics, TypedCommand, consumer,
+    replay_batches,
 };
 use crate::record::{Builder, Codec};
 use crate::types::Uuid;
@@ -66,7 +67,7 @@ impl Coordinator {
     }
 
     /// Appends the records of an operation to the log, and returns its reply.
-    fn run(&mut self, operation: impl FnOnce(&mut Shard, &Cx<'_>) -> AnyOutcome) -> Option<AnyReply> {
+    fn run(&mut self, operation: impl FnOnce(&mut Shard, &Cx<'_>) -> GroupOutcome) -> Option<GroupReply> {
         let cx = Cx {
             now: self.now,
             written_at: self.now,
@@ -77,13 +78,13 @@ impl Coordinator {
             record_bytes_max: 1_000,
         };
         let mut outcome = operation(&mut self.shard, &cx);
-        self.log.extend(outcome.records.iter().map(AnyRecord::encode));
+        self.log.extend(outcome.records.iter().map(GroupRecord::encode));
         outcome.replies.pop().map(|(_, reply)| reply)
     }
 
     fn execute(&mut self, command: Command) -> Result<Reply, ErrorCode> {
-        let reply = self.run(|shard, cx| shard.execute(cx, 1, "g", AnyCommand::Share(command)));
-        let Some(AnyReply::Share(result)) = reply else { panic!("no share reply") };
+        let reply = self.run(|shard, cx| shard.execute(cx, 1, "g", GroupCommand::Share(command)));
+        let result = Command::result(Ok(reply.expect("a reply")));
         result.map_err(|error| error.code)
     }
 
@@ -126,14 +127,12 @@ impl Coordinator {
         Ok(initialization)
     }
 
-    fn submit(&mut self, command: group::Command) -> group::Reply {
-        let reply = self.run(|shard, cx| shard.execute(cx, 1, "g", AnyCommand::Base(command)));
-        let Some(AnyReply::Base(reply)) = reply else { panic!("no base reply") };
-        reply
+    fn submit(&mut self, command: GroupCommand) -> GroupReply {
+        self.run(|shard, cx| shard.execute(cx, 1, "g", command)).expect("a reply")
     }
 
-    fn refusal(&mut self, command: group::Command) -> Option<ErrorCode> {
-        if let group::Reply::Refused(refusal) = self.submit(command) { Some(refusal.code) } else { None }
+    fn refusal(&mut self, command: GroupCommand) -> Option<ErrorCode> {
+        if let GroupReply::Refused(refusal) = self.submit(command) { Some(refusal.code) } else { None }
     }
 
     fn advance(&mut self, ms: Millis) {
@@ -295,7 +294,7 @@ fn members_survive_a_restart_and_time_out_but_the_group_does_not_expire() {
 #[test]
 fn group_types_have_one_namespace() {
     let commit = || {
-        group::Command::Commit(Commit { who: Identity { generation: -1, ..Default::default() }, ..Default::default() })
+        GroupCommand::Commit(Commit { who: Identity { generation: -1, ..Default::default() }, ..Default::default() })
     };
     let join = consumer::Heartbeat {
         member_id: "m".to_owned(),
@@ -304,20 +303,18 @@ fn group_types_have_one_namespace() {
         owned: Some(Partitions::new()),
         ..Default::default()
     };
-    let consume = group::Command::Consume(Box::new(join), 1);
+    let consume = GroupCommand::Consume(Box::new(join), 1);
     let mut c = Coordinator::stable();
-    let offset_delete = group::Command::DeleteOffsets(Vec::new());
-    for command in
-        [commit(), consume.clone(), offset_delete, group::Command::Describe, group::Command::DescribeConsumer]
-    {
+    let offset_delete = GroupCommand::DeleteOffsets(Vec::new());
+    for command in [commit(), consume.clone(), offset_delete, GroupCommand::Describe, GroupCommand::DescribeConsumer] {
         assert_eq!(c.refusal(command), Some(ErrorCode::GroupIdNotFound));
     }
-    for command in [group::Command::Heartbeat(Identity::default()), group::Command::Leave(Vec::new())] {
+    for command in [GroupCommand::Heartbeat(Identity::default()), GroupCommand::Leave(Vec::new())] {
         assert_eq!(c.refusal(command), Some(ErrorCode::UnknownMemberId));
     }
     assert_eq!(
-        c.submit(group::Command::Join(Join::default())),
-        Joined::refused(ErrorCode::InconsistentGroupProtocol, "")
+        c.submit(GroupCommand::Join(Join::default())),
+        GroupReply::join_refused(ErrorCode::InconsistentGroupProtocol, "")
     );
     assert_eq!(c.shard.list().map(|group| group.kind).collect::<Vec<_>>(), ["share"]);
 
@@ -350,7 +347,7 @@ fn a_group_is_deleted_only_after_its_state() {
     let begin = |c: &mut Coordinator| c.partitions(Command::BeginDeletion(None));
     let end = |c: &mut Coordinator, deleted: BTreeSet<TopicId>| c.execute(Command::EndDeletion(deleted));
     assert_eq!(begin(&mut c), Err(ErrorCode::NonEmptyGroup));
-    assert_eq!(c.refusal(group::Command::Delete), Some(ErrorCode::NonEmptyGroup));
+    assert_eq!(c.refusal(GroupCommand::Delete), Some(ErrorCode::NonEmptyGroup));
     c.heartbeat("a", -1).unwrap();
     let all = Partitions::from([(T, BTreeSet::from([0, 1]))]);
     assert_eq!(begin(&mut c), Ok(all.clone()));
@@ -362,10 +359,10 @@ fn a_group_is_deleted_only_after_its_state() {
     assert_eq!(c.alter().err(), Some(ErrorCode::CoordinatorLoadInProgress));
 
     end(&mut c, BTreeSet::new()).unwrap();
-    assert_eq!(c.refusal(group::Command::Delete), Some(ErrorCode::CoordinatorLoadInProgress));
+    assert_eq!(c.refusal(GroupCommand::Delete), Some(ErrorCode::CoordinatorLoadInProgress));
     assert_eq!(begin(&mut c), Ok(all));
     end(&mut c, BTreeSet::from([T])).unwrap();
-    assert_eq!(c.submit(group::Command::Delete), group::Reply::Done);
+    assert_eq!(c.submit(GroupCommand::Delete), GroupReply::Done);
     let compacted: BTreeMap<_, _> = c.log.iter().cloned().collect();
     assert!(compacted.values().all(Option::is_none));
     c.restart();

@@ -7,7 +7,7 @@ use crate::group::{Cx, Refusal};
 use crate::types::Epoch;
 use crate::wire::Str;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Command {
     /// StreamsGroupHeartbeat. The first join creates the group.
     Heartbeat(Box<Heartbeat>, StreamsSettings),
@@ -15,7 +15,7 @@ pub enum Command {
     Describe,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub enum Reply {
     Heartbeat(HeartbeatReply),
     Described(Description),
@@ -47,7 +47,7 @@ pub struct Heartbeat {
     pub client_host: String,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub struct HeartbeatReply {
     pub member_epoch: Epoch,
     pub statuses: Vec<Status>,

@@ -4,7 +4,7 @@ use super::script_runner::TwoTopics;
 use crate::config::{BrokerSettings, group_config};
 use crate::error::ErrorCode;
 use crate::group::consumer::{Heartbeat, JOIN_EPOCH, Partitions};
-use crate::group::{Command, Cx, GroupOverrides, NO_OVERRIDES, Reply, Shard};
+use crate::group::{Cx, GroupCommand, GroupOverrides, GroupReply, NO_OVERRIDES, Shard};
 use crate::types::{Epoch, Millis, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,20 +58,20 @@ impl Fixture {
             owned: joins.then(Partitions::new),
             ..Heartbeat::default()
         };
-        let command = Command::Consume(Box::new(heartbeat), 1);
-        let outcome = self.at(now, |shard, cx| shard.submit(cx, 1, group, command));
+        let command = GroupCommand::Consume(Box::new(heartbeat), 1);
+        let outcome = self.at(now, |shard, cx| shard.execute(cx, 1, group, command));
         match outcome.replies.into_iter().next() {
-            Some((_, Reply::Consuming(reply))) => {
+            Some((_, GroupReply::Consuming(reply))) => {
                 self.epochs.insert(group.to_owned(), reply.member_epoch);
                 Ok(reply.heartbeat_interval_ms)
             }
-            Some((_, Reply::Refused(refusal))) => Err(refusal.code),
+            Some((_, GroupReply::Refused(refusal))) => Err(refusal.code),
             other => panic!("unexpected reply to a heartbeat: {other:?}"),
         }
     }
 
     fn wake(&mut self, now: Millis) {
-        self.at(now, Shard::wake);
+        self.at(now, Shard::run_alarms);
     }
 }
 
@@ -100,7 +100,7 @@ fn session_timeout_override_applies_after_a_load() {
     let mut fixture = Fixture::new();
     fixture.tune("tuned", &[("consumer.session.timeout.ms", "50000")]);
     assert_eq!(fixture.heartbeat(0, "tuned"), Ok(5_000));
-    fixture.at(10_000, |shard, cx| shard.loaded(cx));
+    fixture.at(10_000, |shard, cx| shard.activate(cx));
     fixture.wake(59_999);
     assert_eq!(fixture.heartbeat(59_999, "tuned"), Ok(5_000));
     fixture.wake(109_999);

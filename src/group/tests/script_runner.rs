@@ -5,7 +5,9 @@ use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
 use crate::group::command::*;
 use crate::group::consumer::Heartbeat;
-use crate::group::{Command, Cx, NO_OVERRIDES, Outcome, Record, Shard, Token, Topics, replay_batches};
+use crate::group::{
+    Cx, GroupCommand, GroupOutcome, GroupRecord, GroupReply, NO_OVERRIDES, Shard, Token, Topics, replay_batches,
+};
 use crate::record::{Builder, Codec, Marker};
 use crate::types::{Millis, ProducerId, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,12 +87,12 @@ impl ScriptRunner {
             match verb {
                 "time" => {
                     self.now = words.0[0].parse().expect("milliseconds");
-                    self.decide(|shard, cx| shard.wake(cx));
+                    self.decide(|shard, cx| shard.run_alarms(cx));
                 }
-                "expire" => self.decide(|shard, cx| shard.expire(cx)),
+                "expire" => self.decide(|shard, cx| shard.remove_expired(cx)),
                 "forget" => self.decide(|shard, cx| {
                     let id = cx.topics.id_of(words.0[0]).expect("a topic");
-                    shard.forget_topic(words.0[0], id)
+                    shard.remove_topic(words.0[0], id)
                 }),
                 "end" => {
                     let (producer_id, commit) = (words.number("txn", -1).into(), words.0.contains(&"commit"));
@@ -111,12 +113,12 @@ impl ScriptRunner {
         self.out
     }
 
-    fn decide(&mut self, decide: impl FnOnce(&mut Shard, &Cx<'_>) -> Outcome) {
+    fn decide(&mut self, decide: impl FnOnce(&mut Shard, &Cx<'_>) -> GroupOutcome) {
         self.decide_as(None, decide);
     }
 
     /// With a `producer`, the records are part of its transaction.
-    fn decide_as(&mut self, producer: Option<ProducerId>, decide: impl FnOnce(&mut Shard, &Cx<'_>) -> Outcome) {
+    fn decide_as(&mut self, producer: Option<ProducerId>, decide: impl FnOnce(&mut Shard, &Cx<'_>) -> GroupOutcome) {
         let cx = Cx {
             now: self.now,
             written_at: self.now,
@@ -129,8 +131,9 @@ impl ScriptRunner {
         let outcome = decide(&mut self.shard, &cx);
         for record in &outcome.records {
             let (key, value) = record.encode();
-            let read =
-                Record::decode(&key, value.as_deref()).expect("the record decodes").expect("the record type is known");
+            let read = GroupRecord::decode(&key, value.as_deref())
+                .expect("the record decodes")
+                .expect("the record type is known");
             assert_eq!(&read, record, "the record must round-trip");
             let line = self.record(record);
             writeln!(self.out, "record {line}").unwrap();
@@ -151,8 +154,8 @@ impl ScriptRunner {
         waiting.iter().for_each(|token| drop(self.pending.remove(token)));
         assert!(self.pending.is_empty(), "requests are still pending: {:?}", self.pending);
         self.shard = load(&self.log);
-        self.decide(|shard, cx| shard.loaded(cx));
-        self.decide(|shard, cx| shard.forget_dead(cx));
+        self.decide(|shard, cx| shard.activate(cx));
+        self.decide(|shard, cx| shard.remove_deleted_topics(cx));
     }
 
     fn command(&mut self, verb: &str, words: &Words<'_>) {
@@ -169,7 +172,7 @@ impl ScriptRunner {
             pairs.map(|(name, value)| (name.to_owned(), bytes(value))).collect()
         };
         let command = match verb {
-            "join" => Command::Join(Join {
+            "join" => GroupCommand::Join(Join {
                 member_id: who.member_id,
                 instance_id: who.instance_id,
                 client_id: name.clone(),
@@ -184,7 +187,7 @@ impl ScriptRunner {
                 needs_member_id: words.number("v", 9) >= 4,
                 may_skip_assignment: words.number("v", 9) >= 9,
             }),
-            "sync" => Command::Sync(Sync {
+            "sync" => GroupCommand::Sync(Sync {
                 who,
                 protocol_type: words.of("type").map(str::to_owned),
                 protocol: words.of("protocol").map(str::to_owned),
@@ -193,8 +196,8 @@ impl ScriptRunner {
                     .map(|(to, assignment)| (self.id_of(&to), assignment))
                     .collect(),
             }),
-            "beat" => Command::Heartbeat(who),
-            "leave" => Command::Leave(vec![Leaver { member_id: who.member_id, instance_id: who.instance_id }]),
+            "beat" => GroupCommand::Heartbeat(who),
+            "leave" => GroupCommand::Leave(vec![Leaver { member_id: who.member_id, instance_id: who.instance_id }]),
             "commit" => {
                 let at = |word: &&str| {
                     let (at, offset) = word.split_once('=')?;
@@ -207,7 +210,7 @@ impl ScriptRunner {
                         partitions: vec![(partition, offset.parse().ok()?, 7, text.to_owned())],
                     })
                 };
-                Command::Commit(Commit {
+                GroupCommand::Commit(Commit {
                     who,
                     retention_ms: words.number("keep", -1).into(),
                     version: words.number("v", 9) as i16,
@@ -226,12 +229,12 @@ impl ScriptRunner {
                     owned: joins.then(BTreeMap::new),
                     ..Heartbeat::default()
                 };
-                Command::Consume(Box::new(beat), 1)
+                GroupCommand::Consume(Box::new(beat), 1)
             }
-            "fetch" => Command::FetchOffsets(FetchOffsets { member_id: None, member_epoch: -1, topics: None }),
-            "forget-offset" => Command::DeleteOffsets(vec![(name.clone(), vec![0])]),
-            "describe" => Command::Describe,
-            "delete" => Command::Delete,
+            "fetch" => GroupCommand::FetchOffsets(FetchOffsets { member_id: None, member_epoch: -1, topics: None }),
+            "forget-offset" => GroupCommand::DeleteOffsets(vec![(name.clone(), vec![0])]),
+            "describe" => GroupCommand::Describe,
+            "delete" => GroupCommand::Delete,
             other => panic!("no such command: {other}"),
         };
         self.token += 1;
@@ -239,8 +242,10 @@ impl ScriptRunner {
         self.pending.insert(token, if name.is_empty() { "admin".to_owned() } else { name });
         let producer = words.of("txn").map(|id| id.parse::<ProducerId>().expect("a producer id"));
         self.decide_as(producer, |shard, cx| match (producer, command) {
-            (Some(id), Command::Commit(commit)) => shard.commit_transactional(cx, token, "g", id, commit),
-            (_, command) => shard.submit(cx, token, "g", command),
+            (Some(id), GroupCommand::Commit(commit)) => {
+                shard.execute(cx, token, "g", GroupCommand::CommitTransactional(id, Commit { version: 0, ..commit }))
+            }
+            (_, command) => shard.execute(cx, token, "g", command),
         });
     }
 
@@ -258,9 +263,9 @@ impl ScriptRunner {
         known.map_or_else(|| if id.is_empty() { "-".to_owned() } else { "?".to_owned() }, |(name, _)| name.clone())
     }
 
-    fn reply(&mut self, client: &str, reply: Reply) -> String {
+    fn reply(&mut self, client: &str, reply: GroupReply) -> String {
         match reply {
-            Reply::Join(joined) => {
+            GroupReply::Join(joined) => {
                 if !joined.member_id.is_empty() {
                     self.ids.insert(client.to_owned(), joined.member_id.clone());
                 }
@@ -273,11 +278,11 @@ impl ScriptRunner {
                 let protocol = joined.protocol.unwrap_or_default();
                 format!("joined {} by {protocol}, led by {leader} {members:?}{skip}", joined.generation)
             }
-            Reply::Sync(synced) => format!("synced {:?}", String::from_utf8_lossy(&synced.assignment)),
-            Reply::Leave(codes) | Reply::Committed(codes) | Reply::OffsetsDeleted(codes) => {
+            GroupReply::Sync(synced) => format!("synced {:?}", String::from_utf8_lossy(&synced.assignment)),
+            GroupReply::Leave(codes) | GroupReply::Committed(codes) | GroupReply::OffsetsDeleted(codes) => {
                 codes.iter().map(|code| code.name()).collect::<Vec<_>>().join(" ")
             }
-            Reply::Offsets(topics) => {
+            GroupReply::Offsets(topics) => {
                 let mut line = String::from("offsets");
                 for (topic, partitions) in topics {
                     for (partition, at) in partitions {
@@ -287,7 +292,7 @@ impl ScriptRunner {
                 }
                 line
             }
-            Reply::Described(group) => {
+            GroupReply::Described(group) => {
                 let members: Vec<String> = group
                     .members
                     .iter()
@@ -295,40 +300,41 @@ impl ScriptRunner {
                     .collect();
                 format!("{} {:?} {:?} {members:?}", group.state, group.protocol_type, group.protocol)
             }
-            Reply::Consuming(reply) => {
+            GroupReply::Consuming(reply) => {
                 let parts = reply.assignment.iter().flat_map(BTreeMap::values).map(BTreeSet::len).sum::<usize>();
                 format!("epoch {}, {parts} partitions", reply.member_epoch)
             }
-            Reply::Done => ErrorCode::None.name().to_owned(),
-            Reply::Refused(refusal) => refusal.code.name().to_owned(),
+            GroupReply::Done => ErrorCode::None.name().to_owned(),
+            GroupReply::Refused(refusal) => refusal.code.name().to_owned(),
             other => format!("{other:?}"),
         }
     }
 
-    fn record(&self, record: &Record<'_>) -> String {
+    fn record(&self, record: &GroupRecord<'_>) -> String {
         match record {
-            Record::Offset(key, value) => {
+            GroupRecord::Offset(key, value) => {
                 let value = value.as_ref().map_or("gone".to_owned(), |v| v.offset.to_string());
                 format!("{}-{}={value}", key.topic, key.partition)
             }
-            Record::Group(_, None) => "group is gone".to_owned(),
-            Record::Group(_, Some(v)) => {
+            GroupRecord::Group(_, None) => "group is gone".to_owned(),
+            GroupRecord::Group(_, Some(v)) => {
                 let members: Vec<String> = v.members.iter().map(|m| self.name_of(&m.member_id)).collect();
                 format!("group in {} {members:?}", v.generation)
             }
-            Record::Consumer(..) => "of a consumer group".to_owned(),
+            GroupRecord::Consumer(..) => "of a consumer group".to_owned(),
+            GroupRecord::Share(..) | GroupRecord::Streams(..) => panic!("scripts have no such group"),
         }
     }
 }
 
 /// Encodes a batch as the coordinator runtime does. With a `producer`, it is part of that producer's transaction.
-pub fn batch(now: Millis, producer: Option<ProducerId>, records: &[Record<'_>]) -> Vec<u8> {
+pub fn batch(now: Millis, producer: Option<ProducerId>, records: &[GroupRecord<'_>]) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     if let Some(id) = producer {
         builder.set_producer(id, 0, 0);
         builder.set_transactional();
     }
-    for (key, value) in records.iter().map(Record::encode) {
+    for (key, value) in records.iter().map(GroupRecord::encode) {
         builder.push(now, Some(&key), value.as_deref(), &[]);
     }
     builder.finish()

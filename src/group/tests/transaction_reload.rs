@@ -3,8 +3,8 @@
 use super::script_runner::{TwoTopics, batch, load, marker};
 use crate::config::{BrokerSettings, GroupSettings, parse_properties};
 use crate::group::command::{Commit, CommitTopic, FetchOffsets, Identity};
-use crate::group::offsets::tombstone;
-use crate::group::{Command, Cx, NO_OVERRIDES, Reply, Shard, Topics};
+use crate::group::offsets::offset_tombstone;
+use crate::group::{Cx, GroupCommand, GroupReply, NO_OVERRIDES, Shard, Topics};
 use crate::record::compact;
 use crate::types::{Offset, ProducerId, TopicId, Uuid};
 
@@ -46,8 +46,8 @@ fn commit(id: TopicId, offset: Offset) -> Commit {
 /// The committed offset, and whether it is unstable.
 fn observe(cx: &Cx<'_>, shard: &mut Shard) -> (Option<Offset>, bool) {
     let request = FetchOffsets { member_id: None, member_epoch: -1, topics: Some(vec![("t".to_owned(), vec![0])]) };
-    let replies = shard.submit(cx, 1, "g", Command::FetchOffsets(request)).replies;
-    let [(_, Reply::Offsets(topics))] = &replies[..] else { panic!("{replies:?}") };
+    let replies = shard.execute(cx, 1, "g", GroupCommand::FetchOffsets(request)).replies;
+    let [(_, GroupReply::Offsets(topics))] = &replies[..] else { panic!("{replies:?}") };
     (topics[0].1[0].1.as_ref().map(|committed| committed.offset), !shard.unstable_partitions("g").is_empty())
 }
 
@@ -58,13 +58,15 @@ fn run(cx: &Cx<'_>, history: &[Step]) -> (Shard, Vec<Vec<u8>>) {
     for (position, step) in history.iter().enumerate() {
         let request = commit(TopicId::ZERO, position as Offset);
         log.push(match *step {
-            Step::Commit(None) => batch(0, None, &shard.submit(cx, 1, "g", Command::Commit(request)).records),
-            Step::Commit(Some(id)) => batch(0, Some(id), &shard.commit_transactional(cx, 1, "g", id, request).records),
+            Step::Commit(None) => batch(0, None, &shard.execute(cx, 1, "g", GroupCommand::Commit(request)).records),
+            Step::Commit(Some(id)) => {
+                batch(0, Some(id), &shard.execute(cx, 1, "g", GroupCommand::CommitTransactional(id, request)).records)
+            }
             Step::End(id, commit) => {
                 shard.end_transaction(id, commit);
                 marker(id, commit)
             }
-            Step::DeleteGroup => match shard.submit(cx, 1, "g", Command::Delete).records {
+            Step::DeleteGroup => match shard.execute(cx, 1, "g", GroupCommand::Delete).records {
                 records if records.is_empty() => Vec::new(),
                 records => batch(0, None, &records),
             },
@@ -142,15 +144,15 @@ fn the_newest_offset_decides_whether_its_topic_is_deleted() {
     let cx = &context(&settings);
     let (deleted, current) = (Uuid([9; 16]), TwoTopics.id_of("t").expect("a topic"));
     let mut shard = Shard::default();
-    shard.submit(cx, 1, "g", Command::Commit(commit(deleted, 1)));
-    shard.commit_transactional(cx, 2, "g", 1, commit(current, 2));
-    assert!(shard.forget_dead(cx).records.is_empty());
-    assert!(shard.forget_topic("t", deleted).records.is_empty());
+    shard.execute(cx, 1, "g", GroupCommand::Commit(commit(deleted, 1)));
+    shard.execute(cx, 2, "g", GroupCommand::CommitTransactional(1, commit(current, 2)));
+    assert!(shard.remove_deleted_topics(cx).records.is_empty());
+    assert!(shard.remove_topic("t", deleted).records.is_empty());
     shard.end_transaction(1, true);
     assert_eq!(observe(cx, &mut shard), (Some(2), false));
 
-    shard.commit_transactional(cx, 3, "g", 1, commit(deleted, 3));
-    assert_eq!(shard.forget_dead(cx).records, [tombstone("g", "t", 0)]);
+    shard.execute(cx, 3, "g", GroupCommand::CommitTransactional(1, commit(deleted, 3)));
+    assert_eq!(shard.remove_deleted_topics(cx).records, [offset_tombstone("g", "t", 0)]);
     shard.end_transaction(1, true);
     assert_eq!(observe(cx, &mut shard), (None, false));
 }

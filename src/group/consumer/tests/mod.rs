@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// In-memory topic metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(in crate::group) struct TopicTable {
+pub(crate) struct TopicTable {
     version: u64,
     /// The number of lookups by name.
     pub lookups: std::cell::Cell<usize>,

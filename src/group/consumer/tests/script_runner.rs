@@ -4,11 +4,11 @@
 use super::TopicTable;
 use crate::config::{GroupSettings, MigrationPolicy, table};
 use crate::group::classic::{self, ClassicGroup};
-use crate::group::command::{Identity, Join, Leaver, Reply, Sync};
+use crate::group::command::{Identity, Join, Leaver, Sync};
 use crate::group::consumer::record::{self, Current};
 use crate::group::consumer::state::State;
 use crate::group::consumer::*;
-use crate::group::{Alarm, Cx, NO_OVERRIDES, Refusal, Topics};
+use crate::group::{Alarm, Cx, GroupReply, NO_OVERRIDES, Refusal, Topics};
 use crate::types::{Epoch, Millis, TopicId, Uuid};
 use crate::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, OwnedPartitions};
 use std::collections::{BTreeMap, BTreeSet};
@@ -364,13 +364,13 @@ impl ScriptRunner {
             generation: text("epoch").map_or(client.epoch, |text| text.parse().expect("an epoch")),
         };
         let sync = Sync { who, protocol_type: text("type"), protocol: text("protocol"), assignments: Vec::new() };
-        match self.group.sync(&Self::cx(self.now, &self.settings, &self.topics, 0), &sync) {
+        match self.group.classic_sync(&Self::cx(self.now, &self.settings, &self.topics, 0), &sync) {
             Err(refusal) => self.print_result(Err(refusal)),
             Ok(decision) => {
                 self.apply_decision(&decision);
                 let reply = match decision.reply.reply {
-                    Reply::Sync(reply) => reply,
-                    Reply::Refused(refusal) => return self.print(refusal.code.name()),
+                    GroupReply::Sync(reply) => reply,
+                    GroupReply::Refused(refusal) => return self.print(refusal.code.name()),
                     other => panic!("unexpected reply to SyncGroup: {other:?}"),
                 };
                 let text = format!("may read {}", self.show_bytes(&reply.assignment));

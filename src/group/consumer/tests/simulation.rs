@@ -9,11 +9,11 @@ use super::TopicTable;
 use super::script_runner::{settings, subscription};
 use crate::config::{GroupSettings, MigrationPolicy};
 use crate::error::ErrorCode;
-use crate::group::command::{Identity, Join, Leaver, Reply, Sync};
+use crate::group::command::{Identity, Join, Leaver, Sync};
 use crate::group::consumer::member::{held_partitions, without_epochs};
 use crate::group::consumer::record;
 use crate::group::consumer::*;
-use crate::group::{Alarm, Cx, NO_OVERRIDES, Refusal, Topics};
+use crate::group::{Alarm, Cx, GroupReply, NO_OVERRIDES, Refusal, Topics};
 use crate::rng::Rng;
 use crate::types::{Epoch, Millis, TopicId, Uuid};
 use crate::wire::consumer_protocol::ConsumerProtocolAssignment;
@@ -333,14 +333,14 @@ impl Simulation {
                 if is_response_lost {
                     return;
                 }
-                let result = self.group.sync(&cx, &sync).map(|decision| self.done(decision));
+                let result = self.group.classic_sync(&cx, &sync).map(|decision| self.done(decision));
                 if self.lost() {
                     return;
                 }
                 match result {
                     Err(refusal) => self.refused(at, refusal),
-                    Ok(Reply::Refused(_)) => self.clients[at].next = Next::Join,
-                    Ok(Reply::Sync(reply)) => {
+                    Ok(GroupReply::Refused(_)) => self.clients[at].next = Next::Join,
+                    Ok(GroupReply::Sync(reply)) => {
                         let (_, assigned) =
                             ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
                         let assigned = convert::by_id(convert::assigned(&assigned), &self.topics);

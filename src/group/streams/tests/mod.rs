@@ -12,7 +12,9 @@ use crate::config::BrokerSettings;
 use crate::config::streams::StreamsSettings;
 use crate::error::ErrorCode;
 use crate::group::consumer::tests::TopicTable;
-use crate::group::{AnyCommand, AnyOutcome, AnyRecord, AnyReply, Cx, NO_OVERRIDES, Shard, replay_batches};
+use crate::group::{
+    Cx, GroupCommand, GroupOutcome, GroupRecord, GroupReply, NO_OVERRIDES, Shard, TypedCommand, replay_batches,
+};
 use crate::record::{Builder, Codec};
 use crate::types::{Epoch, Millis, Uuid};
 use std::collections::BTreeMap;
@@ -57,7 +59,7 @@ impl Coordinator {
     }
 
     /// Appends the records of an operation to the log, and returns its reply.
-    fn run(&mut self, operation: impl FnOnce(&mut Shard, &Cx<'_>) -> AnyOutcome) -> Option<AnyReply> {
+    fn run(&mut self, operation: impl FnOnce(&mut Shard, &Cx<'_>) -> GroupOutcome) -> Option<GroupReply> {
         let cx = Cx {
             now: self.now,
             written_at: self.now,
@@ -68,14 +70,14 @@ impl Coordinator {
             record_bytes_max: 1 << 20,
         };
         let mut outcome = operation(&mut self.shard, &cx);
-        self.log.extend(outcome.records.iter().map(AnyRecord::encode));
+        self.log.extend(outcome.records.iter().map(GroupRecord::encode));
         outcome.replies.pop().map(|(_, reply)| reply)
     }
 
     fn execute(&mut self, command: Command) -> Result<Reply, ErrorCode> {
         let records = self.log.len();
-        let reply = self.run(|shard, cx| shard.execute(cx, 1, "g", AnyCommand::Streams(command)));
-        let Some(AnyReply::Streams(result)) = reply else { panic!("no streams reply") };
+        let reply = self.run(|shard, cx| shard.execute(cx, 1, "g", GroupCommand::Streams(command)));
+        let result = Command::result(Ok(reply.expect("a reply")));
         assert!(result.is_ok() || self.log.len() == records, "a refused command has written records");
         result.map_err(|refusal| refusal.code)
     }

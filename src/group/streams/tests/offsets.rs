@@ -2,15 +2,14 @@
 
 use super::*;
 use crate::group::command::{Commit, CommitTopic, FetchOffsets, Identity, Join};
-use crate::group::{Command as Base, Reply as BaseReply};
 
 impl Coordinator {
     /// The first error code of the reply. A join that waits for other members has none.
-    fn submit(&mut self, command: Base) -> ErrorCode {
-        match self.run(|shard, cx| shard.execute(cx, 1, "g", AnyCommand::Base(command))) {
-            Some(AnyReply::Base(BaseReply::Refused(refusal))) => refusal.code,
-            Some(AnyReply::Base(BaseReply::Committed(codes) | BaseReply::OffsetsDeleted(codes))) => codes[0],
-            Some(AnyReply::Base(BaseReply::Join(joined))) => joined.code,
+    fn submit(&mut self, command: GroupCommand) -> ErrorCode {
+        match self.run(|shard, cx| shard.execute(cx, 1, "g", command)) {
+            Some(GroupReply::Refused(refusal)) => refusal.code,
+            Some(GroupReply::Committed(codes) | GroupReply::OffsetsDeleted(codes)) => codes[0],
+            Some(GroupReply::Join(joined)) => joined.code,
             _ => ErrorCode::None,
         }
     }
@@ -28,8 +27,8 @@ fn commit(member: &str, generation: Epoch, partition: i32) -> Commit {
     Commit { who, retention_ms: -1, version: 9, topics: vec![topic] }
 }
 
-fn classic_join() -> Base {
-    Base::Join(Join {
+fn classic_join() -> GroupCommand {
+    GroupCommand::Join(Join {
         session_timeout_ms: 10_000,
         rebalance_timeout_ms: 10_000,
         protocol_type: "consumer".to_owned(),
@@ -58,20 +57,20 @@ fn an_older_epoch_commits_only_for_tasks_held_since_then() {
     ] {
         let checked = c.shard.streams_group("g").unwrap().check_commit(&request, None);
         assert_eq!(checked.err().map_or(ok, |refusal| refusal.code), transactional, "{request:?}");
-        assert_eq!(c.submit(Base::Commit(request.clone())), plain, "{request:?}");
+        assert_eq!(c.submit(GroupCommand::Commit(request.clone())), plain, "{request:?}");
     }
     for (member, member_epoch, code) in
         [(None, -1, ok), (Some("a"), 3, ok), (Some("a"), 2, stale), (Some("c"), 3, unknown)]
     {
         let request = FetchOffsets { member_id: member.map(str::to_owned), member_epoch, topics: None };
-        assert_eq!(c.submit(Base::FetchOffsets(request)), code);
+        assert_eq!(c.submit(GroupCommand::FetchOffsets(request)), code);
     }
 }
 
 #[test]
 fn only_an_empty_group_changes_its_type_and_it_keeps_its_offsets() {
     let mut c = Coordinator::new();
-    c.submit(Base::Commit(commit("", -1, 0)));
+    c.submit(GroupCommand::Commit(commit("", -1, 0)));
     assert_eq!(c.stored(), (Some("classic"), 1));
     c.send(join("a"));
     // The log cleaner removes tombstones in the end.
@@ -96,15 +95,18 @@ fn offsets_are_deleted_or_expire_only_once_the_group_is_empty() {
             c.run(|shard, cx| shard.remove_expired(cx));
         };
         c.send(join("a"));
-        c.submit(Base::Commit(commit("a", 2, 0)));
-        assert_eq!(c.submit(Base::Delete), ErrorCode::NonEmptyGroup);
-        assert_eq!(c.submit(Base::DeleteOffsets(vec![("in".to_owned(), vec![0])])), ErrorCode::GroupSubscribedToTopic);
+        c.submit(GroupCommand::Commit(commit("a", 2, 0)));
+        assert_eq!(c.submit(GroupCommand::Delete), ErrorCode::NonEmptyGroup);
+        assert_eq!(
+            c.submit(GroupCommand::DeleteOffsets(vec![("in".to_owned(), vec![0])])),
+            ErrorCode::GroupSubscribedToTopic
+        );
         expire_after(&mut c, retention_ms);
         c.send(heartbeat("a", -1, None));
         expire_after(&mut c, retention_ms - 1);
         assert_eq!(c.stored(), (Some("streams"), 1));
         if is_deleted {
-            assert_eq!(c.submit(Base::Delete), ErrorCode::None);
+            assert_eq!(c.submit(GroupCommand::Delete), ErrorCode::None);
         } else {
             expire_after(&mut c, 1);
         }
