@@ -3,6 +3,8 @@
 //! An unsupported version gets a v0 response with error 35 and the version ranges (KIP-511). The response header is
 //! always v0, without tagged fields. In v5 a client can name the cluster and node that it expects (KIP-1242).
 
+pub use crate::compat::messages::{ApiVersions, ApiVersionsRequest};
+
 use super::{Api, Context, OWN, Row, TABLE, init_producer_id, push_telemetry};
 use crate::broker::{Broker, ReplyTo};
 use crate::error::ErrorCode;
@@ -11,33 +13,14 @@ use crate::message;
 use crate::meta::feature::{Feature, SUPPORTED};
 use crate::wire::Str;
 
-pub enum ApiVersions {}
-
-impl Api for ApiVersions {
-    const KEY: i16 = 18;
-    const NAME: &'static str = "ApiVersions";
-    const SERVED: (i16, i16) = (0, 4);
-    type Request<'a> = ApiVersionsRequest<'a>;
-    type Response<'a> = ApiVersionsResponse<'a>;
-}
-
-/// [`ApiVersions`] up to v5, as the broker serves it.
 pub enum ApiVersionsV5 {}
 
 impl Api for ApiVersionsV5 {
-    const KEY: i16 = ApiVersions::KEY;
-    const NAME: &'static str = ApiVersions::NAME;
+    const KEY: i16 = 18;
+    const NAME: &'static str = "ApiVersions";
     const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = v5::ApiVersionsRequest<'a>;
     type Response<'a> = ApiVersionsResponse<'a>;
-}
-
-message! {
-    ApiVersionsRequest<'a>: key 18, versions 0..=4, flexible 3;
-    struct ApiVersionsRequest<'a> {
-        client_software_name: Str<'a> [3..],
-        client_software_version: Str<'a> [3..],
-    }
 }
 
 message! {

@@ -1,6 +1,8 @@
 //! DeleteGroups (42), v0–v3. Deletes empty groups and their offsets (KIP-229), or the state of their
 //! share-partitions (KIP-932). v3 adds an error message for each group.
 
+pub use crate::compat::messages::{DeletableGroupResult, DeleteGroups, DeleteGroupsRequest, DeleteGroupsResponse};
+
 use super::share_groups::{Deletions, delete_state, then};
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, Callback, cx, fan_out, respond};
@@ -9,44 +11,14 @@ use crate::group::{CoordinatorResult, GroupCommand, GroupId, Refusal};
 use crate::message;
 use crate::wire::Str;
 
-pub enum DeleteGroups {}
-
-impl Api for DeleteGroups {
-    const KEY: i16 = 42;
-    const NAME: &'static str = "DeleteGroups";
-    const SERVED: (i16, i16) = (0, 2);
-    type Request<'a> = DeleteGroupsRequest<'a>;
-    type Response<'a> = DeleteGroupsResponse<'a>;
-}
-
-/// [`DeleteGroups`] up to v3, as the broker serves it.
 pub enum DeleteGroupsV3 {}
 
 impl Api for DeleteGroupsV3 {
-    const KEY: i16 = DeleteGroups::KEY;
-    const NAME: &'static str = DeleteGroups::NAME;
+    const KEY: i16 = 42;
+    const NAME: &'static str = "DeleteGroups";
     const SERVED: (i16, i16) = (0, 3);
     type Request<'a> = v3::DeleteGroupsRequest<'a>;
     type Response<'a> = v3::DeleteGroupsResponse<'a>;
-}
-
-message! {
-    DeleteGroupsRequest<'a>: key 42, versions 0..=2, flexible 2;
-    struct DeleteGroupsRequest<'a> {
-        groups_names: Vec<Str<'a>> [0..],
-    }
-}
-
-message! {
-    DeleteGroupsResponse<'a>: key 42, versions 0..=2, flexible 2;
-    struct DeleteGroupsResponse<'a> {
-        throttle_time_ms: i32 [0..],
-        results: Vec<DeletableGroupResult<'a>> [0..],
-    }
-    struct DeletableGroupResult<'a> {
-        group_id: Str<'a> [0..],
-        error_code: i16 [0..],
-    }
 }
 
 /// The messages up to v3.

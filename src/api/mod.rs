@@ -196,7 +196,7 @@ pub trait Api {
 /// Broker APIs that are also served on controller listeners.
 const ON_ALL_LISTENERS: &[i16] = &[
     sasl_handshake::SaslHandshake::KEY,
-    api_versions::ApiVersions::KEY,
+    api_versions::ApiVersionsV5::KEY,
     describe_acls::DescribeAcls::KEY,
     describe_configs::DescribeConfigs::KEY,
     sasl_authenticate::SaslAuthenticate::KEY,

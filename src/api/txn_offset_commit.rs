@@ -3,6 +3,12 @@
 //! v2 adds the leader epoch (KIP-320), and v3 the member's identity (KIP-447). From v5 the request also adds the
 //! group's partition of `__consumer_offsets` to the transaction (KIP-890). v6 names topics by id (KIP-1319).
 
+pub use crate::compat::messages::{
+    TxnOffsetCommit, TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
+    TxnOffsetCommitResponseTopic,
+};
+pub use v6::{TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition};
+
 use super::dispatch::release_ordering;
 use super::offset_commit::{check_offsets, fill_pending};
 use super::txn_errors::verification_error;
@@ -18,70 +24,19 @@ use crate::message;
 use crate::txn::{AddPartitions, Protocol};
 use crate::wire::Str;
 
-pub enum TxnOffsetCommit {}
-
-impl Api for TxnOffsetCommit {
-    const KEY: i16 = 28;
-    const NAME: &'static str = "TxnOffsetCommit";
-    const SERVED: (i16, i16) = (0, 5);
-    type Request<'a> = TxnOffsetCommitRequest<'a>;
-    type Response<'a> = TxnOffsetCommitResponse<'a>;
-}
-
-/// [`TxnOffsetCommit`] up to v6, as the broker serves it.
 pub enum TxnOffsetCommitV6 {}
 
 impl Api for TxnOffsetCommitV6 {
-    const KEY: i16 = TxnOffsetCommit::KEY;
-    const NAME: &'static str = TxnOffsetCommit::NAME;
+    const KEY: i16 = 28;
+    const NAME: &'static str = "TxnOffsetCommit";
     const SERVED: (i16, i16) = (0, 6);
     type Request<'a> = v6::TxnOffsetCommitRequest<'a>;
     type Response<'a> = v6::TxnOffsetCommitResponse<'a>;
 }
 
-message! {
-    TxnOffsetCommitRequest<'a>: key 28, versions 0..=5, flexible 3;
-    struct TxnOffsetCommitRequest<'a> {
-        transactional_id: Str<'a> [0..],
-        group_id: Str<'a> [0..],
-        producer_id: i64 [0..],
-        producer_epoch: i16 [0..],
-        generation_id: i32 [3.., default -1],
-        member_id: Str<'a> [3..],
-        group_instance_id: Option<Str<'a>> [3.., null 3..],
-        topics: Vec<TxnOffsetCommitRequestTopic<'a>> [0..],
-    }
-    struct TxnOffsetCommitRequestTopic<'a> {
-        name: Str<'a> [0..],
-        partitions: Vec<TxnOffsetCommitRequestPartition<'a>> [0..],
-    }
-    struct TxnOffsetCommitRequestPartition<'a> {
-        partition_index: i32 [0..],
-        committed_offset: i64 [0..],
-        committed_leader_epoch: i32 [2.., default -1],
-        committed_metadata: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
-    }
-}
-
-message! {
-    TxnOffsetCommitResponse<'a>: key 28, versions 0..=5, flexible 3;
-    struct TxnOffsetCommitResponse<'a> {
-        throttle_time_ms: i32 [0..],
-        topics: Vec<TxnOffsetCommitResponseTopic<'a>> [0..],
-    }
-    struct TxnOffsetCommitResponseTopic<'a> {
-        name: Str<'a> [0..],
-        partitions: Vec<TxnOffsetCommitResponsePartition> [0..],
-    }
-    struct TxnOffsetCommitResponsePartition {
-        partition_index: i32 [0..],
-        error_code: i16 [0..],
-    }
-}
-
-/// The messages that gain fields in v6.
+/// The messages up to v6.
 pub mod v6 {
-    use super::{Str, TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition, message};
+    use super::{Str, message};
     use crate::types::Uuid;
 
     message! {
@@ -101,6 +56,12 @@ pub mod v6 {
             topic_id: Uuid [6..],
             partitions: Vec<TxnOffsetCommitRequestPartition<'a>> [0..],
         }
+        struct TxnOffsetCommitRequestPartition<'a> {
+            partition_index: i32 [0..],
+            committed_offset: i64 [0..],
+            committed_leader_epoch: i32 [2.., default -1],
+            committed_metadata: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
+        }
     }
 
     message! {
@@ -113,6 +74,10 @@ pub mod v6 {
             name: Str<'a> [0..=5],
             topic_id: Uuid [6..],
             partitions: Vec<TxnOffsetCommitResponsePartition> [0..],
+        }
+        struct TxnOffsetCommitResponsePartition {
+            partition_index: i32 [0..],
+            error_code: i16 [0..],
         }
     }
 }

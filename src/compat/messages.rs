@@ -1,0 +1,135 @@
+//! Released declarations of APIs whose messages have more fields in later versions.
+
+use crate::api::Api;
+use crate::api::api_versions::ApiVersionsResponse;
+use crate::api::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition};
+use crate::message;
+use crate::wire::Str;
+
+pub enum ApiVersions {}
+
+impl Api for ApiVersions {
+    const KEY: i16 = 18;
+    const NAME: &'static str = "ApiVersions";
+    const SERVED: (i16, i16) = (0, 4);
+    type Request<'a> = ApiVersionsRequest<'a>;
+    type Response<'a> = ApiVersionsResponse<'a>;
+}
+
+message! {
+    ApiVersionsRequest<'a>: key 18, versions 0..=4, flexible 3;
+    struct ApiVersionsRequest<'a> {
+        client_software_name: Str<'a> [3..],
+        client_software_version: Str<'a> [3..],
+    }
+}
+
+pub enum DeleteGroups {}
+
+impl Api for DeleteGroups {
+    const KEY: i16 = 42;
+    const NAME: &'static str = "DeleteGroups";
+    const SERVED: (i16, i16) = (0, 2);
+    type Request<'a> = DeleteGroupsRequest<'a>;
+    type Response<'a> = DeleteGroupsResponse<'a>;
+}
+
+message! {
+    DeleteGroupsRequest<'a>: key 42, versions 0..=2, flexible 2;
+    struct DeleteGroupsRequest<'a> {
+        groups_names: Vec<Str<'a>> [0..],
+    }
+}
+
+message! {
+    DeleteGroupsResponse<'a>: key 42, versions 0..=2, flexible 2;
+    struct DeleteGroupsResponse<'a> {
+        throttle_time_ms: i32 [0..],
+        results: Vec<DeletableGroupResult<'a>> [0..],
+    }
+    struct DeletableGroupResult<'a> {
+        group_id: Str<'a> [0..],
+        error_code: i16 [0..],
+    }
+}
+
+pub enum TxnOffsetCommit {}
+
+impl Api for TxnOffsetCommit {
+    const KEY: i16 = 28;
+    const NAME: &'static str = "TxnOffsetCommit";
+    const SERVED: (i16, i16) = (0, 5);
+    type Request<'a> = TxnOffsetCommitRequest<'a>;
+    type Response<'a> = TxnOffsetCommitResponse<'a>;
+}
+
+message! {
+    TxnOffsetCommitRequest<'a>: key 28, versions 0..=5, flexible 3;
+    struct TxnOffsetCommitRequest<'a> {
+        transactional_id: Str<'a> [0..],
+        group_id: Str<'a> [0..],
+        producer_id: i64 [0..],
+        producer_epoch: i16 [0..],
+        generation_id: i32 [3.., default -1],
+        member_id: Str<'a> [3..],
+        group_instance_id: Option<Str<'a>> [3.., null 3..],
+        topics: Vec<TxnOffsetCommitRequestTopic<'a>> [0..],
+    }
+    struct TxnOffsetCommitRequestTopic<'a> {
+        name: Str<'a> [0..],
+        partitions: Vec<TxnOffsetCommitRequestPartition<'a>> [0..],
+    }
+}
+
+message! {
+    TxnOffsetCommitResponse<'a>: key 28, versions 0..=5, flexible 3;
+    struct TxnOffsetCommitResponse<'a> {
+        throttle_time_ms: i32 [0..],
+        topics: Vec<TxnOffsetCommitResponseTopic<'a>> [0..],
+    }
+    struct TxnOffsetCommitResponseTopic<'a> {
+        name: Str<'a> [0..],
+        partitions: Vec<TxnOffsetCommitResponsePartition> [0..],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::api_versions::v5;
+    use crate::api::delete_groups::v3;
+    use crate::api::txn_offset_commit::v6;
+    use crate::wire::{Message, Writer};
+
+    fn encode<'a>(message: &impl Message<'a>, version: i16) -> Vec<u8> {
+        let mut writer = Writer::with_capacity(64);
+        message.write(&mut writer, version);
+        writer.into_bytes()
+    }
+
+    #[test]
+    fn the_complete_declarations_read_and_write_the_same_bytes() {
+        macro_rules! check {
+            ($api:ty, $complete:ty, $released:expr) => {
+                let released = $released;
+                for version in 0..=<$api>::SERVED.1 {
+                    let bytes = encode(&released, version);
+                    assert_eq!(encode(&<$complete>::read(&bytes, version).unwrap(), version), bytes, "v{version}");
+                }
+            };
+        }
+        let request = ApiVersionsRequest { client_software_name: "kq".into(), client_software_version: "1".into() };
+        check!(ApiVersions, v5::ApiVersionsRequest<'_>, request);
+
+        check!(DeleteGroups, v3::DeleteGroupsRequest<'_>, DeleteGroupsRequest { groups_names: vec!["g".into()] });
+        let results = vec![DeletableGroupResult { group_id: "g".into(), error_code: 68 }];
+        check!(DeleteGroups, v3::DeleteGroupsResponse<'_>, DeleteGroupsResponse { throttle_time_ms: 1, results });
+
+        let topics = vec![TxnOffsetCommitRequestTopic { name: "t".into(), partitions: vec![Default::default()] }];
+        let request = TxnOffsetCommitRequest { generation_id: 4, topics, ..Default::default() };
+        check!(TxnOffsetCommit, v6::TxnOffsetCommitRequest<'_>, request);
+        let topics = vec![TxnOffsetCommitResponseTopic { name: "t".into(), partitions: vec![Default::default()] }];
+        let response = TxnOffsetCommitResponse { throttle_time_ms: 1, topics };
+        check!(TxnOffsetCommit, v6::TxnOffsetCommitResponse<'_>, response);
+    }
+}
