@@ -168,6 +168,11 @@ impl GroupCoordinator {
         self.runtime.loaded_shards(first)
     }
 
+    /// Panics if a group of a loaded shard breaks an invariant. It visits every member, so only tests call it.
+    pub(crate) fn check_invariants(&self) {
+        self.loaded_shards(0).for_each(|(_, shard)| shard.check_invariants());
+    }
+
     pub fn rebalances(&self) -> u64 {
         self.rebalances
     }

@@ -47,6 +47,15 @@ impl Shard {
         Some(group.as_ref())
     }
 
+    /// Panics if a streams group of this fully loaded shard breaks an invariant.
+    pub(crate) fn check_invariants(&self) {
+        for group in self.groups.values() {
+            if let Group::Streams(group) = group {
+                group.check_invariants();
+            }
+        }
+    }
+
     /// Restarts the timeouts of all members of streams groups, after a load or a pause. `timeout_ms` gives the session
     /// timeout of a group.
     pub(crate) fn begin_streams_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> GroupOutcome {
@@ -67,6 +76,7 @@ impl Shard {
         if !record.is_tombstone() && self.streams_group(id).is_none() {
             self.groups.insert(Arc::clone(id), Group::Streams(Box::new(StreamsGroup::new(id))));
         }
+        // Compaction can leave a deleted group's tombstones without its other records.
         let Some(Group::Streams(group)) = self.groups.get_mut(id) else { return };
         match record {
             Record::Epoch(None) => {
@@ -93,6 +103,7 @@ impl Shard {
 
     /// Deletes an empty streams group, but not its offsets.
     pub(super) fn remove_streams_group(&mut self, id: &GroupId, all: &mut GroupOutcome) {
+        assert!(self.streams_group(id).is_some_and(StreamsGroup::is_empty), "only an empty streams group is removed");
         all.records.extend(Record::GROUP_TOMBSTONES.map(|record| GroupRecord::Streams(Arc::clone(id), record)));
         self.groups.remove(id);
     }

@@ -32,6 +32,7 @@ pub struct Candidate<'a> {
 /// Returns the tasks of each member, in the order of `members`.
 pub fn assign(members: &[Candidate<'_>], ranges: &BTreeMap<Arc<str>, TaskRange>, standbys: usize) -> Vec<Tasks> {
     if members.is_empty() {
+        // The quota below divides by the number of members.
         return Vec::new();
     }
     let mut placements = placements(members, ranges);

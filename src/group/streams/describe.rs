@@ -65,6 +65,7 @@ impl StreamsGroup {
     }
 
     pub(super) fn describe(&self, cx: &Cx<'_>) -> Description {
+        // The topology's record may have been unreadable, and a topic may have been deleted since the last heartbeat.
         let mut topology = self.topology.clone().unwrap_or_default();
         if self.is_ready() {
             for part in &mut topology.subtopologies {
@@ -95,6 +96,7 @@ impl StreamsGroup {
     pub(super) fn endpoints(&self, cx: &Cx<'_>) -> Vec<EndpointToPartitions<'static>> {
         let mut inputs = Inputs::new();
         for (topic, subtopology) in &self.readers {
+            // A group that is not ready lacks some of its topics.
             let count = cx.topics.partitions_of(topic).unwrap_or(0);
             inputs.entry(&**subtopology).or_default().push((topic.as_str(), count));
         }

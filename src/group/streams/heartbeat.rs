@@ -100,6 +100,7 @@ impl StreamsGroup {
     }
 
     pub(super) fn end_initial_delay(&mut self, now: Millis) {
+        // The alarm may belong to an earlier group with the same id.
         if self.delayed_until.take_if(|until| *until <= now).is_some() {
             self.update_target(now, 0);
         }
@@ -202,8 +203,11 @@ impl StreamsGroup {
             candidates.push(Candidate { process: &member.metadata.process_id, claims });
         }
         let standbys = self.epoch.assignment_configs.iter().find(|config| config.key == STANDBYS_KEY);
-        let standbys = standbys.and_then(|config| config.value.parse().ok()).unwrap_or(0);
-        let targets = self.members.keys().zip(assign(&candidates, &configured.tasks, standbys));
+        // A negative number in a stored group config means no standbys.
+        let standbys = standbys.expect("a heartbeat has set the assignment configs").value.parse().unwrap_or(0);
+        let targets = assign(&candidates, &configured.tasks, standbys);
+        assert_eq!(targets.len(), self.members.len(), "the assignor returns a target for each member");
+        let targets = self.members.keys().zip(targets);
         let changed = targets.filter(|(id, target)| self.targets.get(*id) != Some(target));
         let mut records: Vec<Record> =
             changed.map(|(id, target)| Record::Target(Arc::clone(id), Some(target))).collect();

@@ -24,9 +24,21 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// Whether an alarm is set for each deadline. A session that has not begun, after a load, has neither.
+    pub fn has_timely_alarm(&self) -> bool {
+        match self.alarm_at {
+            Some(at) => at <= self.deadline(),
+            None => self.expires_at == 0,
+        }
+    }
+
+    fn deadline(&self) -> Millis {
+        self.revocation.map_or(self.expires_at, |(_, at)| at.min(self.expires_at))
+    }
+
     /// Returns the time of a new alarm, unless an earlier one is set.
     fn next_alarm(&mut self) -> Option<Millis> {
-        let deadline = self.revocation.map_or(self.expires_at, |(_, at)| at.min(self.expires_at));
+        let deadline = self.deadline();
         if self.alarm_at.is_some_and(|at| at <= deadline) {
             return None;
         }
@@ -47,8 +59,10 @@ impl StreamsGroup {
 
     pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) {
         let Alarm::Member(id) = alarm else { return self.end_initial_delay(cx.now) };
+        // Alarms are never cancelled, so the member may have left.
         let Some(Member { session, .. }) = self.members.get_mut(id) else { return };
         if session.alarm_at.take_if(|at| *at <= cx.now).is_none() {
+            // Another alarm has replaced this one.
             return;
         }
         if session.expires_at <= cx.now {
@@ -106,7 +120,9 @@ impl StreamsGroup {
 
     /// Gives the tasks of a static member to its successor. The caller writes the successor's metadata.
     pub(super) fn replace_member(&mut self, old: &MemberId, new: &MemberId) {
+        assert!(!self.members.contains_key(new), "a successor is not a member yet");
         let current = Current { epoch: JOIN_EPOCH, previous_epoch: JOIN_EPOCH, ..self.members[old].current.clone() };
+        // A member that has left before its first assignment has no target.
         let target = self.targets.get(old).cloned().unwrap_or_default();
         self.write_tombstones(old);
         self.write(Record::Target(Arc::clone(new), Some(target)));
@@ -140,7 +156,9 @@ impl StreamsGroup {
     fn sender(&self, request: &Heartbeat) -> Result<&Member, Refusal> {
         let Some(instance) = request.instance_id.as_deref() else { return self.member(&request.member_id) };
         match self.instances.get(instance) {
-            Some(holder) if *holder == request.member_id => self.member(holder),
+            Some(holder) if *holder == request.member_id => {
+                Ok(self.members.get(holder).expect("an instance id belongs to a member"))
+            }
             Some(holder) => {
                 let message = format!("Instance id {instance} now belongs to member {holder}.");
                 Err(Refusal::new(ErrorCode::FencedInstanceId, message))
@@ -150,6 +168,7 @@ impl StreamsGroup {
     }
 
     fn remove_member(&mut self, cx: &Cx<'_>, id: &MemberId, reason: &'static str) {
+        assert!(self.members.contains_key(id), "only a member is removed");
         self.write_tombstones(id);
         self.bump_epoch(cx.written_at, self.epoch.clone(), Cause::member(reason, id));
         if self.members.is_empty() {

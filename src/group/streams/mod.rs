@@ -14,12 +14,14 @@
 //! - `reconcile`: moving a member to its target.
 //! - `offsets`: the checks of offset commits and fetches.
 //! - `describe`: the group's state as clients and metrics see it.
+//! - `invariants`: the rules that hold between operations.
 //! - `task`, `wire` and `record`: sets of tasks, and the formats of requests and of the log.
 
 mod assign;
 mod command;
 mod describe;
 mod heartbeat;
+mod invariants;
 mod membership;
 mod offsets;
 mod reconcile;
@@ -130,6 +132,7 @@ impl StreamsGroup {
             Record::Target(id, None) => {
                 self.targets.remove(&id);
             }
+            // Compaction has removed the member's earlier records, and a tombstone must not create it.
             Record::Current(id, None) if !self.members.contains_key(&id) => {}
             Record::Current(id, value) => self.set_current(&id, value.unwrap_or_default()),
         }
@@ -185,12 +188,14 @@ impl StreamsGroup {
 
     fn set_current(&mut self, id: &MemberId, current: Current) {
         let member = self.members.entry(Arc::clone(id)).or_default();
-        for task in member.current.held() {
-            if let Some(holders) = self.holders.get_mut(task) {
-                holders.remove(id);
-                if holders.is_empty() {
-                    self.holders.remove(task);
-                }
+        // A member holds a task in two roles while it is demoted to a standby.
+        let held: BTreeSet<&TaskId> = member.current.held().collect();
+        for task in held {
+            let holders = self.holders.get_mut(task).expect("a held task is indexed");
+            let was_holder = holders.remove(id);
+            assert!(was_holder, "the index lists every holder of a task");
+            if holders.is_empty() {
+                self.holders.remove(task);
             }
         }
         for task in current.held() {

@@ -21,6 +21,7 @@ impl StreamsGroup {
         is_changed
     }
 
+    /// `None` if the member has reached its target, or has yet to revoke tasks.
     fn next_assignment(&self, id: &MemberId, owned: Option<&Tasks>) -> Option<Current> {
         let current = &self.members[id].current;
         // A member that has not applied a change of role yet reports the task in its previous role.
@@ -36,6 +37,7 @@ impl StreamsGroup {
             MemberState::Stable | MemberState::UnreleasedTasks => current.epoch,
         };
         let (previous_epoch, no_tasks) = (current.epoch, Tasks::new());
+        // A member that has joined since the last assignment has no target.
         let target = self.targets.get(id).unwrap_or(&no_tasks);
         // A standby that is to become active keeps restoring until then.
         let is_kept = |key: &(Role, TaskId)| target.contains(key) || target.contains(&(Role::Active, key.1.clone()));

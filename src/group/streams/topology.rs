@@ -142,7 +142,9 @@ fn repartition_counts<'t>(
     counts.extend(repartitioned.filter(|topic| topic.partitions > 0).map(|topic| (&*topic.name, topic.partitions)));
     let mut inputs: Vec<(i32, usize)> = Vec::new();
     for (index, subtopology) in subtopologies.iter().enumerate() {
-        inputs.extend(subtopology.source_topics.iter().filter_map(|name| Some((topics.partitions_of(name)?, index))));
+        for name in &subtopology.source_topics {
+            inputs.push((topics.partitions_of(name).expect("the source topics exist"), index));
+        }
         for topic in &subtopology.repartition_source_topics {
             match counts.get(&*topic.name) {
                 Some(count) => inputs.push((*count, index)),
@@ -212,7 +214,7 @@ fn count_of(topics: &dyn Topics, counts: &Counts<'_>, name: &str) -> i32 {
 
 /// This is a status and not an error, because adding partitions can take a running group over the limit.
 fn check_size(tasks: &BTreeMap<Arc<str>, TaskRange>, record_bytes_max: usize) -> Result<(), Problem> {
-    let total: usize = tasks.values().map(|range| usize::try_from(range.count).unwrap_or(0)).sum();
+    let total: usize = tasks.values().map(|range| usize::try_from(range.count).expect("no count is negative")).sum();
     // A subtopology can be in four lists: active or standby, and assigned or pending revocation.
     let id_bytes: usize = tasks.keys().map(|id| 4 * (id.len() + 16)).sum();
     // The rest of the record is left for its key.

@@ -1,6 +1,7 @@
 //! Tests of streams groups on one shard.
 
 mod assignor;
+mod invariants;
 mod membership;
 mod offsets;
 mod topologies;
@@ -70,6 +71,7 @@ impl Coordinator {
             record_bytes_max: 1 << 20,
         };
         let mut outcome = operation(&mut self.shard, &cx);
+        self.shard.check_invariants();
         self.log.extend(outcome.records.iter().map(GroupRecord::encode));
         outcome.replies.pop().map(|(_, reply)| reply)
     }
@@ -125,6 +127,7 @@ impl Coordinator {
         assert_eq!(replay_batches(&mut self.shard, &builder.finish()).unwrap().skipped, 0);
         let timeout_ms = self.settings.session_timeout_ms;
         self.shard.begin_streams_sessions(self.now, &|_| timeout_ms);
+        self.shard.check_invariants();
     }
 }
 
