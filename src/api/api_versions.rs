@@ -134,7 +134,7 @@ fn send_response(
             .iter()
             .chain(OWN)
             .take_while(|row| row.key <= key_max)
-            .filter(|row| is_served(row) && !push_telemetry::is_hidden(row.key, &broker.state.settings))
+            .filter(|row| is_served(row) && !push_telemetry::is_hidden(row.key, &broker.state.internal))
             .map(|row| ApiVersion {
                 api_key: row.key,
                 min_version: row.advertised_min,

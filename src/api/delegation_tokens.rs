@@ -7,7 +7,6 @@ use super::renew_delegation_token::{self, RenewDelegationToken};
 use super::{Api, Context, Row, security_changes, throttle};
 use crate::broker::security::Quoted;
 use crate::broker::{Access, Broker, cx, respond};
-use crate::config::security::TokenSettings;
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::meta::controller::broker_without_tables;
@@ -70,7 +69,7 @@ pub(super) fn submit(
     then: impl FnOnce(Outcome, &mut Vec<Effect<'_>>) + Send + 'static,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let Some(settings) = TokenSettings::of(&broker.state.settings) else {
+    let Some(settings) = broker.state.internal.tokens.clone() else {
         return then(Err(ErrorCode::DelegationTokenAuthDisabled), out);
     };
     let (caller, now) = (broker.security.caller(cx.to.conn, cx.to.slot, cx.peer), broker.state.wall_time());

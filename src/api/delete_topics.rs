@@ -169,11 +169,11 @@ fn find(broker: &Broker, name: Option<&str>, id: Uuid) -> Result<Uuid, Refusal> 
 /// Refuses the topic that the schema registry writes to, which it does only while the topic is compacted.
 fn check_registry(broker: &Broker, id: Uuid) -> Result<(), Refusal> {
     let (settings, image) = (&broker.state.settings, &broker.state.image);
-    let name = settings.value("schema.registry.topic").unwrap_or_default().trim();
+    let name = broker.state.internal.registry_topic.as_str();
     let policy = image.overrides(ResourceType::Topic, name).get("cleanup.policy");
     // A dedicated controller does not know whether the brokers serve the registry.
     let is_in_use = image.topic(name).is_some_and(|topic| topic.id == id)
-        && (settings.schema_registry().is_some() || !settings.cluster.roles.broker)
+        && (broker.state.internal.serves_registry || !settings.cluster.roles.broker)
         && policy.is_some_and(|policy| policy.trim() == "compact")
         && !image.is_mirrored(name);
     if !is_in_use {

@@ -65,7 +65,7 @@ pub(super) fn handle(
     request: DescribeDelegationTokenRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let Some(settings) = TokenSettings::of(&broker.state.settings) else {
+    let Some(settings) = &broker.state.internal.tokens else {
         return cx.to.send(&refusal(ErrorCode::DelegationTokenAuthDisabled), out);
     };
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
@@ -84,7 +84,7 @@ pub(super) fn handle(
             || access.permits(Operation::Describe, ResourceKind::DelegationToken, &token.id)
     };
     let found: Vec<_> = DelegationToken::all(&broker.state.image).filter(is_requested).filter(is_visible).collect();
-    let tokens = found.iter().filter_map(|token| describe(token, &settings)).collect();
+    let tokens = found.iter().filter_map(|token| describe(token, settings)).collect();
     cx.to.send(&DescribeDelegationTokenResponse { tokens, ..Default::default() }, out);
 }
 

@@ -125,7 +125,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         .filter(|name| broker.state.image.topic(name).is_none() && !is_internal(name) && check_topic_name(name).is_ok())
         .filter(|name| auto_create && may_create(&access, name))
         // An empty topic would block the restore or the mirror that brings the schemas, and their IDs would be reused.
-        .filter(|name| !broker.state.settings.is_registry_topic(name))
+        .filter(|name| !broker.state.internal.is_registry_topic(name))
         .collect();
     let params = MetadataParams {
         listener: cx.peer.listener,

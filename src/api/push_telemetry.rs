@@ -4,7 +4,7 @@ use super::get_telemetry_subscriptions::GetTelemetrySubscriptions;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::broker::telemetry::{PushRequest, TelemetryClient};
-use crate::config::BrokerSettings;
+use crate::config::internal::InternalSettings;
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -41,8 +41,8 @@ message! {
 }
 
 /// Whether ApiVersions omits a key. Without a collector it omits the telemetry APIs, which still answer, as in Kafka.
-pub(super) fn is_hidden(key: i16, settings: &BrokerSettings) -> bool {
-    matches!(key, GetTelemetrySubscriptions::KEY | PushTelemetry::KEY) && settings.otlp_endpoint().is_none()
+pub(super) fn is_hidden(key: i16, settings: &InternalSettings) -> bool {
+    matches!(key, GetTelemetrySubscriptions::KEY | PushTelemetry::KEY) && !settings.exports_client_metrics
 }
 
 pub(super) fn handle(

@@ -14,7 +14,7 @@ use super::share_groups::then;
 use super::{Api, Context};
 use crate::broker::{Broker, Caller, ReplyTo, cx, respond};
 use crate::change_log::Change;
-use crate::config::streams::{StreamsSettings, is_protocol_enabled};
+use crate::config::streams::StreamsSettings;
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level};
 use crate::group::Refusal;
@@ -99,7 +99,7 @@ struct Sender {
 
 /// Whether both the feature level and the broker's settings allow streams groups.
 pub(super) fn is_enabled(broker: &Broker) -> bool {
-    feature::STREAMS.level(&broker.state.image) > 0 && is_protocol_enabled(&broker.state.settings)
+    feature::STREAMS.level(&broker.state.image) > 0 && broker.state.internal.streams_protocol
 }
 
 pub(super) fn handle(

@@ -10,11 +10,12 @@ use super::share::StateCall;
 use super::share::dead_letter::DeadLetters;
 use super::txn::{MarkerWrite, TxnResult};
 use crate::change_log::{Change, ChangeLog};
+use crate::config::internal::{InternalGroupSettings, InternalSettings, InternalTopicSettings};
 use crate::config::streams::StreamsSettings;
 use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, PeerChannel, QueryResult, Read, StorageQuery};
-use crate::group::AnyReply;
+use crate::group::GroupReply;
 use crate::log_message::LogMessage;
 use crate::meta::{Command, Image, Reply, ResourceType};
 use crate::share::{ShareError, SharePartitionKey, StateCommand, StateResult};
@@ -37,8 +38,12 @@ pub struct NodeState {
     pub cluster_id: String,
     /// The text that `cluster_id` was derived from, if the operator has named the cluster.
     pub cluster_name: Option<String>,
-    /// Settings, dynamic ones included.
+    /// Settings, dynamic ones included. Change them only through [`NodeState::set_settings`].
     pub settings: Arc<BrokerSettings>,
+    /// The rest of `settings`, typed.
+    pub(crate) internal: InternalSettings,
+    /// The settings of groups with overrides, parsed at their first use after a change of the image or the settings.
+    pub(super) parsed_groups: RefCell<BTreeMap<String, InternalGroupSettings>>,
     /// The static settings, without dynamic overrides.
     pub file_settings: Arc<BrokerSettings>,
     /// Advertised endpoints, by listener index.
@@ -67,7 +72,14 @@ impl NodeState {
     /// Lends the image for a change, and forgets the decisions that were based on it.
     pub(super) fn image_mut(&mut self) -> &mut Image {
         self.allowed.get_mut().clear();
+        self.parsed_groups.get_mut().clear();
         &mut self.image
+    }
+
+    pub(super) fn set_settings(&mut self, settings: BrokerSettings) {
+        self.internal = InternalSettings::of(&settings);
+        self.parsed_groups.get_mut().clear();
+        self.settings = Arc::new(settings);
     }
 
     /// Logs a state change at the end of the step, or counts it for a summary if there are many like it.
@@ -97,14 +109,36 @@ impl NodeState {
         Arc::new(TopicSettings::in_force(&self.settings, overrides))
     }
 
+    /// The rest of a topic's `settings`.
+    pub(crate) fn internal_topic_settings(&self, topic: &str, settings: &TopicSettings) -> InternalTopicSettings {
+        let overrides = self.image.overrides(ResourceType::Topic, topic);
+        InternalTopicSettings::in_force(&self.settings, topic, overrides, settings)
+    }
+
+    /// Reads a part of a group's settings.
+    fn group_settings<T>(&self, group: &str, read: impl FnOnce(&InternalGroupSettings) -> T) -> T {
+        let overrides = self.image.overrides(ResourceType::Group, group);
+        if overrides.is_empty() {
+            return read(&self.internal.group);
+        }
+        let mut parsed = self.parsed_groups.borrow_mut();
+        if let Some(settings) = parsed.get(group) {
+            return read(settings);
+        }
+        let settings = InternalGroupSettings::in_force(&self.settings, overrides);
+        let part = read(&settings);
+        parsed.insert(group.to_owned(), settings);
+        part
+    }
+
     /// A share group's settings: its overrides over the broker's defaults.
     pub fn share_group_settings(&self, group: &str) -> ShareGroupSettings {
-        ShareGroupSettings::in_force(&self.settings, self.image.overrides(ResourceType::Group, group))
+        self.group_settings(group, |settings| settings.share.clone())
     }
 
     /// A streams group's settings: its overrides over the broker's defaults.
     pub(crate) fn streams_settings(&self, group: &str) -> StreamsSettings {
-        StreamsSettings::in_force(&self.settings, self.image.overrides(ResourceType::Group, group))
+        self.group_settings(group, |settings| settings.streams.clone())
     }
 
     /// The time by the wall clock, or by the broker's clock if that is unknown.
@@ -301,7 +335,7 @@ impl<'s, 'a> Cx<'s, 'a> {
     }
 
     /// Completes a group command, unless it has timed out.
-    pub fn complete_group_command(&mut self, token: Token, result: Result<AnyReply, ErrorCode>) {
+    pub fn complete_group_command(&mut self, token: Token, result: Result<GroupReply, ErrorCode>) {
         if let Some(Waiting::Group(operation)) = self.purgatory.take(token) {
             self.complete(operation, result);
         }

@@ -29,10 +29,10 @@ pub(crate) mod telemetry;
 mod topic_creation;
 mod txn;
 
+pub use crate::compat::group::GroupResult;
 pub use crate::types::META_LOG;
 pub use cluster::{AfterRestart, BeforeRestart, LiveBroker, PartitionMetadata, PartitionSample};
 pub use connection::{DeferredRequest, OrderingClass};
-pub use coordinator::GroupResult;
 pub use deprecated::*;
 pub use fetch::{
     FetchPosition, Session, SessionKey, SessionPart, Sessions, diverging_epoch, is_prefix_of_leader, next_epoch,
@@ -213,6 +213,8 @@ impl Broker {
                 allowed: RefCell::default(),
                 changes: RefCell::default(),
                 failed_at: Default::default(),
+                internal: crate::config::internal::InternalSettings::of(&settings),
+                parsed_groups: RefCell::default(),
                 file_settings: settings.clone(),
                 settings,
                 endpoints,

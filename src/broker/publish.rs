@@ -255,7 +255,7 @@ impl Broker {
         if rates(&settings) != rates(&state.settings) {
             self.replicas.reset_throttles();
         }
-        state.settings = Arc::new(settings);
+        state.set_settings(settings);
         self.metadata.set_settings(state.settings.clone());
         self.fetch.sessions.set_slots(state.settings.max_incremental_fetch_session_cache_slots.max(0) as usize);
         out.push(Effect::Settings { settings: state.settings.clone() });

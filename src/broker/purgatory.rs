@@ -4,7 +4,7 @@ use super::Broker;
 use super::txn::TxnResult;
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult};
-use crate::group::AnyReply;
+use crate::group::GroupReply;
 use crate::meta;
 use crate::share::StateResult;
 use crate::types::{LogId, Millis};
@@ -143,7 +143,7 @@ pub enum Waiting {
         operation: Callback<WakeReason>,
     },
     Storage(Callback<QueryResult>),
-    Group(Callback<Result<AnyReply, ErrorCode>>),
+    Group(Callback<Result<GroupReply, ErrorCode>>),
     Txn(Callback<TxnResult>),
     ShareState(Callback<StateResult>),
     /// The result is `None` after a timeout, or if the metadata log is offline.

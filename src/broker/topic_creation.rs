@@ -2,7 +2,6 @@
 
 use super::continuation::ControllerCall;
 use super::{Callback, Cx, NodeState};
-use crate::config::setting::parse_bool;
 use crate::event::Level;
 use crate::group::OFFSETS_TOPIC;
 use crate::meta::{Command, DryRun, NewTopic};
@@ -27,13 +26,13 @@ pub(crate) fn create_internal_topic(cx: &mut Cx<'_, '_>, mut topic: NewTopic, op
 
 /// The `configured` replication factor, unless `internal.topics.allow.fewer.replicas` lowers it.
 pub(crate) fn internal_replication_factor(state: &NodeState, configured: i16) -> i16 {
-    if allows_fewer_replicas(state) { configured.min(registered_brokers(state)) } else { configured }
+    if state.internal.allows_fewer_replicas { configured.min(registered_brokers(state)) } else { configured }
 }
 
 /// Why a coordinator's topic that does not exist yet could not be created now.
 pub(crate) fn internal_topic_problem(state: &NodeState) -> Option<String> {
     let settings = &state.settings;
-    if !settings.cluster.roles.broker || allows_fewer_replicas(state) {
+    if !settings.cluster.roles.broker || state.internal.allows_fewer_replicas {
         return None;
     }
     let brokers = registered_brokers(state);
@@ -62,8 +61,4 @@ pub(crate) fn create_missing_topics(cx: &mut Cx<'_, '_>, topics: &mut Vec<NewTop
 /// Includes fenced brokers, because the controller places replicas on them too.
 fn registered_brokers(state: &NodeState) -> i16 {
     i16::try_from(state.image.brokers().count()).unwrap_or(i16::MAX).max(1)
-}
-
-fn allows_fewer_replicas(state: &NodeState) -> bool {
-    state.settings.value("internal.topics.allow.fewer.replicas").and_then(parse_bool) == Some(true)
 }

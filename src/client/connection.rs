@@ -1,7 +1,7 @@
 //! Protocol state of one connection: version negotiation and matching of responses to requests.
 
 use super::ClientError;
-use crate::api::api_versions::{ApiVersions, ApiVersionsRequest};
+use crate::api::api_versions::{ApiVersionsV5, v5::ApiVersionsRequest};
 use crate::api::{Api, read_throttle_time_ms};
 use crate::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response};
@@ -9,6 +9,9 @@ use crate::wire::{Message, Reader, WireError, Writer};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::marker::PhantomData;
+
+/// v5 only adds the expected cluster and node, which this client does not send, and costs a retry on older brokers.
+const NEGOTIATION_VERSION: i16 = 4;
 
 /// An inclusive range of API versions.
 pub type Version = (i16, i16);
@@ -90,9 +93,9 @@ impl Connection {
         }
     }
 
-    /// Returns the first frame to send: an ApiVersions request at the highest supported version.
+    /// Returns the first frame to send: an ApiVersions request.
     pub fn negotiate(&mut self) -> Vec<u8> {
-        self.negotiate_at(<ApiVersionsRequest<'_> as Message>::VERSIONS.1)
+        self.negotiate_at(NEGOTIATION_VERSION)
     }
 
     fn negotiate_at(&mut self, version: i16) -> Vec<u8> {
@@ -100,8 +103,9 @@ impl Connection {
         let request = ApiVersionsRequest {
             client_software_name: software.0.as_str().into(),
             client_software_version: software.1.as_str().into(),
+            ..Default::default()
         };
-        self.frame::<ApiVersions>(&request, version).unwrap_or_default()
+        self.frame::<ApiVersionsV5>(&request, version).unwrap_or_default()
     }
 
     /// Handles the response to [`Connection::negotiate`]. `frame` excludes the length prefix.
@@ -109,7 +113,7 @@ impl Connection {
     /// # Errors
     /// [`ClientError`] if the frame is not a valid ApiVersions response or the broker returns an error.
     pub fn negotiated(&mut self, frame: Vec<u8>) -> Result<Handshake, ClientError> {
-        let mut answer = self.answer::<ApiVersions>(frame)?;
+        let mut answer = self.answer::<ApiVersionsV5>(frame)?;
         let body = answer.frame.get(answer.body_at..).unwrap_or_default();
         // A broker that does not support the version responds in v0 with error 35 and, since Kafka 2.4, its version
         // ranges.
@@ -127,7 +131,7 @@ impl Connection {
                 Ok(Handshake::Ready)
             }
             ErrorCode::UnsupportedVersion if request_version > 0 => {
-                let highest = versions.get(&ApiVersions::KEY).map_or(0, |range| range.1);
+                let highest = versions.get(&ApiVersionsV5::KEY).map_or(0, |range| range.1);
                 Ok(Handshake::Again(self.negotiate_at(highest.clamp(0, request_version - 1))))
             }
             code => Err(ClientError::Refused(code)),

@@ -32,11 +32,6 @@ impl BrokerSettings {
         self.read_registry().ok().flatten()
     }
 
-    /// Whether this node serves the registry from this topic.
-    pub(crate) fn is_registry_topic(&self, name: &str) -> bool {
-        self.schema_registry().is_some_and(|registry| registry.topic == name)
-    }
-
     /// The index of the listener whose TLS and logins `http.listener` uses.
     pub fn http_security_listener(&self) -> Option<usize> {
         self.security_listener(HTTP_SECURITY, None).ok().flatten()
@@ -50,11 +45,6 @@ impl BrokerSettings {
     /// `telemetry.otlp.authorization`, which is a secret.
     pub fn otlp_authorization(&self) -> Option<&str> {
         Some(self.trimmed(OTLP_AUTHORIZATION)).filter(|value| !value.is_empty())
-    }
-
-    pub(crate) fn telemetry_max_bytes(&self) -> i32 {
-        // An invalid value was refused when the settings were loaded.
-        self.trimmed("telemetry.max.bytes").parse().unwrap_or_default()
     }
 
     pub(super) fn check_http(&self) -> Result<(), ConfigError> {

@@ -17,6 +17,7 @@ mod error;
 pub mod group;
 pub mod group_config;
 mod http;
+pub(crate) mod internal;
 pub mod jaas;
 pub mod java_regex;
 pub mod listener;

@@ -50,11 +50,6 @@ impl StreamsSettings {
     }
 }
 
-/// Whether `group.coordinator.rebalance.protocols` includes `streams`.
-pub fn is_protocol_enabled(broker: &BrokerSettings) -> bool {
-    list(broker.value("group.coordinator.rebalance.protocols").unwrap_or_default()).any(|name| name == "streams")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -78,8 +73,6 @@ mod tests {
             required_tags: Vec::new(),
         };
         assert_eq!(StreamsSettings::in_force(&broker(""), &BTreeMap::new()), expected);
-        assert!(is_protocol_enabled(&broker("")));
-        assert!(!is_protocol_enabled(&broker("group.coordinator.rebalance.protocols=classic,consumer")));
     }
 
     #[test]

@@ -6,10 +6,10 @@ use super::Cx;
 use super::source::{Purpose, Source};
 use super::task::Plan;
 use crate::api::report_mirrors::{MirrorReport, OffsetsPartition, TopicProgress, TopicReport};
-use crate::broker::{GroupCoordinator, GroupResult, MirrorInput, respond, to_mirrors};
+use crate::broker::{GroupCoordinator, MirrorInput, respond, to_mirrors};
 use crate::error::ErrorCode;
 use crate::group::command::CommitTopic;
-use crate::group::{OFFSETS_TOPIC, Reply, Shard, partition_of};
+use crate::group::{CoordinatorResult, GroupReply, OFFSETS_TOPIC, Shard, partition_of};
 use crate::meta::mirror::State;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
 use read::{GroupOffsets, Reader};
@@ -294,9 +294,9 @@ fn add(commits: &mut Vec<CommitTopic>, name: &str, id: TopicId, offset: (Partiti
     }
 }
 
-fn outcome(result: GroupResult) -> Result<(), String> {
+fn outcome(result: CoordinatorResult) -> Result<(), String> {
     let code = match result {
-        Ok(Reply::Committed(codes)) => codes.into_iter().find(|code| !code.is_none()),
+        Ok(GroupReply::Committed(codes)) => codes.into_iter().find(|code| !code.is_none()),
         Ok(_) => Some(ErrorCode::UnknownServerError),
         Err(code) => Some(code),
     };

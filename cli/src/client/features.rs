@@ -2,7 +2,7 @@
 
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
-use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
+use kq::api::api_versions::{ApiVersionsV5, v5::ApiVersionsRequest};
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use kq::error::ErrorCode;
 
@@ -21,8 +21,13 @@ pub const SAFE_DOWNGRADE: i8 = 2;
 /// Returns the features, sorted by name.
 pub fn fetch_features(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
     let version = env!("CARGO_PKG_VERSION");
-    let request = ApiVersionsRequest { client_software_name: "kq".into(), client_software_version: version.into() };
-    let answer = kafka.call::<ApiVersions>(To::Any, &request)?;
+    let request = ApiVersionsRequest {
+        client_software_name: "kq".into(),
+        client_software_version: version.into(),
+        ..Default::default()
+    };
+    // v5 only adds the expected cluster and node.
+    let answer = kafka.call_up_to::<ApiVersionsV5>(To::Any, &request, 4)?;
     let response = answer.read()?;
     let code = ErrorCode::from_code(response.error_code);
     if !code.is_none() {

@@ -93,7 +93,7 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPa
         return;
     }
     // A change of settings for all topics must not erase the schemas.
-    if hosted.settings.delete && cx.settings.is_registry_topic(&hosted.name.topic) {
+    if hosted.settings.delete && cx.state.internal.is_registry_topic(&hosted.name.topic) {
         return;
     }
     let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);

@@ -2,7 +2,6 @@
 
 use super::damage::Damage;
 use super::log_dirs::{LogLocation, offline_dir_error};
-use super::tiered::remote_settings;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::PartitionStatus;
 use crate::broker::context::{Cx, Event};
@@ -86,7 +85,8 @@ impl ReplicaManager {
         // A sole replica has no other source for its data.
         let must_exist = may_have_moved || (known.replication_factor() == 1 && may_be_missing);
         let mut hosted = HostedPartition::new(name.clone(), generation, settings, lead_after);
-        hosted.remote.settings = remote_settings(cx, &name.topic, &hosted.settings);
+        hosted.internal = cx.state.internal_topic_settings(&name.topic, &hosted.settings);
+        hosted.remote.settings = hosted.internal.remote;
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         (hosted.must_exist, hosted.may_have_moved) = (must_exist, may_have_moved);
         hosted.was_created_by_mirror = cx.image.is_mirrored(&topic.name);
@@ -310,16 +310,16 @@ impl ReplicaManager {
     pub fn reconfigure(&mut self, cx: &mut Cx<'_, '_>, topic: &str) {
         let Some(id) = cx.image.topic(topic).map(|topic| topic.id) else { return };
         let settings = cx.state.topic_settings(topic);
-        let remote = remote_settings(cx, topic, &settings);
+        let internal = cx.state.internal_topic_settings(topic, &settings);
         let registered = self.replication.registered;
         for (index, log) in self.by_topic.get(&id).cloned().unwrap_or_default().into_iter().enumerate() {
             let min_isr = effective_min_isr(&settings, cx.image.partition(id, index as Partition));
             let Some((log, hosted)) = log.and_then(|log| Some((log, self.hosted_mut(log)?))) else { continue };
-            if hosted.settings == settings && hosted.remote.settings == remote {
+            if hosted.settings == settings && hosted.internal == internal {
                 continue;
             }
-            hosted.settings = settings.clone();
-            self.reconfigure_remote(cx, log, remote);
+            (hosted.settings, hosted.internal) = (settings.clone(), internal);
+            self.reconfigure_remote(cx, log, internal.remote);
             let hosted = self.expect_hosted_mut(log);
             let durability = hosted.durability();
             // Under the new settings the controller considers the replica complete, although it crashed under weaker

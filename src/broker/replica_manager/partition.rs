@@ -4,6 +4,7 @@ use super::damage::Damage;
 use super::tiered::RemoteState;
 use crate::broker::purgatory::Token;
 use crate::config::TopicSettings;
+use crate::config::internal::InternalTopicSettings;
 use crate::error::ErrorCode;
 use crate::event::{LogName, StorageError};
 use crate::log::LogConfig;
@@ -45,6 +46,7 @@ pub struct HostedPartition {
     pub dir: Option<usize>,
     /// The effective topic settings.
     pub settings: Arc<TopicSettings>,
+    pub(crate) internal: InternalTopicSettings,
     /// The settings changed while the log was not open.
     pub reconfigured: bool,
     pub state: State,
@@ -101,6 +103,7 @@ impl HostedPartition {
             generation,
             dir: None,
             settings,
+            internal: InternalTopicSettings::default(),
             reconfigured: false,
             state: State::Opening,
             until_appended: VecDeque::new(),

@@ -6,12 +6,10 @@
 use super::damage::Damage;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
-use crate::config::TopicSettings;
 use crate::config::remote::TopicRemoteSettings;
 use crate::event::Effect;
 use crate::flaw::RemoteFlaw;
 use crate::log::{LogSeed, Truncation};
-use crate::meta::ResourceType;
 use crate::remote::Manifest;
 use crate::types::{Epoch, LogId, Offset};
 use std::sync::Arc;
@@ -29,14 +27,6 @@ pub(crate) struct RemoteState {
     is_damaged: bool,
     /// The leader epoch in which the log was compared.
     checked_epoch: Option<Epoch>,
-}
-
-/// A topic's settings for the remote store. Internal topics are backed up as their coordinators' state.
-pub(super) fn remote_settings(cx: &Cx<'_, '_>, topic: &str, settings: &TopicSettings) -> TopicRemoteSettings {
-    if matches!(topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state") {
-        return TopicRemoteSettings::default();
-    }
-    TopicRemoteSettings::in_force(cx.settings, cx.image.overrides(ResourceType::Topic, topic), settings)
 }
 
 impl HostedPartition {

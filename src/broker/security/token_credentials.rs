@@ -4,7 +4,7 @@
 //! for each mechanism, however many logins are attempted.
 
 use crate::broker::NodeState;
-use crate::config::security::{Mechanism, TokenSettings};
+use crate::config::security::Mechanism;
 use crate::meta::delegation_token::{DelegationToken, TOKENS_MAX, Tokens, hmac_of};
 use crate::security::sasl::scram::{ITERATIONS_MIN, ScramCredential, salted_password};
 use base64::Engine;
@@ -22,14 +22,14 @@ pub(super) struct TokenCredentials(RefCell<BTreeMap<(String, Mechanism), ScramCr
 impl TokenCredentials {
     /// `None` unless the token is valid. `salt` is used if the credential has to be derived.
     pub fn get(&self, state: &NodeState, id: &str, mechanism: Mechanism, salt: &[u8]) -> Option<ScramCredential> {
-        let (token, settings) = (valid_token(state, id)?, TokenSettings::of(&state.settings)?);
+        let (token, settings) = (valid_token(state, id)?, state.internal.tokens.as_ref()?);
         let mut credentials = self.0.borrow_mut();
         if credentials.len() >= CREDENTIALS_MAX {
             let stored: BTreeSet<String> = DelegationToken::all(&state.image).map(|token| token.id).collect();
             credentials.retain(|(id, _), _| stored.contains(id));
         }
         let credential = credentials.entry((token.id, mechanism)).or_insert_with(|| {
-            let salted = salted_password(mechanism, &STANDARD.encode(hmac_of(&settings, id)), salt, ITERATIONS_MIN);
+            let salted = salted_password(mechanism, &STANDARD.encode(hmac_of(settings, id)), salt, ITERATIONS_MIN);
             ScramCredential::from_salted_password(mechanism, salt.to_vec(), ITERATIONS_MIN, &salted)
         });
         Some(credential.clone())
@@ -38,6 +38,6 @@ impl TokenCredentials {
 
 /// The token with this id, if a client can log in with it now.
 pub(super) fn valid_token(state: &NodeState, id: &str) -> Option<DelegationToken> {
-    let settings = TokenSettings::of(&state.settings)?;
-    Tokens { image: &state.image, settings: &settings, now: state.wall_time() }.valid(id)
+    let settings = state.internal.tokens.as_ref()?;
+    Tokens { image: &state.image, settings, now: state.wall_time() }.valid(id)
 }

@@ -294,7 +294,8 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
 fn every_effective_setting_has_an_effect() {
     let typed = |text: &str| {
         let settings = good(text);
-        BrokerSettings { static_values: Default::default(), ..settings }
+        let internal = crate::config::internal::InternalSettings::of(&settings);
+        (BrokerSettings { static_values: Default::default(), ..settings }, internal)
     };
     let defaults = typed("");
     for (name, value) in EFFECTS {

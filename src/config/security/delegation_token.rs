@@ -6,7 +6,7 @@ use crate::config::broker::BrokerSettings;
 use crate::types::Millis;
 
 /// The settings for delegation tokens. They need a restart.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TokenSettings {
     /// `delegation.token.secret.key`, which must be the same on all nodes.
     pub secret_key: Secret,

@@ -1,6 +1,6 @@
 //! Formats the offset commits in `__consumer_offsets` as Kafka's `OffsetsMessageFormatter` does.
 
-use kq::group::Record;
+use kq::group::GroupRecord;
 use kq::group::record::{OffsetCommitKey, OffsetCommitValue};
 use serde_json::{Value, json};
 
@@ -21,7 +21,8 @@ pub fn write(format: CommitFormat, key: Option<&[u8]>, value: Option<&[u8]>, out
     // A key starts with a two-byte type, and a value with a two-byte version.
     let Some(key @ &[0, kind @ (0 | 1), ..]) = key else { return Ok(()) };
     let version = value.and_then(|value| value.first_chunk::<2>()).map_or(0, |bytes| i16::from_be_bytes(*bytes));
-    let Some(Record::Offset(key, value)) = Record::decode(key, value).map_err(|error| error.to_string())? else {
+    let Some(GroupRecord::Offset(key, value)) = GroupRecord::decode(key, value).map_err(|error| error.to_string())?
+    else {
         return Ok(());
     };
     let text = match format {

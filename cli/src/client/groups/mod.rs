@@ -21,7 +21,7 @@ pub use offsets::{Committed, OffsetKind, Offsets, commit_topics};
 
 use super::{Kafka, To};
 use crate::failure::{Failure, Kind};
-use kq::api::delete_groups::{DeleteGroups, DeleteGroupsRequest};
+use kq::api::delete_groups::{DeleteGroupsV3, v3::DeleteGroupsRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::list_groups::{ListGroups, ListGroupsRequest};
 use kq::client::{Verdict, verdict};
@@ -274,7 +274,9 @@ impl Kafka {
     pub fn delete_groups(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<(), Failure>>, Failure> {
         self.call_coordinators(groups, |kafka, id, groups| {
             let groups_names = groups.iter().map(|group| group.as_str().into()).collect();
-            let answer = kafka.call::<DeleteGroups>(To::Broker(id), &DeleteGroupsRequest { groups_names })?;
+            // v3 only adds error messages, which are not shown.
+            let answer =
+                kafka.call_up_to::<DeleteGroupsV3>(To::Broker(id), &DeleteGroupsRequest { groups_names }, 2)?;
             let results = answer.read()?.results;
             let one = |code: i16| match ErrorCode::from_code(code) {
                 ErrorCode::None => Ok(()),

@@ -1,0 +1,132 @@
+//! The typed home of new broker, topic and group settings. [`BrokerSettings`], [`TopicSettings`] and the settings of
+//! consumer groups are released and exhaustive, so they cannot gain fields. The types here are free to change.
+//!
+//! Reading cannot fail, because each value was checked against its row in [`table`](super::table) when it was set.
+
+use super::remote::TopicRemoteSettings;
+use super::security::TokenSettings;
+use super::setting::{list, parse_bool};
+use super::streams::StreamsSettings;
+use super::{BrokerSettings, ShareGroupSettings, TopicSettings};
+use std::collections::BTreeMap;
+
+/// The broker settings that are not fields of [`BrokerSettings`].
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct InternalSettings {
+    /// `internal.topics.allow.fewer.replicas`.
+    pub allows_fewer_replicas: bool,
+    /// Whether `group.coordinator.rebalance.protocols` includes `streams`.
+    pub streams_protocol: bool,
+    /// Whether `telemetry.otlp.endpoint` names a collector.
+    pub exports_client_metrics: bool,
+    /// `telemetry.max.bytes`.
+    pub telemetry_max_bytes: i32,
+    /// Whether this node serves the schema registry.
+    pub serves_registry: bool,
+    /// `schema.registry.topic`.
+    pub registry_topic: String,
+    /// `None` if delegation tokens are disabled.
+    pub tokens: Option<TokenSettings>,
+    /// Defaults for groups without overrides.
+    pub group: InternalGroupSettings,
+}
+
+/// The settings of one topic that are not fields of [`TopicSettings`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct InternalTopicSettings {
+    pub remote: TopicRemoteSettings,
+}
+
+/// The settings of one group that are not fields of [`GroupSettings`](super::GroupSettings).
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct InternalGroupSettings {
+    pub share: ShareGroupSettings,
+    pub streams: StreamsSettings,
+}
+
+impl InternalSettings {
+    pub fn of(broker: &BrokerSettings) -> InternalSettings {
+        let text = |name: &str| broker.value(name).unwrap_or_default().trim();
+        InternalSettings {
+            allows_fewer_replicas: parse_bool(text("internal.topics.allow.fewer.replicas")) == Some(true),
+            streams_protocol: list(text("group.coordinator.rebalance.protocols")).any(|name| name == "streams"),
+            exports_client_metrics: broker.otlp_endpoint().is_some(),
+            telemetry_max_bytes: text("telemetry.max.bytes").parse().unwrap_or_default(),
+            serves_registry: broker.schema_registry().is_some(),
+            registry_topic: text("schema.registry.topic").to_owned(),
+            tokens: TokenSettings::of(broker),
+            group: InternalGroupSettings::in_force(broker, &BTreeMap::new()),
+        }
+    }
+
+    /// Whether this node serves the registry from this topic.
+    pub fn is_registry_topic(&self, name: &str) -> bool {
+        self.serves_registry && self.registry_topic == name
+    }
+}
+
+impl InternalTopicSettings {
+    /// The settings of the topic `name` with these stored overrides, from which `topic` was read too.
+    pub fn in_force(
+        broker: &BrokerSettings,
+        name: &str,
+        overrides: &BTreeMap<String, String>,
+        topic: &TopicSettings,
+    ) -> Self {
+        let remote = match name {
+            // These topics are backed up as their coordinators' state.
+            "__consumer_offsets" | "__transaction_state" | "__share_group_state" => TopicRemoteSettings::default(),
+            _ => TopicRemoteSettings::in_force(broker, overrides, topic),
+        };
+        InternalTopicSettings { remote }
+    }
+}
+
+impl InternalGroupSettings {
+    /// The settings of a group with these stored overrides.
+    pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> Self {
+        InternalGroupSettings {
+            share: ShareGroupSettings::in_force(broker, overrides),
+            streams: StreamsSettings::in_force(broker, overrides),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::parse_properties;
+
+    fn broker(text: &str) -> BrokerSettings {
+        BrokerSettings::load(&parse_properties(text).unwrap()).unwrap().0
+    }
+
+    fn read(text: &str) -> InternalSettings {
+        InternalSettings::of(&broker(text))
+    }
+
+    #[test]
+    fn broker_settings_are_typed() {
+        let defaults = read("");
+        assert!(defaults.streams_protocol && !defaults.exports_client_metrics && defaults.tokens.is_none());
+        assert!(!read("group.coordinator.rebalance.protocols=classic,consumer").streams_protocol);
+        assert!(read("telemetry.otlp.endpoint=https://c.example").exports_client_metrics);
+        assert!(read("internal.topics.allow.fewer.replicas=true").allows_fewer_replicas);
+        assert_eq!(read("telemetry.max.bytes=10").telemetry_max_bytes, 10);
+        assert_eq!(read("group.streams.num.standby.replicas=1").group.streams.num_standby_replicas, 1);
+    }
+
+    #[test]
+    fn only_a_node_that_serves_the_registry_has_its_topic() {
+        assert!(!read("").is_registry_topic("_schemas"));
+        let serving = read("schema.registry.listener=127.0.0.1:8081\nschema.registry.topic=s");
+        assert!(serving.is_registry_topic("s") && !serving.is_registry_topic("_schemas"));
+    }
+
+    #[test]
+    fn a_coordinators_topic_ignores_the_remote_store() {
+        let (broker, own) = (broker(""), BTreeMap::from([("remote.storage.enable".to_owned(), "true".to_owned())]));
+        let is_tiered = |name| InternalTopicSettings::in_force(&broker, name, &own, &broker.topic).remote.is_tiered;
+        assert_eq!(["t", "__consumer_offsets"].map(is_tiered), [true, false]);
+    }
+}
