@@ -2,7 +2,7 @@
 
 use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
-use crate::broker::backup::Io;
+use crate::broker::backup::BackupRequest;
 use crate::broker::{Broker, cx, respond};
 use crate::event::Effect;
 use crate::message;
@@ -61,5 +61,5 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterBackupR
         to.send(&AlterBackupResponse { error_code, error_message, point }, out);
     };
     broker.backups.request_point();
-    broker.backups.serve(cx!(broker, out), |io: Io| async move { io.commit(records).await }, respond(reply));
+    broker.backups.serve(cx!(broker, out), BackupRequest::Commit(records, respond(reply)));
 }

@@ -2,7 +2,7 @@
 
 use super::restore_backup::error_fields;
 use super::{Api, Context};
-use crate::broker::backup::{self, GroupOffset};
+use crate::broker::backup::{self, BackupRequest, GroupOffset};
 use crate::broker::{Broker, cx, respond};
 use crate::event::Effect;
 use crate::message;
@@ -71,6 +71,6 @@ pub(super) fn handle(
         let warnings = damaged.into_iter().map(Into::into).collect();
         to.send(&FetchBackupOffsetsResponse { error_code, error_message, offsets, warnings }, out);
     };
-    let read = move |io: backup::Io| backup::read_offsets(io, request.backup_id, request.topic_ids);
-    broker.backups.serve(cx!(broker, out), read, respond(reply));
+    let read = BackupRequest::ReadOffsets(request.backup_id, request.topic_ids, respond(reply));
+    broker.backups.serve(cx!(broker, out), read);
 }

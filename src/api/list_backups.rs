@@ -2,7 +2,7 @@
 
 use super::restore_backup::error_fields;
 use super::{Api, Context};
-use crate::broker::backup::{self, Backup};
+use crate::broker::backup::{Backup, BackupList, BackupRequest};
 use crate::broker::{Broker, cx, respond};
 use crate::event::Effect;
 use crate::message;
@@ -66,16 +66,13 @@ message! {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListBackupsRequest, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
-    let reply = move |_: &Broker, result: Result<Vec<ListedBackup<'static>>, Refusal>, out: &mut Vec<Effect<'_>>| {
+    let reply = move |_: &Broker, result: Result<BackupList, Refusal>, out: &mut Vec<Effect<'_>>| {
         let (error_code, error_message) = error_fields(result.as_ref().err());
-        to.send(&ListBackupsResponse { error_code, error_message, backups: result.unwrap_or_default() }, out);
+        let backups = result.unwrap_or_default().into_iter().map(listed).collect();
+        to.send(&ListBackupsResponse { error_code, error_message, backups }, out);
     };
     let only = Some(request.backup_id).filter(|id| *id != Uuid::ZERO);
-    let list = move |io: backup::Io| async move {
-        let backups = backup::list(io, only).await?;
-        Ok::<Vec<_>, Refusal>(backups.into_iter().map(listed).collect())
-    };
-    broker.backups.serve(cx!(broker, out), list, respond(reply));
+    broker.backups.serve(cx!(broker, out), BackupRequest::List(only, respond(reply)));
 }
 
 fn listed((backup_id, backup): (Uuid, Result<Backup, Refusal>)) -> ListedBackup<'static> {

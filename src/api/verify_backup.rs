@@ -3,7 +3,7 @@
 
 use super::restore_backup::error_fields;
 use super::{Api, Context};
-use crate::broker::backup::{Findings, Subject, verify};
+use crate::broker::backup::{BackupRequest, Findings, Subject};
 use crate::broker::{Broker, cx, respond};
 use crate::event::Effect;
 use crate::message;
@@ -85,5 +85,5 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: VerifyBackup
             Subject::Partition(backup, topic, request.partition_index, (request.offset >= 0).then_some(request.offset))
         }
     };
-    broker.backups.serve(cx!(broker, out), move |io| verify(io, subject), respond(reply));
+    broker.backups.serve(cx!(broker, out), BackupRequest::Verify(subject, respond(reply)));
 }

@@ -1,5 +1,6 @@
 //! The calls that components make to the controller and to storage, and the routing of their results.
 
+use super::backup::BackupResult;
 use super::cluster::{ControllerRequest, NodeView};
 use super::coordinator::ShardRead;
 use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
@@ -185,6 +186,17 @@ pub fn remote_call<T>(
         }
     }
     Box::new(RemoteCall(resume))
+}
+
+/// An operation whose result goes to the backups.
+pub(super) fn to_backups<T>(convert: impl FnOnce(T) -> BackupResult + Send + 'static) -> Callback<T> {
+    struct ToBackups<F>(F);
+    impl<T, F: FnOnce(T) -> BackupResult + Send> Delayed<T> for ToBackups<F> {
+        fn complete(self: Box<Self>, broker: &mut Broker, result: T, _: &mut Vec<Effect<'_>>) {
+            broker.backups.on_result((self.0)(result));
+        }
+    }
+    Box::new(ToBackups(convert))
 }
 
 /// Replies to commands that created partitions. They wait for the new logs to open.

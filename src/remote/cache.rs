@@ -56,7 +56,7 @@ impl Cache {
         let mut guard = self.lock();
         let entries = &mut *guard;
         let (used, _, value) = entries.by_key.get_mut(key)?;
-        let key = entries.by_use.remove(&*used)?;
+        let key = entries.by_use.remove(&*used).expect("every entry has a time of use");
         entries.uses += 1;
         *used = entries.uses;
         entries.by_use.insert(entries.uses, key);
@@ -66,6 +66,7 @@ impl Cache {
     pub(super) fn insert(&self, key: &str, bytes: u64, value: Cached) {
         let mut guard = self.lock();
         let entries = &mut *guard;
+        // Another job may have read the same object meanwhile.
         if entries.by_key.contains_key(key) {
             return;
         }
@@ -74,8 +75,8 @@ impl Cache {
         entries.by_key.insert(key.to_owned(), (entries.uses, bytes + ENTRY_BYTES, value));
         entries.by_use.insert(entries.uses, key.to_owned());
         while entries.bytes > self.bytes_max {
-            let Some((_, oldest)) = entries.by_use.pop_first() else { break };
-            entries.bytes -= entries.by_key.remove(&oldest).map_or(0, |(_, bytes, _)| bytes);
+            let (_, oldest) = entries.by_use.pop_first().expect("only entries count towards the size");
+            entries.bytes -= entries.by_key.remove(&oldest).expect("every time of use has an entry").1;
         }
     }
 

@@ -334,6 +334,8 @@ async fn update(
 async fn write(store: &Store, mut next: Manifest, mode: PutMode) -> StoreResult<Claim> {
     next.version += 1;
     let (key, bytes) = (manifest_key(next.topic_id, next.partition), next.encode());
+    // A manifest that no reader accepts must not replace a valid one.
+    next.validate(&key)?;
     let version = match store.put(&key, bytes.clone(), mode).await {
         // A retried put fails against its own success.
         Err(error) if error.kind == StoreErrorKind::Conflict => match store.get(&key).await {

@@ -32,6 +32,7 @@ impl FollowerTask {
         if retention.local_breach(local, self.now, (start, self.high_watermark), true)? == start {
             return Ok(start);
         }
+        // The leader may not have claimed the partition yet, or another cluster may own it.
         let Some(manifest) = self.load(store).await? else { return Ok(start) };
         let end = retention.local_breach(local, self.now, (start, self.high_watermark.min(manifest.end)), true)?;
         let is_same_history = epoch_at(&self.epochs, end - 1) == epoch_at(&manifest.epochs, end - 1);

@@ -2,6 +2,7 @@
 
 use super::store::{StoreError, StoreErrorKind, StoreResult};
 use crate::record::crc::crc32c;
+use crate::types::Uuid;
 use crate::wire::{Reader, WireError, Writer};
 
 const FORMAT_VERSION: i16 = 0;
@@ -69,6 +70,10 @@ pub(crate) fn read_bytes<'a>(r: &mut Reader<'a>) -> Result<&'a [u8], WireError> 
 
 pub(crate) fn read_text(r: &mut Reader<'_>) -> Result<String, WireError> {
     String::from_utf8(read_bytes(r)?.to_vec()).map_err(|_| WireError::BadUtf8)
+}
+
+pub(crate) fn read_uuid(r: &mut Reader<'_>) -> Result<Uuid, WireError> {
+    Ok(Uuid(r.take(16)?.try_into().expect("the reader returns 16 bytes or fails")))
 }
 
 /// Reads a size or a count, which is stored in eight bytes.

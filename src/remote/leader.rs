@@ -3,6 +3,7 @@
 use super::cache::Cache;
 use super::claim::{Claim, delete_orphans, discard, object_name};
 use super::damage::Gap;
+use super::format::damaged;
 use super::manifest::{Manifest, TopicInfo, encode_page};
 use super::read::RemoteLog;
 use super::retention::{Dropped, Retention, advance_start, summarize};
@@ -370,8 +371,11 @@ impl LeaderTask {
         }
         let mut producers = Producers::new();
         if let Some(last) = next.segments.last() {
-            match remote.index(last).await {
-                Ok(index) => producers = Producers::decode(&index.producers).unwrap_or_default(),
+            let decoded = remote.index(last).await.and_then(|index| {
+                Producers::decode(&index.producers).map_err(|why| damaged(&next.key_of(&last.name), &why.to_string()))
+            });
+            match decoded {
+                Ok(decoded) => producers = decoded,
                 Err(error) if error.is_lost_object() && self.skips_damage => progress.warning = Some(error),
                 Err(error) => return Err(error),
             }

@@ -3,10 +3,12 @@
 //! The manifest lists the newest segments, and refers to immutable pages for the older ones. Its size, and so the time
 //! and memory to take over a partition, hardly depend on the number of segments.
 
-use super::format::{damaged, read_bytes, read_list, read_size, read_text, seal, unseal, write_bytes, write_list};
+use super::format::{
+    damaged, read_bytes, read_list, read_size, read_text, read_uuid, seal, unseal, write_bytes, write_list,
+};
 use super::store::{StoreError, StoreErrorKind, StoreResult};
 use crate::record::transactions::AbortedTxn;
-use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId, Uuid};
+use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
 use crate::wire::{Reader, WireError, Writer};
 use std::collections::BTreeMap;
 
@@ -190,11 +192,11 @@ impl Manifest {
     /// Decodes the object `key`.
     ///
     /// # Errors
-    /// It is damaged, belongs under another key, or has a newer format.
+    /// It is damaged or inconsistent, belongs under another key, or has a newer format.
     pub fn decode(key: &str, bytes: &[u8]) -> StoreResult<Manifest> {
         let manifest = unseal(key, MANIFEST_MAGIC, bytes, |r| {
             Ok(Manifest {
-                topic_id: Uuid(r.take(16)?.try_into().unwrap_or_default()),
+                topic_id: read_uuid(r)?,
                 partition: r.i32()?,
                 version: r.i64()?,
                 cluster_id: read_text(r)?,
@@ -230,8 +232,32 @@ impl Manifest {
         if manifest.key_of(MANIFEST_NAME) != key {
             return Err(damaged(key, "it describes another partition"));
         }
+        manifest.validate(key)?;
         Ok(manifest)
     }
+
+    /// Checks what lookups and retention rely on. `key` names the manifest in the error.
+    pub(crate) fn validate(&self, key: &str) -> StoreResult<()> {
+        let ends = self.pages.iter().map(|page| page.end).chain(self.segments.iter().map(|segment| segment.end));
+        let paged_end = self.pages.last().map_or(0, |page| page.end);
+        let mut sizes = self.pages.iter().map(|page| page.bytes).chain(self.segments.iter().map(|one| one.bytes));
+        let rules = [
+            ((0..=self.end).contains(&self.start), "its start offset is out of range"),
+            (std::iter::once(self.start).chain(ends).is_sorted_by(|a, b| a < b), "its segments are out of order"),
+            (are_disjoint(&self.segments, paged_end), "its segments are empty or overlap"),
+            (self.pages.is_empty() || !self.segments.is_empty(), "it lacks its newest segment"),
+            (self.segments.last().map_or(self.start, |last| last.end) == self.end, "its segments end elsewhere"),
+            (self.epochs.is_sorted_by(|a, b| a.0 < b.0), "its leader epochs are out of order"),
+            (sizes.try_fold(0, i64::checked_add_unsigned).is_some(), "its size is out of range"),
+        ];
+        rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, why)| Err(damaged(key, why)))
+    }
+}
+
+/// Whether each segment has offsets, from `first` on and after those of the one before. There may be holes: the repair
+/// of a backup leaves out lost segments below the local log start offset.
+pub(super) fn are_disjoint(segments: &[RemoteSegment], first: Offset) -> bool {
+    segments.iter().try_fold(first, |from, one| (from..one.end).contains(&one.base).then_some(one.end)).is_some()
 }
 
 pub(super) fn cluster_of(owner: &str) -> &str {
@@ -271,4 +297,45 @@ fn read_segment(r: &mut Reader<'_>) -> Result<RemoteSegment, WireError> {
         max_timestamp: r.i64()?,
         retention_time: r.i64()?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn segment(base: Offset, end: Offset) -> RemoteSegment {
+        let name = base.to_string();
+        RemoteSegment { name, base, end, bytes: 1, index_bytes: 1, max_timestamp: -1, retention_time: -1 }
+    }
+
+    /// The error with which a valid manifest is decoded after `change`.
+    fn error_after(change: fn(&mut Manifest)) -> Option<StoreErrorKind> {
+        let pages = vec![PageSummary { name: "page".to_owned(), end: 10, segments: 1, bytes: 1, max_timestamp: -1 }];
+        let (segments, epochs) = (vec![segment(10, 20), segment(20, 30)], vec![(0, 0), (2, 15)]);
+        let mut manifest = Manifest { start: 5, end: 30, pages, segments, epochs, ..Manifest::default() };
+        change(&mut manifest);
+        Manifest::decode(&manifest.key_of(MANIFEST_NAME), &manifest.encode()).err().map(|error| error.kind)
+    }
+
+    #[test]
+    fn a_manifest_may_be_empty_have_holes_or_start_inside_a_segment() {
+        assert_eq!(error_after(|_| {}), None);
+        assert_eq!(error_after(|m| *m = Manifest { start: 7, end: 7, ..Manifest::default() }), None);
+        assert_eq!(error_after(|m| m.segments[1].base = 25), None);
+        assert_eq!(error_after(|m| (m.start, m.pages) = (15, Vec::new())), None);
+    }
+
+    #[test]
+    fn an_inconsistent_manifest_is_damaged() {
+        let expected = Some(StoreErrorKind::Damaged);
+        assert_eq!(error_after(|m| m.start = -1), expected);
+        assert_eq!(error_after(|m| m.start = 10), expected);
+        assert_eq!(error_after(|m| m.end = 31), expected);
+        assert_eq!(error_after(|m| m.segments.reverse()), expected);
+        assert_eq!(error_after(|m| m.segments[0].base = 9), expected);
+        assert_eq!(error_after(|m| m.segments[1].base = 30), expected);
+        assert_eq!(error_after(|m| (m.end, m.segments) = (5, Vec::new())), expected);
+        assert_eq!(error_after(|m| m.epochs.reverse()), expected);
+        assert_eq!(error_after(|m| m.pages[0].bytes = u64::MAX / 2), expected);
+    }
 }

@@ -2,13 +2,13 @@
 
 use super::cache::{Cache, Cached};
 use super::format::damaged;
-use super::manifest::{Manifest, PageSummary, RemoteSegment, decode_page};
+use super::manifest::{Manifest, PageSummary, RemoteSegment, are_disjoint, decode_page};
 use super::segment::SegmentIndex;
-use super::store::{Store, StoreErrorKind, StoreResult};
+use super::store::{Store, StoreError, StoreErrorKind, StoreResult};
 use crate::log::LogSeed;
 use crate::record::batch::{self, UNPACKED_BYTES_MAX};
-use crate::record::records;
 use crate::record::transactions::AbortedTxn;
+use crate::record::{RecordError, records};
 use crate::types::{Millis, Offset, ProducerId};
 use std::ops::Range;
 use std::panic::catch_unwind;
@@ -76,7 +76,8 @@ impl RemoteLog {
                 _ => self.blocks(&segment, &index, blocks, true).await?,
             };
             let (mut kept, mut next) = (0_usize..0, offset);
-            for (header, bytes) in batch::batches(&batches).map_while(Result::ok) {
+            for found in batch::batches(&batches) {
+                let (header, bytes) = found.map_err(|error| self.bad_batch(&segment, &error))?;
                 let fits = kept.len() + bytes.len() <= max_bytes as usize || (at_least_one && kept.is_empty());
                 if header.next_offset() <= offset {
                     kept = kept.end + bytes.len()..kept.end + bytes.len();
@@ -126,7 +127,8 @@ impl RemoteLog {
                     continue;
                 }
                 let bytes = self.blocks(segment, &index, at..at + 1, false).await?;
-                for (header, bytes) in batch::batches(&bytes).map_while(Result::ok) {
+                for found in batch::batches(&bytes) {
+                    let (header, bytes) = found.map_err(|error| self.bad_batch(segment, &error))?;
                     let found = catch_unwind(|| records::find_time(bytes, timestamp, start, UNPACKED_BYTES_MAX));
                     let Ok(Ok(found)) = found else {
                         let why = format!("the batch at offset {} cannot be decoded", header.base_offset);
@@ -139,6 +141,11 @@ impl RemoteLog {
             }
         }
         Ok(None)
+    }
+
+    /// The error for a block that matches its checksum, but has a malformed batch.
+    fn bad_batch(&self, segment: &RemoteSegment, error: &RecordError) -> StoreError {
+        damaged(&self.manifest.key_of(&segment.name), &error.to_string())
     }
 
     /// The first segment that ends above `offset` and the log start offset.
@@ -175,6 +182,9 @@ impl RemoteLog {
         }
         let (bytes, _) = self.store.get(&key).await?;
         let segments = Arc::new(decode_page(&key, &bytes)?);
+        if !are_disjoint(&segments, 0) || segments.last().is_none_or(|last| last.end != page.end) {
+            return Err(damaged(&key, "its segments do not match the manifest"));
+        }
         self.cache.insert(&key, 2 * bytes.len() as u64, Cached::Page(Arc::clone(&segments)));
         Ok(segments)
     }

@@ -99,7 +99,7 @@ pub(super) fn summarize(name: String, segments: &[RemoteSegment], start: Offset)
     let live = &segments[segments.partition_point(|segment| segment.end <= start)..];
     PageSummary {
         name,
-        end: segments.last().map_or(start, |last| last.end),
+        end: segments.last().expect("a page has segments").end,
         segments: live.len() as u64,
         bytes: live.iter().map(|segment| segment.bytes).sum(),
         max_timestamp: live.iter().map(|segment| segment.max_timestamp).fold(-1, Millis::max),

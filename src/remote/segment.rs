@@ -99,6 +99,7 @@ pub(super) struct SegmentUploader<'a> {
 impl SegmentUploader<'_> {
     /// Uploads the batches from the manifest's end up to `end` as the object `name`, and returns their size.
     pub async fn upload(&mut self, name: String, end: Offset, source: &mut dyn BatchSource) -> StoreResult<u64> {
+        assert!(end > self.manifest.end, "an upload extends the manifest");
         let (store, key) = (self.store, self.manifest.key_of(&name));
         let mut upload = store.upload(&key);
         let segment = match self.write(&mut *upload, name, end, source).await {

@@ -3,10 +3,10 @@
 //! The log end offset is the only state, so any leader continues where the last one stopped. Followers replicate the
 //! batches as usual, and producers are refused until the log has reached the restored end offset.
 
-use super::tasks::Io;
 use super::verify::{has_dropped_segments, record_gap};
-use super::{Parts, refusal_of};
-use crate::broker::{Cx, HostedPartition, PartitionStatus, Pool, ReplicaManager, WaitFor};
+use super::{BackupResult, Parts, Task, is_due, refusal_of, warn};
+use crate::broker::continuation::to_backups;
+use crate::broker::{Callback, Cx, HostedPartition, PartitionStatus, Pool, ReplicaManager, WaitFor};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::log_message::LogMessage;
@@ -21,9 +21,12 @@ use crate::remote::{
     Cache, Manifest, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, load_or_rebuild,
 };
 use crate::types::{LogId, Millis, Offset, Partition, ProducerId, TopicId, Uuid};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
+/// The number of partitions whose records a broker copies at a time.
+const COPIES_MAX: usize = 8;
 /// The size of one read, and so of the batches that wait to be committed.
 const READ_BYTES: u32 = 1 << 20;
 /// How long a copy waits for its followers before another partition gets its turn.
@@ -72,50 +75,183 @@ pub(crate) fn is_being_restored(image: &Image, hosted: &HostedPartition) -> bool
     copying.is_some_and(|(_, offsets)| hosted.leader().is_ok_and(|leader| leader.end() < offsets.end))
 }
 
-/// The state of a copy between two reads.
-enum Step {
-    Done,
-    /// The log ends at this offset.
-    Continue(Source, Offset),
+#[derive(Debug, Default)]
+pub(super) struct Copies {
+    /// The logs that are waiting or running.
+    logs: BTreeSet<LogId>,
+    waiting: VecDeque<LogId>,
+    running: BTreeMap<LogId, PartitionCopy>,
 }
 
-pub(super) async fn run(io: Io, log: LogId) {
-    let (mut manifest, cache) = (None, Cache::default());
-    loop {
-        let Step::Continue(source, end) = io.with(move |cx, parts| advance(cx, parts, log)).await else { return };
-        let name = source.name.clone();
-        match copy_some(&io, log, source, end, (manifest.take(), cache.clone())).await {
-            Ok(used) => manifest = used,
-            Err(refusal) => {
-                io.warn("cannot restore records", name, refusal).await;
-                io.sleep(RETRY_MS).await;
-                return io.with(move |_, parts| parts.progress.waiting_copies.push_back(log)).await;
+#[derive(Debug)]
+struct PartitionCopy {
+    phase: Phase,
+    /// The source's manifest, after the first read.
+    manifest: Option<Arc<Manifest>>,
+    cache: Cache,
+}
+
+#[derive(Debug)]
+enum Phase {
+    Paused(Millis),
+    /// The log is being committed up to this offset, which is its end.
+    Committing(Source, Offset),
+    /// The batches that follow the log's `end` are being read. The first record should have the offset `wanted`.
+    Reading {
+        name: String,
+        end: Offset,
+        wanted: Offset,
+    },
+    /// The copy has failed, and goes to the back of the queue at this time.
+    BackingOff(Millis),
+}
+
+#[derive(Debug)]
+pub(super) enum Outcome {
+    Committed(Vec<PartitionStatus>),
+    Read(StoreResult<(Arc<Manifest>, Vec<Vec<u8>>)>),
+}
+
+impl Copies {
+    /// Queues a log, unless it is waiting or running.
+    pub fn add(&mut self, log: LogId) {
+        if self.logs.insert(log) {
+            self.waiting.push_back(log);
+        }
+    }
+
+    pub fn running(&self) -> usize {
+        self.running.len()
+    }
+
+    pub fn can_start(&self) -> bool {
+        !self.waiting.is_empty() && self.running.len() < COPIES_MAX
+    }
+
+    pub fn start_waiting(&mut self, now: Millis) {
+        while self.can_start()
+            && let Some(log) = self.waiting.pop_front()
+        {
+            let copy = PartitionCopy { phase: Phase::Paused(now), manifest: None, cache: Cache::default() };
+            self.running.insert(log, copy);
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        self.running.values().filter_map(PartitionCopy::deadline).min()
+    }
+
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
+        let now = cx.now;
+        let due: Vec<_> = self.running.extract_if(.., |_, copy| is_due(copy.deadline(), now)).collect();
+        for (log, copy) in due {
+            if matches!(copy.phase, Phase::BackingOff(_)) {
+                self.waiting.push_back(log);
+            } else if let Some(phase) = advance(cx, parts, log) {
+                self.running.insert(log, PartitionCopy { phase, ..copy });
+            } else {
+                self.logs.remove(&log);
             }
         }
     }
+
+    pub fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId, outcome: Outcome) {
+        let copy = self.running.get_mut(&log).expect("a copy runs until it has its result");
+        copy.phase = match (std::mem::replace(&mut copy.phase, Phase::Paused(cx.now)), outcome) {
+            (Phase::Committing(source, end), Outcome::Committed(status)) if status == [PartitionStatus::Done] => {
+                copy.begin_read(cx, parts, log, source, end)
+            }
+            (Phase::Committing(source, _), Outcome::Committed(_)) => {
+                let refusal = Refusal::new(ErrorCode::NotEnoughReplicas, "the copied records are not committed yet");
+                back_off(cx, &source.name, &refusal)
+            }
+            (Phase::Reading { name, .. }, Outcome::Read(Err(error))) => back_off(cx, &name, &refusal_of(error)),
+            (Phase::Reading { name, end, wanted }, Outcome::Read(Ok((manifest, batches)))) => {
+                // Another leader may have continued meanwhile.
+                if parts.replicas.leader_at(log, -1).is_ok_and(|leader| leader.end() == end) {
+                    report_expired(cx, &name, wanted..manifest.start);
+                    for batch in batches {
+                        parts.replicas.append_internal(cx, log, batch).expect("this node leads the log");
+                    }
+                }
+                copy.manifest = Some(manifest);
+                Phase::Paused(cx.now)
+            }
+            _ => unreachable!("a copy gets the result that it waits for"),
+        };
+    }
+
+    pub fn check_invariants(&self) {
+        assert!(self.running.len() <= COPIES_MAX, "concurrent copies are limited");
+        assert_eq!(self.logs.len(), self.waiting.len() + self.running.len(), "a log has one copy");
+        assert!(self.waiting.iter().chain(self.running.keys()).all(|log| self.logs.contains(log)), "copies are listed");
+        let mut manifests = self.running.values().filter_map(|copy| copy.manifest.as_ref());
+        assert!(manifests.all(|manifest| !manifest.is_deleted), "nothing is copied from a deleted partition");
+    }
 }
 
-/// Does the work that needs no read. The copy is done once the log has its restored start and end.
-fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Step {
-    if let Some(source) = source_of(cx.image, parts.replicas, log)
-        && let Ok(leader) = parts.replicas.leader_at(log, -1)
-    {
-        let (start, end) = (source.offsets.start, leader.end());
-        let has_start = leader.log_start() >= start;
-        match (!has_start && start <= leader.high_watermark(), leader.is_tiered()) {
-            (true, true) => parts.remote.delete_records(cx.now, log, start),
-            (true, false) => parts.replicas.trim(cx, log, start),
-            (false, _) => {}
-        }
-        if end >= source.offsets.end {
-            abort_open_transactions(cx, parts.replicas, log);
-        }
-        if end < source.offsets.end || !has_start {
-            return Step::Continue(source, end);
+impl PartitionCopy {
+    fn deadline(&self) -> Option<Millis> {
+        match self.phase {
+            Phase::Paused(until) | Phase::BackingOff(until) => Some(until),
+            Phase::Committing(..) | Phase::Reading { .. } => None,
         }
     }
-    parts.progress.copies.remove(&log);
-    Step::Done
+
+    /// Continues once the log is committed up to its `end`.
+    fn begin_read(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, log: LogId, source: Source, end: Offset) -> Phase {
+        if end >= source.offsets.end {
+            // Only the log start offset is left to move.
+            return Phase::Paused(cx.now.saturating_add(TRIM_WAIT_MS));
+        }
+        if !parts.remote.is_store_known() {
+            let message = "the remote store is not known to be this cluster's";
+            return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));
+        }
+        let (name, wanted) = (source.name.clone(), end.max(source.offsets.start));
+        let (manifest, cache) = (self.manifest.take(), self.cache.clone());
+        let work = move |store: Store| read(store, source, end, manifest, cache);
+        cx.run_remote(Pool::Copy, "read restored records", work, resume(log, Outcome::Read));
+        Phase::Reading { name, end, wanted }
+    }
+}
+
+fn resume<T: 'static>(log: LogId, outcome: impl FnOnce(T) -> Outcome + Send + 'static) -> Callback<T> {
+    to_backups(move |result| BackupResult(Task::Copy(log, outcome(result))))
+}
+
+fn back_off(cx: &Cx<'_, '_>, name: &str, refusal: &Refusal) -> Phase {
+    warn(cx, "cannot restore records", name, refusal);
+    Phase::BackingOff(cx.now.saturating_add(RETRY_MS))
+}
+
+fn report_expired(cx: &mut Cx<'_, '_>, name: &str, offsets: Range<Offset>) {
+    if !offsets.is_empty() {
+        let message = LogMessage::new("records expired before they were restored").field("partition", name);
+        cx.log(Level::Warn, message.field("from", offsets.start).field("to", offsets.end).finish());
+    }
+}
+
+/// Does the work that needs no read. The copy ends once the log has its restored start and end, or another leader.
+fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Phase> {
+    let source = source_of(cx.image, parts.replicas, log)?;
+    let leader = parts.replicas.leader_at(log, -1).expect("this node leads the log");
+    let (start, end) = (source.offsets.start, leader.end());
+    let has_start = leader.log_start() >= start;
+    match (!has_start && start <= leader.high_watermark(), leader.is_tiered()) {
+        (true, true) => parts.remote.delete_records(cx.now, log, start),
+        (true, false) => parts.replicas.trim(cx, log, start),
+        (false, _) => {}
+    }
+    if end >= source.offsets.end {
+        abort_open_transactions(cx, parts.replicas, log);
+    }
+    if end >= source.offsets.end && has_start {
+        return None;
+    }
+    let (wait, deadline) = (std::iter::once((log, WaitFor::Committed(end))), cx.now + COMMIT_WAIT_MS);
+    parts.replicas.delay_until_all(cx, wait, deadline, resume(log, Outcome::Committed));
+    Some(Phase::Committing(source, end))
 }
 
 /// No coordinator knows the copied producers, so nothing else would end their transactions.
@@ -126,7 +262,7 @@ fn abort_open_transactions(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, l
 }
 
 fn open_transactions(replicas: &ReplicaManager, log: LogId) -> Vec<Marker> {
-    let Ok(leader) = replicas.leader_at(log, -1) else { return Vec::new() };
+    let leader = replicas.leader_at(log, -1).expect("this node leads the log");
     let open = leader.producers().iter().filter(|one| one.id >= COPIED_PRODUCER && one.txn_first_offset.is_some());
     open.map(|one| Marker {
         producer_id: one.id,
@@ -135,50 +271,6 @@ fn open_transactions(replicas: &ReplicaManager, log: LogId) -> Vec<Marker> {
         commit: false,
     })
     .collect()
-}
-
-/// Waits until the log is committed up to its `end`, and appends the next batches. Returns the manifest.
-async fn copy_some(
-    io: &Io,
-    log: LogId,
-    source: Source,
-    end: Offset,
-    (manifest, cache): (Option<Arc<Manifest>>, Cache),
-) -> Result<Option<Arc<Manifest>>, Refusal> {
-    let committed = io.call(move |cx, parts, resolver| {
-        let wait = std::iter::once((log, WaitFor::Committed(end)));
-        parts.replicas.delay_until_all(cx, wait, cx.now + COMMIT_WAIT_MS, resolver.callback());
-    });
-    if committed.await != [PartitionStatus::Done] {
-        return Err(Refusal::new(ErrorCode::NotEnoughReplicas, "the copied records are not committed yet"));
-    }
-    if end >= source.offsets.end {
-        // Only the log start offset is left to move.
-        io.sleep(TRIM_WAIT_MS).await;
-        return Ok(manifest);
-    }
-    if !io.with(|_, parts| parts.remote.is_store_known()).await {
-        return Err(Refusal::new(ErrorCode::KafkaStorageError, "the remote store is not known to be this cluster's"));
-    }
-    let (name, wanted) = (source.name.clone(), end.max(source.offsets.start));
-    let read = io.job(Pool::Copy, "read restored records", move |store| read(store, source, end, manifest, cache));
-    let (manifest, batches) = read.await.map_err(refusal_of)?;
-    let expired_below = manifest.start;
-    io.with(move |cx, parts| {
-        // Another leader may have continued meanwhile.
-        if !parts.replicas.leader_at(log, -1).is_ok_and(|leader| leader.end() == end) {
-            return;
-        }
-        if wanted < expired_below {
-            let message = LogMessage::new("records expired before they were restored").field("partition", &name);
-            cx.log(Level::Warn, message.field("from", wanted).field("to", expired_below).finish());
-        }
-        for batch in batches {
-            parts.replicas.append_internal(cx, log, batch).expect("this node leads the log");
-        }
-    })
-    .await;
-    Ok(Some(manifest))
 }
 
 /// Returns the source's manifest, and batches that continue a log without a gap from its `end`.
@@ -334,6 +426,18 @@ mod tests {
             end = header.next_offset();
         }
         (end, offsets)
+    }
+
+    #[test]
+    fn a_log_is_queued_once_and_copies_start_up_to_the_limit() {
+        let mut copies = Copies::default();
+        for _ in 0..2 {
+            (0..10).for_each(|log| copies.add(LogId(log)));
+            copies.start_waiting(5);
+            copies.check_invariants();
+            assert_eq!((copies.running(), copies.can_start(), copies.deadline()), (COPIES_MAX, false, Some(5)));
+            assert_eq!(copies.waiting, [LogId(8), LogId(9)]);
+        }
     }
 
     #[test]

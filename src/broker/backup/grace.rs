@@ -1,11 +1,10 @@
 //! Grace periods. Each controller adds the time that it has waited to the metadata, so no two clocks are compared.
 
-use super::tasks::Io;
+use crate::meta::Image;
 use crate::meta::backup::TopicBackup;
 use crate::meta::backup_state::{HELD, WAITED};
 use crate::meta::record::Record;
 use crate::meta::tables::Table;
-use crate::meta::{Image, Refusal, Reply};
 use crate::types::{Millis, Uuid};
 use std::collections::BTreeMap;
 
@@ -13,31 +12,13 @@ use std::collections::BTreeMap;
 const STEPS: Millis = 24;
 
 /// The time that each row has waited on this controller, and that is not recorded yet.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct GracePeriods(BTreeMap<(Table, String), Millis>);
 
 impl GracePeriods {
-    /// Lets `passed_ms` pass, and ends the holds that are due. Returns the deleted topics whose grace period is over.
-    pub async fn advance(&mut self, io: &Io, passed_ms: Millis, grace_ms: Millis) -> Result<Vec<TopicBackup>, Refusal> {
-        let before = std::mem::take(self);
-        let (after, records, expired) = io
-            .with(move |cx, parts| {
-                // A controller that cannot write the metadata may have been replaced.
-                let is_current = cx.status.is_controller && parts.progress.is_metadata_stored;
-                match is_current && cx.image.unfinished_restores().next().is_none() {
-                    true => before.count(cx.image, passed_ms, grace_ms),
-                    false => Default::default(),
-                }
-            })
-            .await;
-        if !records.is_empty() {
-            io.decide(|controller| Ok((controller.only_for_existing_rows(records), Reply::Done))).await?;
-        }
-        *self = after;
-        Ok(expired)
-    }
-
-    fn count(
+    /// Lets `passed_ms` pass. Returns the periods once the records are committed, the records that store the time and
+    /// end the holds that are due, and the deleted topics whose grace period is over.
+    pub fn count(
         &self,
         image: &Image,
         passed_ms: Millis,

@@ -1,8 +1,8 @@
 //! The heartbeat, which tells a restore that a backup's cluster is still running. An idle one writes nothing else.
 
-use super::backup_prefix;
-use super::tasks::Io;
-use crate::broker::Pool;
+use super::{BackupResult, Parts, Task, backup_prefix};
+use crate::broker::continuation::to_backups;
+use crate::broker::{Cx, Pool};
 use crate::remote::format::{seal, unseal};
 use crate::remote::{PutMode, Store, StoreErrorKind, StoreResult};
 use crate::types::{Millis, Uuid};
@@ -15,28 +15,60 @@ const INTERVAL_MS_MAX: Millis = 10_000;
 /// The number of intervals for which a heartbeat is valid.
 const VALID_INTERVALS: Millis = 4;
 
-fn key_of(id: Uuid) -> String {
-    format!("{}heartbeat", backup_prefix(id))
+#[derive(Debug, Default)]
+pub(super) struct Heartbeat {
+    phase: Phase,
 }
 
-pub(super) async fn run(io: Io) {
-    loop {
-        let interval_ms = (io.settings().await.backup_max_age_ms / 4).clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
-        io.sleep(interval_ms).await;
-        let state = io.with(|cx, parts| {
-            (
-                cx.image.backup_id().filter(|_| cx.status.is_controller && parts.remote.is_store_known()),
-                cx.state.clocks().1,
-            )
-        });
-        let (Some(id), now) = state.await else { continue };
-        let bytes = seal(MAGIC, |w| w.i64(now + VALID_INTERVALS * interval_ms));
-        let write = io.job(Pool::Metadata, "write the heartbeat", move |store| async move {
+#[derive(Debug, Default)]
+enum Phase {
+    #[default]
+    Stopped,
+    Paused {
+        until: Millis,
+        interval_ms: Millis,
+    },
+    Writing,
+}
+
+impl Heartbeat {
+    pub fn is_running(&self) -> bool {
+        !matches!(self.phase, Phase::Stopped)
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        if let Phase::Paused { until, .. } = self.phase { Some(until) } else { None }
+    }
+
+    pub fn pause(&mut self, now: Millis, parts: &Parts<'_>) {
+        let interval_ms = (parts.settings().backup_max_age_ms / 4).clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
+        self.phase = Phase::Paused { until: now.saturating_add(interval_ms), interval_ms };
+    }
+
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
+        if let Phase::Paused { until, interval_ms } = self.phase
+            && until <= cx.now
+        {
+            match cx.image.backup_id().filter(|_| cx.status.is_controller && parts.remote.is_store_known()) {
+                Some(id) => self.write(cx, id, interval_ms),
+                None => self.pause(cx.now, parts),
+            }
+        }
+    }
+
+    fn write(&mut self, cx: &mut Cx<'_, '_>, id: Uuid, interval_ms: Millis) {
+        let bytes = seal(MAGIC, |w| w.i64(cx.state.clocks().1 + VALID_INTERVALS * interval_ms));
+        let write = move |store: Store| async move {
             // The health check reports a failing store.
             let _ = store.put(&key_of(id), bytes, PutMode::Overwrite).await;
-        });
-        write.await;
+        };
+        cx.run_remote(Pool::Metadata, "write the heartbeat", write, to_backups(|()| BackupResult(Task::Heartbeat)));
+        self.phase = Phase::Writing;
     }
+}
+
+fn key_of(id: Uuid) -> String {
+    format!("{}heartbeat", backup_prefix(id))
 }
 
 /// The time at which the last heartbeat expires, or 0. A damaged one must not prevent a restore.

@@ -3,18 +3,19 @@
 //! A controller reads the object's version, commits a record to prove that it still leads, and then writes only over
 //! that version or its own. So a deposed controller never replaces its successor's backup.
 
-use super::tasks::{Io, join_all};
-use super::{BACKUPS_PREFIX, REQUESTS_MAX, backup_prefix, heartbeat, refusal_of};
-use crate::broker::Pool;
+use super::restore::add_security;
+use super::{BackupResult, Decided, Parts, Task, backup_prefix, heartbeat, is_due, no_controller, refusal_of, warn};
+use crate::broker::continuation::to_backups;
+use crate::broker::{Callback, Cx, Pool};
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::backup::TopicBackup;
 use crate::meta::backup_state::{RECOVERED, STORED, WRITES, set};
 use crate::meta::record::{Record, decode_log, encode_batch};
-use crate::meta::{Controller, Image, Refusal, Reply};
+use crate::meta::{Controller, Image, Refusal, Reply, SecurityChange};
 use crate::remote::format::{confirmed, damaged, read_bytes, read_text, seal, unseal, write_bytes};
-use crate::remote::{PutMode, Store, StoreErrorKind, StoreResult};
+use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use crate::types::{Millis, Offset, Uuid};
 use std::sync::Arc;
 
@@ -51,9 +52,9 @@ fn image_of(records: &[Record]) -> Image {
     image
 }
 
-/// What this controller has written.
-#[derive(Default)]
-struct Written {
+/// What this controller has written, or is about to write.
+#[derive(Debug, Default)]
+pub(super) struct Written {
     /// The condition of the next write. `None` if the object must be read first.
     mode: Option<PutMode>,
     records: Vec<Record>,
@@ -61,180 +62,344 @@ struct Written {
     source: Option<(Offset, Arc<BrokerSettings>)>,
 }
 
-pub(super) async fn upload(io: Io) {
-    let mut written = Written::default();
-    loop {
-        let (is_controller, began_at, waiting) = io
-            .with(|cx, parts| {
-                let synced_at = &mut parts.progress.metadata_synced_at;
-                *synced_at = cx.status.is_controller.then(|| synced_at.unwrap_or(cx.now));
-                (cx.status.is_controller, cx.now, parts.progress.metadata_waiter.take())
-            })
-            .await;
-        let mut last = std::mem::take(&mut written);
-        // The object may have vanished since it was written.
-        last.mode.take_if(|_| waiting.is_some());
-        let result = match is_controller {
-            true => upload_changes(&io, last).await.map(|current| written = current),
-            false => Err(Refusal::new(ErrorCode::NotController, "The controller is not available.")),
+/// What a controller finds in the bucket before it writes.
+#[derive(Debug)]
+pub(super) struct Existing {
+    /// The condition of the next write.
+    mode: PutMode,
+    /// The main object can be read.
+    is_intact: bool,
+    /// The newest intact copy. Once it is compared, it stays only if it is newer than the cluster's metadata.
+    backup: Option<Box<Backup>>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct MetadataUploader {
+    phase: Phase,
+    /// The current or the next pause ends at once.
+    is_expedited: bool,
+    /// Any failure resets it.
+    written: Written,
+    began_at: Millis,
+    /// A restore point that waits for the current upload, or for the next one.
+    waiter: Option<Callback<Result<(), Refusal>>>,
+    next_waiter: Option<Callback<Result<(), Refusal>>>,
+    /// When the bucket was last known to have the metadata. `None` unless this node is the controller.
+    synced_at: Option<Millis>,
+    /// The result of the last upload.
+    result: Option<Result<(), Refusal>>,
+}
+
+/// In the order of an upload, which skips those that it does not need. `Uuid` is the backup id.
+#[derive(Debug, Default)]
+enum Phase {
+    #[default]
+    Stopped,
+    Paused(Millis),
+    /// The controller creates the backup id, and records that it takes reports.
+    Announcing,
+    Reading(Uuid),
+    /// The controller proves that it still leads. `own` and `survived` are the `writes` that the cluster and a
+    /// recovery's survivor had before that.
+    Confirming {
+        id: Uuid,
+        existing: Existing,
+        own: i64,
+        survived: Option<i64>,
+    },
+    /// With the changes of a newer backup that are yet to be submitted.
+    AddingSecurity(Uuid, Existing, Vec<SecurityChange>),
+    Merging(Uuid, Existing),
+    /// The controller commits the number of the version that it has taken at `taken_at`.
+    Numbering {
+        id: Uuid,
+        mode: PutMode,
+        taken_at: Millis,
+    },
+    Writing {
+        is_first: bool,
+    },
+    MarkingStored,
+}
+
+#[derive(Debug)]
+pub(super) enum Outcome {
+    Decided(Decided),
+    Read(StoreResult<Existing>),
+    Written(StoreResult<Written>),
+}
+
+impl MetadataUploader {
+    pub fn is_running(&self) -> bool {
+        !matches!(self.phase, Phase::Stopped)
+    }
+
+    pub fn synced_at(&self) -> Option<Millis> {
+        self.synced_at
+    }
+
+    /// Whether this controller's last upload has succeeded.
+    pub fn is_stored(&self) -> bool {
+        self.result.as_ref().is_some_and(Result::is_ok)
+    }
+
+    /// Why the last upload has failed.
+    pub fn error(&self) -> Option<String> {
+        let refusal = self.result.as_ref()?.as_ref().err()?;
+        Some(format!("cannot back up the metadata: {}", refusal.message))
+    }
+
+    pub fn expedite(&mut self) {
+        self.is_expedited = true;
+    }
+
+    /// Continues `operation` once the bucket has the current metadata.
+    pub fn flush(&mut self, operation: Callback<Result<(), Refusal>>) {
+        assert!(!self.is_flushing(), "one restore point is taken at a time");
+        self.next_waiter = Some(operation);
+        self.expedite();
+    }
+
+    pub fn is_flushing(&self) -> bool {
+        self.waiter.is_some() || self.next_waiter.is_some()
+    }
+
+    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+        match self.phase {
+            Phase::Paused(until) => Some(if self.is_expedited { now } else { until }),
+            _ => None,
+        }
+    }
+
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
+        if is_due(self.deadline(cx.now), cx.now) {
+            self.is_expedited = false;
+            self.begin_upload(cx, parts);
+        }
+    }
+
+    pub fn begin_upload(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
+        self.synced_at = cx.status.is_controller.then_some(self.synced_at.unwrap_or(cx.now));
+        (self.began_at, self.waiter) = (cx.now, self.next_waiter.take());
+        if self.waiter.is_some() {
+            // The object may have vanished since it was written.
+            self.written.mode = None;
+        }
+        self.phase = if !cx.status.is_controller {
+            self.finish(cx, parts, Err(no_controller()))
+        } else if cx.image.takes_backup_reports(cx.node) || cx.image.backup_field(STORED).is_some() {
+            self.find_version(cx, parts)
+        } else {
+            parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
+            Phase::Announcing
         };
-        if let Err(refusal) = &result {
-            io.warn("cannot back up the metadata", NAME.to_owned(), refusal.clone()).await;
+    }
+
+    pub fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, outcome: Outcome) {
+        self.phase = match (std::mem::take(&mut self.phase), outcome) {
+            (_, Outcome::Decided(Err(refusal))) => self.finish(cx, parts, Err(refusal)),
+            (_, Outcome::Read(Err(error)) | Outcome::Written(Err(error))) => {
+                self.finish(cx, parts, Err(refusal_of(error)))
+            }
+            (Phase::Announcing, Outcome::Decided(Ok(()))) => self.find_version(cx, parts),
+            (Phase::Reading(id), Outcome::Read(Ok(existing))) => {
+                let own = cx.image.backup_writes().unwrap_or(0);
+                let survived = cx.image.backup_field(RECOVERED).and_then(|writes| writes.parse::<i64>().ok());
+                parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
+                Phase::Confirming { id, existing, own, survived }
+            }
+            (Phase::Confirming { id, existing, own, survived }, Outcome::Decided(Ok(()))) => {
+                self.compare(cx, parts, id, existing, own, survived)
+            }
+            (Phase::AddingSecurity(id, existing, rest), Outcome::Decided(Ok(()))) => {
+                merge(cx, parts, id, existing, rest)
+            }
+            (Phase::Merging(id, existing), Outcome::Decided(Ok(()))) => self.take_over(cx, parts, id, existing),
+            (Phase::Numbering { id, mode, taken_at }, Outcome::Decided(Ok(()))) => self.write(cx, id, mode, taken_at),
+            (Phase::Writing { is_first }, Outcome::Written(Ok(written))) => {
+                self.written = written;
+                if is_first {
+                    parts.commit(cx, vec![set(STORED, Some(String::new()))], resume(Outcome::Decided));
+                    Phase::MarkingStored
+                } else {
+                    self.finish(cx, parts, Ok(()))
+                }
+            }
+            (Phase::MarkingStored, Outcome::Decided(Ok(()))) => self.finish(cx, parts, Ok(())),
+            _ => unreachable!("a metadata upload gets the result that it waits for"),
+        };
+    }
+
+    pub fn check_invariants(&self) {
+        assert!(self.next_waiter.is_none() || self.is_expedited, "a flush does not wait for the interval");
+        if matches!(self.phase, Phase::Paused(_)) {
+            assert!(self.waiter.is_none(), "the end of an upload completes its flush");
+            assert_eq!(self.written.mode.is_some(), self.is_stored(), "the object is read again after a failure");
+        }
+        assert_ne!(self.written.mode, Some(PutMode::Overwrite), "every write of the metadata is conditional");
+    }
+
+    /// Reads the backup, unless this controller knows its version.
+    fn find_version(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) -> Phase {
+        let Some(id) = cx.image.backup_id().filter(|_| parts.remote.is_store_known()) else {
+            // The health check logs why.
+            let message = "the controller's store is not this cluster's, or is down";
+            return self.finish(cx, parts, Err(Refusal::new(ErrorCode::NotController, message)));
+        };
+        if cx.image.backup_field(STORED).is_none() {
+            self.written = Written::default();
+        }
+        if let Some(mode) = self.written.mode.take() {
+            return self.upload_changes(cx, parts, id, mode);
+        }
+        let read = move |store: Store| read_existing(store, id);
+        cx.run_remote(Pool::Metadata, "read the metadata backup", read, resume(Outcome::Read));
+        Phase::Reading(id)
+    }
+
+    /// Decides whether the backup is merged into the cluster's metadata before it is replaced.
+    fn compare(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        parts: &mut Parts<'_>,
+        id: Uuid,
+        mut existing: Existing,
+        own: i64,
+        survived: Option<i64>,
+    ) -> Phase {
+        let writes = existing.backup.as_ref().and_then(|stored| stored.image.backup_writes());
+        if survived.is_none() && writes.is_some_and(|writes| writes.saturating_sub(own) > RECOVERY_LEAD) {
+            let message = "a recovered quorum has taken over this cluster's backup (hint: stop this node, and run \
+                           `kq cluster recover`)";
+            return self.finish(cx, parts, Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message)));
+        }
+        let is_newer = writes.map_or(survived.is_some(), |writes| writes > survived.unwrap_or(own));
+        existing.backup = existing.backup.filter(|_| is_newer);
+        if existing.backup.is_none() && survived.is_none() {
+            return self.take_over(cx, parts, id, existing);
+        }
+        let security = existing.backup.as_ref().map(|newer| newer.image.security_changes()).unwrap_or_default();
+        merge(cx, parts, id, existing, security)
+    }
+
+    fn take_over(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, id: Uuid, existing: Existing) -> Phase {
+        if !existing.is_intact {
+            self.written = Written::default();
+        }
+        self.upload_changes(cx, parts, id, existing.mode)
+    }
+
+    fn upload_changes(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, id: Uuid, mode: PutMode) -> Phase {
+        let end = parts.metadata.metadata_end();
+        let known = self.written.source.replace((end, cx.settings.clone()));
+        let is_same = known.is_some_and(|(at, settings)| at == end && Arc::ptr_eq(&settings, cx.settings));
+        let records = (!is_same).then(|| cx.image.backup_records(cx.settings));
+        let Some(records) = records.filter(|records| *records != self.written.records) else {
+            self.written.mode = Some(mode);
+            return self.finish(cx, parts, Ok(()));
+        };
+        self.written.records = records;
+        // A node whose log has this number has all that the backup has.
+        parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
+        Phase::Numbering { id, mode, taken_at: cx.state.clocks().1 }
+    }
+
+    fn write(&mut self, cx: &mut Cx<'_, '_>, id: Uuid, mode: PutMode, now: Millis) -> Phase {
+        let Written { mut records, source, .. } = std::mem::take(&mut self.written);
+        let (writes, cluster_id) = (cx.image.backup_writes().unwrap_or(0), cx.state.cluster_id.clone());
+        let write = move |store: Store| async move {
+            records.push(set(WRITES, Some(writes.to_string())));
+            let bytes = seal(MAGIC, |w| {
+                write_bytes(w, cluster_id.as_bytes());
+                w.i64(now);
+                write_bytes(w, &encode_batch(now, &records));
+            });
+            records.pop();
+            let version = store.put(&key_of(id, NAME), bytes.clone(), mode).await?;
+            store.put(&key_of(id, SPARE_NAME), bytes.clone(), PutMode::Overwrite).await?;
+            store.put(&key_of(id, &format!("versions/{writes:020}")), bytes, PutMode::Overwrite).await?;
+            if let Some(oldest) = versions(&store, id).await?.get(VERSIONS_MAX..).filter(|keys| !keys.is_empty()) {
+                // The next upload tries again.
+                let _ = store.delete(oldest).await;
+            }
+            StoreResult::Ok(Written { mode: Some(PutMode::Update(version)), records, source })
+        };
+        cx.run_remote(Pool::Metadata, "write the metadata backup", write, resume(Outcome::Written));
+        Phase::Writing { is_first: cx.image.backup_field(STORED).is_none() }
+    }
+
+    fn finish(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, result: Result<(), Refusal>) -> Phase {
+        match &result {
+            Ok(()) => self.synced_at = Some(self.began_at),
+            Err(refusal) => {
+                self.written = Written::default();
+                warn(cx, "cannot back up the metadata", NAME, refusal);
+            }
+        }
+        if let Some(operation) = self.waiter.take() {
+            cx.complete(operation, result.clone());
         }
         let is_waiting = result.as_ref().is_err_and(|refusal| refusal.code == ErrorCode::NotController);
-        io.with(move |cx, parts| {
-            let progress = &mut *parts.progress;
-            progress.is_metadata_stored = result.is_ok();
-            progress.metadata_error =
-                result.as_ref().err().map(|refusal| format!("cannot back up the metadata: {}", refusal.message));
-            progress.metadata_synced_at =
-                progress.metadata_synced_at.map(|at| if result.is_ok() { began_at } else { at });
-            if let Some(operation) = waiting {
-                cx.complete(operation, result);
-            }
-        })
-        .await;
+        self.result = Some(result);
         let longest = if is_waiting { FIRST_INTERVAL_MS } else { INTERVAL_MS_MAX };
-        let max_age_ms = io.settings().await.backup_max_age_ms;
-        io.sleep_until((max_age_ms / 4).clamp(INTERVAL_MS_MIN, longest), |progress| &mut progress.metadata_due).await;
+        Phase::Paused(cx.now.saturating_add((parts.settings().backup_max_age_ms / 4).clamp(INTERVAL_MS_MIN, longest)))
     }
 }
 
-/// Waits until the bucket has the current metadata.
-pub(super) async fn flush(io: &Io) -> Result<(), Refusal> {
-    io.call(|_, parts, resolver| {
-        parts.progress.metadata_waiter = Some(resolver.callback());
-        parts.progress.metadata_due.wake();
-    })
-    .await
+fn resume<T: 'static>(outcome: impl FnOnce(T) -> Outcome + Send + 'static) -> Callback<T> {
+    to_backups(move |result| BackupResult(Task::Metadata(outcome(result))))
 }
 
-async fn upload_changes(io: &Io, mut last: Written) -> Result<Written, Refusal> {
-    if !io.with(|cx, _| cx.image.takes_backup_reports(cx.node) || cx.image.backup_field(STORED).is_some()).await {
-        io.decide(Controller::decide_backup_write).await?;
+/// Takes the `security` changes and then the settings of a newer backup, and ends a recovery.
+fn merge(
+    cx: &mut Cx<'_, '_>,
+    parts: &mut Parts<'_>,
+    id: Uuid,
+    existing: Existing,
+    security: Vec<SecurityChange>,
+) -> Phase {
+    if !security.is_empty() {
+        return Phase::AddingSecurity(id, existing, add_security(cx, parts, security, resume(Outcome::Decided)));
     }
-    let id = io.with(|cx, parts| cx.image.backup_id().filter(|_| parts.remote.is_store_known())).await;
-    // The health check logs why.
-    let id = id.ok_or_else(|| {
-        Refusal::new(ErrorCode::NotController, "the controller's store is not this cluster's, or is down")
-    })?;
-    if io.with(|cx, _| cx.image.backup_field(STORED).is_none()).await {
-        last = Written::default();
+    let newer = existing.backup.as_ref().map(|newer| &newer.image);
+    if let Some(newer) = newer {
+        let message = "the bucket has newer metadata than the cluster, which takes its settings; `kq restore --list` \
+                       shows the topics that only the bucket has";
+        cx.log(Level::Warn, message.to_owned());
+        report_lost_partitions(cx, TopicBackup::all(newer).collect());
     }
-    let mode = match last.mode.take() {
-        Some(mode) => mode,
-        None => {
-            let (mode, is_intact) = take_over(io, id).await?;
-            if !is_intact {
-                last = Written::default();
-            }
-            mode
-        }
-    };
-    let known = last.source;
-    let (source, records, cluster_id, now) = io
-        .with(move |cx, parts| {
-            let end = parts.metadata.metadata_end();
-            let is_same = known.is_some_and(|(at, settings)| at == end && Arc::ptr_eq(&settings, cx.settings));
-            let records = (!is_same).then(|| cx.image.backup_records(cx.settings));
-            (Some((end, cx.settings.clone())), records, cx.state.cluster_id.clone(), cx.state.clocks().1)
-        })
-        .await;
-    let mut records = match records {
-        Some(records) if records != last.records => records,
-        _ => return Ok(Written { mode: Some(mode), records: last.records, source }),
-    };
-    // A node whose log has this number has all that the backup has.
-    io.decide(Controller::decide_backup_write).await?;
-    let (writes, is_first) =
-        io.with(|cx, _| (cx.image.backup_writes().unwrap_or(0), cx.image.backup_field(STORED).is_none())).await;
-    let write = io.job(Pool::Metadata, "write the metadata backup", move |store| async move {
-        records.push(set(WRITES, Some(writes.to_string())));
-        let bytes = seal(MAGIC, |w| {
-            write_bytes(w, cluster_id.as_bytes());
-            w.i64(now);
-            write_bytes(w, &encode_batch(now, &records));
-        });
-        records.pop();
-        let version = store.put(&key_of(id, NAME), bytes.clone(), mode).await?;
-        store.put(&key_of(id, SPARE_NAME), bytes.clone(), PutMode::Overwrite).await?;
-        store.put(&key_of(id, &format!("versions/{writes:020}")), bytes, PutMode::Overwrite).await?;
-        if let Some(oldest) = versions(&store, id).await?.get(VERSIONS_MAX..).filter(|keys| !keys.is_empty()) {
-            // The next upload tries again.
-            let _ = store.delete(oldest).await;
-        }
-        StoreResult::Ok(Written { mode: Some(PutMode::Update(version)), records, source })
-    });
-    let written = write.await.map_err(refusal_of)?;
-    io.commit(Vec::from_iter(is_first.then(|| set(STORED, Some(String::new()))))).await?;
-    Ok(written)
-}
-
-/// Reads the backup, and merges it into metadata that is older. Returns the condition of the next write, and whether
-/// the object is intact.
-async fn take_over(io: &Io, id: Uuid) -> Result<(PutMode, bool), Refusal> {
-    let found = io.job(Pool::Metadata, "read the metadata backup", move |store| async move {
-        let key = key_of(id, NAME);
-        let (mode, stored) = match store.get(&key).await {
-            Ok((bytes, version)) => (PutMode::Update(version), decode(&key, &bytes).ok()),
-            Err(error) if error.kind == StoreErrorKind::NotFound => (PutMode::Create, None),
-            Err(error) => return Err(error),
-        };
-        if stored.is_some() {
-            return Ok((mode, true, stored));
-        }
-        match read_newest(&store, id).await {
-            Err(error) if !error.is_lost_object() => Err(error),
-            older => Ok((mode, false, older.ok())),
-        }
-    });
-    let (mode, is_intact, stored) = found.await.map_err(refusal_of)?;
-    let (own, survived) = io
-        .with(|cx, _| {
-            (
-                cx.image.backup_writes().unwrap_or(0),
-                cx.image.backup_field(RECOVERED).and_then(|writes| writes.parse::<i64>().ok()),
-            )
-        })
-        .await;
-    io.decide(Controller::decide_backup_write).await?;
-    let writes = stored.as_ref().and_then(|stored| stored.image.backup_writes());
-    if survived.is_none() && writes.is_some_and(|writes| writes - own > RECOVERY_LEAD) {
-        let message = "a recovered quorum has taken over this cluster's backup (hint: stop this node, and run `kq cluster recover`)";
-        return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
-    }
-    let newer = stored.filter(|_| writes.map_or(survived.is_some(), |writes| writes > survived.unwrap_or(own)));
-    if let Some(newer) = &newer {
-        super::restore::add_security(io, newer).await?;
-        let message = "the bucket has newer metadata than the cluster, which takes its settings; `kq restore --list` shows the \
-                       topics that only the bucket has";
-        io.with(|cx, _| cx.log(Level::Warn, message.to_owned())).await;
-        report_lost_partitions(io, TopicBackup::all(&newer.image).collect()).await;
-    }
-    if newer.is_some() || survived.is_some() {
-        io.decide(move |controller| {
-            Ok((controller.merge_backup(newer.as_ref().map(|newer| &newer.image)), Reply::Done))
-        })
-        .await?;
-    }
-    Ok((mode, is_intact))
+    parts.decide(cx, |controller| Ok((controller.merge_backup(newer), Reply::Done)), resume(Outcome::Decided));
+    Phase::Merging(id, existing)
 }
 
 /// They are not created again, because their empty leaders would truncate the replicas that survive.
-async fn report_lost_partitions(io: &Io, stored: Vec<TopicBackup>) {
-    io.with(move |cx, _| {
-        for TopicBackup { id, name, partitions, .. } in stored {
-            let known = cx.image.topic_by_id(id).map(|topic| topic.partitions.len());
-            if let Some(known) = known.filter(|known| *known < partitions as usize) {
-                let message = format!(
-                    "topic {name} has {known} partition(s), but the bucket has {partitions} (hint: before you add \
-                     partitions, copy all of them with `kq restore {name} --as NAME`)"
-                );
-                cx.log(Level::Error, message);
-            }
+fn report_lost_partitions(cx: &mut Cx<'_, '_>, stored: Vec<TopicBackup>) {
+    for TopicBackup { id, name, partitions, .. } in stored {
+        let known = cx.image.topic_by_id(id).map(|topic| topic.partitions.len());
+        if let Some(known) = known.filter(|known| *known < partitions as usize) {
+            let message = format!(
+                "topic {name} has {known} partition(s), but the bucket has {partitions} (hint: before you add \
+                 partitions, copy all of them with `kq restore {name} --as NAME`)"
+            );
+            cx.log(Level::Error, message);
         }
-    })
-    .await;
+    }
+}
+
+async fn read_existing(store: Store, id: Uuid) -> StoreResult<Existing> {
+    let key = key_of(id, NAME);
+    let (mode, stored) = match store.get(&key).await {
+        Ok((bytes, version)) => (PutMode::Update(version), decode(&key, &bytes).ok()),
+        Err(error) if error.kind == StoreErrorKind::NotFound => (PutMode::Create, None),
+        Err(error) => return Err(error),
+    };
+    if stored.is_some() {
+        return Ok(Existing { mode, is_intact: true, backup: stored.map(Box::new) });
+    }
+    match read_newest(&store, id).await {
+        Err(error) if !error.is_lost_object() => Err(error),
+        older => Ok(Existing { mode, is_intact: false, backup: older.ok().map(Box::new) }),
+    }
 }
 
 fn key_of(id: Uuid, name: &str) -> String {
@@ -278,46 +443,31 @@ fn decode(key: &str, bytes: &[u8]) -> StoreResult<Backup> {
     Ok(Backup { cluster_id, is_own: false, written_at, heartbeat_expires_at: 0, image: image_of(&records) })
 }
 
-/// Reads a backup. This cluster's own comes from its image, so a topic can be restored right after its deletion.
-pub(super) async fn load(io: Io, id: Uuid) -> Result<Backup, Refusal> {
-    let own = io.with(move |cx, _| {
-        (cx.image.backup_id() == Some(id)).then(|| Backup {
-            cluster_id: cx.state.cluster_id.clone(),
-            is_own: true,
-            written_at: cx.state.clocks().1,
-            heartbeat_expires_at: 0,
-            image: image_of(&cx.image.backup_records(cx.settings)),
-        })
-    });
-    if let Some(own) = own.await {
-        return Ok(own);
-    }
-    let read = io.job(Pool::Metadata, "read a metadata backup", move |store| async move {
-        let backup = read_newest(&store, id).await?;
-        StoreResult::Ok(Backup { heartbeat_expires_at: heartbeat::expiry(&store, id).await?, ..backup })
-    });
-    read.await.map_err(|error| match error.kind {
+/// The backup `id`, if it is this cluster's. It comes from the image, so a topic can be restored right after its
+/// deletion.
+pub(super) fn own(cx: &Cx<'_, '_>, id: Uuid) -> Option<Backup> {
+    (cx.image.backup_id() == Some(id)).then(|| Backup {
+        cluster_id: cx.state.cluster_id.clone(),
+        is_own: true,
+        written_at: cx.state.clocks().1,
+        heartbeat_expires_at: 0,
+        image: image_of(&cx.image.backup_records(cx.settings)),
+    })
+}
+
+/// Reads another cluster's backup.
+pub(super) fn load(cx: &mut Cx<'_, '_>, id: Uuid, operation: Callback<Result<Box<Backup>, Refusal>>) {
+    let refusal = move |error: StoreError| match error.kind {
         StoreErrorKind::NotFound => {
             Refusal::new(ErrorCode::ResourceNotFound, format!("The bucket has no metadata of backup {}.", id.to_text()))
         }
         _ => refusal_of(error),
-    })
+    };
+    let read = move |store: Store| async move { read_with_heartbeat(&store, id).await.map(Box::new).map_err(refusal) };
+    cx.run_remote(Pool::Metadata, "read a metadata backup", read, operation);
 }
 
-/// Reads every backup in the bucket, or only one.
-pub(crate) async fn list(io: Io, only: Option<Uuid>) -> Result<Vec<(Uuid, Result<Backup, Refusal>)>, Refusal> {
-    let names =
-        io.job(Pool::Metadata, "list the backups", |store| async move { store.list_directories(BACKUPS_PREFIX).await });
-    let names = names.await.map_err(refusal_of)?;
-    let own = io.with(|cx, _| cx.image.backup_id()).await;
-    let mut ids: Vec<Uuid> = names.iter().filter_map(|name| Uuid::from_text(name)).chain(own).collect();
-    ids.sort_unstable();
-    ids.dedup();
-    ids.retain(|id| only.is_none_or(|only| only == *id));
-    let loads: Vec<_> = ids.iter().map(|id| load(io.clone(), *id)).collect();
-    let backups = join_all(loads, REQUESTS_MAX).await;
-    // A directory without metadata is a backup that has been removed, or is about to be written.
-    let mut all: Vec<_> = ids.into_iter().zip(backups).collect();
-    all.retain(|(_, backup)| !backup.as_ref().is_err_and(|refusal| refusal.code == ErrorCode::ResourceNotFound));
-    Ok(all)
+async fn read_with_heartbeat(store: &Store, id: Uuid) -> StoreResult<Backup> {
+    let backup = read_newest(store, id).await?;
+    Ok(Backup { heartbeat_expires_at: heartbeat::expiry(store, id).await?, ..backup })
 }

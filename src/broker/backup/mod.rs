@@ -7,9 +7,13 @@
 //! | Show that the cluster is running | The controller | `heartbeat` |
 //! | Upload group offsets | Each coordinator | `offsets` |
 //! | Take restore points | The controller and each broker | `points` |
-//! | Create restored topics and settings | The controller | `restore` |
+//! | Create restored topics and settings | The controller | `restore`, `restore_topic` |
 //! | Copy the records of a restored topic | Each leader | `copy` |
 //! | Delete objects after the grace period | The controller | `purge` |
+//! | Answer clients' other requests | Any node | `requests` |
+//!
+//! Each task is a state machine, whose phase names the timer, job or decision that it waits for. No wait is cancelled,
+//! so a result always finds its task in that phase. A task notices a lost role at its next check or decision.
 
 mod copy;
 mod grace;
@@ -19,77 +23,82 @@ mod offsets;
 mod plan;
 mod points;
 mod purge;
+mod requests;
 mod restore;
-mod tasks;
+mod restore_topic;
 mod verify;
 
 pub(crate) use copy::is_being_restored;
-pub(crate) use metadata::{Backup, has_metadata, list};
-pub(crate) use offsets::{GroupOffset, StoredOffsets, read_offsets};
+pub(crate) use metadata::{Backup, has_metadata};
+pub(crate) use offsets::{GroupOffset, StoredOffsets};
 pub(crate) use plan::PartitionPlan;
 pub(crate) use points::{Order, Phase, Report};
+pub(crate) use requests::{BackupList, BackupRequest};
 pub(crate) use restore::{RestoreRequest, TopicPlan, TopicRequest};
-pub(crate) use tasks::Io;
-pub(crate) use verify::{Findings, Subject, verify};
+pub(crate) use verify::{Findings, Subject};
 
 use super::metadata_log::MetadataLog;
 use super::remote::RemoteLogManager;
-use super::{Callback, Cx, GroupCoordinator, ReplicaManager, ShareCoordinator, TxnCoordinator};
+use super::{Callback, Cx, GroupCoordinator, ReplicaManager, ShareCoordinator, TxnCoordinator, map};
 use crate::change_log::Change;
 use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
 use crate::event::Level;
-use crate::meta::Refusal;
+use crate::meta::record::Record;
+use crate::meta::{Controller, Refusal, Reply};
 use crate::metrics::{self, Sink};
-use crate::remote::{StoreError, StoreErrorKind};
+use crate::remote::{StoreError, StoreErrorKind, StoreResult};
 use crate::types::{LogId, Millis, Uuid};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use tasks::{Tasks, Wakeup};
+use std::collections::{BTreeMap, VecDeque};
 
 const BACKUPS_PREFIX: &str = "backups/";
 /// The number of tasks at which further requests are refused.
 const TASKS_MAX: usize = 64;
-/// The number of partitions whose records a broker copies at a time.
-const COPIES_MAX: usize = 8;
 /// The number of requests that one job has in flight.
 const REQUESTS_MAX: usize = 16;
 /// How long the result of a restore waits for its client's next poll.
 const RESULT_RETENTION_MS: Millis = 60_000;
 
 type RestoreResult = Result<Vec<TopicPlan>, Refusal>;
+/// The result of a decision of the local controller, once its records are committed.
+type Decided = Result<(), Refusal>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Backups {
     is_started: bool,
-    tasks: Tasks,
-    progress: Progress,
-}
-
-/// The state that the tasks share with the component.
-#[derive(Debug, Default)]
-struct Progress {
-    /// When the bucket was last known to have this node's metadata and offsets. `None` while it uploads none.
-    metadata_synced_at: Option<Millis>,
-    offsets_synced_at: Option<Millis>,
-    /// This controller's last upload of the metadata has succeeded, or why it has not.
-    is_metadata_stored: bool,
-    metadata_error: Option<String>,
-    /// A restore point that waits for the next upload.
-    metadata_waiter: Option<Callback<Result<(), Refusal>>>,
-    metadata_due: Wakeup,
-    offsets_waiter: Option<Callback<()>>,
-    offsets_due: Wakeup,
-    board: points::controller::Board,
-    part: points::participant::Part,
-    /// The controller's last response, and its time.
-    order: Option<(Millis, Order)>,
-    /// Restores by request id, with the result and its time once they have ended.
-    restores: BTreeMap<i64, Option<(Millis, RestoreResult)>>,
-    /// The logs whose records are being copied, and those of them that wait for a task.
-    copies: BTreeSet<LogId>,
-    waiting_copies: VecDeque<LogId>,
+    /// The number of tasks that run for as long as the node does. 0 without a store.
+    periodic_tasks: usize,
+    /// Results wait for the tick, so that no task acts while metadata is half published or a request is being handled.
+    results: VecDeque<Task>,
+    metadata: metadata::MetadataUploader,
+    offsets: offsets::OffsetUploader,
+    purger: purge::Purger,
+    heartbeat: heartbeat::Heartbeat,
+    points: points::controller::PointController,
+    participant: points::participant::Participant,
+    copies: copy::Copies,
+    /// By the client's request id.
+    restores: BTreeMap<i64, restore::Restorer>,
+    requests: requests::Requests,
     /// Counts the nonces for manifests.
     writers: i64,
+}
+
+/// The result of an operation that a task waits for.
+pub(crate) struct BackupResult(Task);
+
+/// A task, with the result that continues it.
+#[derive(Debug)]
+enum Task {
+    Metadata(metadata::Outcome),
+    Offsets(offsets::Shard, StoreResult<()>),
+    Purge(purge::Outcome),
+    Heartbeat,
+    Points(points::controller::Outcome),
+    Participant(points::participant::Outcome),
+    Copy(LogId, copy::Outcome),
+    Restore(i64, restore::Outcome),
+    Request(u64, requests::Outcome),
 }
 
 /// The components that tasks work on.
@@ -100,12 +109,28 @@ struct Parts<'p> {
     groups: &'p GroupCoordinator,
     share_coordinator: &'p ShareCoordinator,
     txns: &'p mut TxnCoordinator,
-    progress: &'p mut Progress,
+    writers: &'p mut i64,
 }
 
 impl Backups {
     pub fn deadline(&self, now: Millis) -> Option<Millis> {
-        if self.can_start_copy() { Some(now) } else { self.tasks.deadline(now) }
+        if !self.results.is_empty() || self.copies.can_start() { Some(now) } else { self.next_timer(now) }
+    }
+
+    fn next_timer(&self, now: Millis) -> Option<Millis> {
+        if self.periodic_tasks == 0 {
+            return self.copies.deadline();
+        }
+        let timers = [
+            self.metadata.deadline(now),
+            self.offsets.deadline(now),
+            self.purger.deadline(),
+            self.heartbeat.deadline(),
+            self.points.deadline(now),
+            self.participant.deadline(now, &self.points),
+            self.copies.deadline(),
+        ];
+        timers.into_iter().flatten().min()
     }
 
     pub fn tick(
@@ -115,75 +140,122 @@ impl Backups {
         metadata: &mut MetadataLog,
         (groups, share_coordinator, txns): (&GroupCoordinator, &ShareCoordinator, &mut TxnCoordinator),
     ) {
+        let mut writers = self.writers;
+        let parts = &mut Parts { replicas, remote, metadata, groups, share_coordinator, txns, writers: &mut writers };
         if !self.is_started && cx.status.logs_loaded() {
             self.is_started = true;
             if RemoteSettings::of(cx.settings).is_some() {
-                self.tasks.spawn(metadata::upload);
-                self.tasks.spawn(offsets::upload);
-                self.tasks.spawn(purge::run);
-                self.tasks.spawn(heartbeat::run);
-                self.tasks.spawn(points::controller::run);
-                self.progress.order = Some((cx.now, Order::default()));
-                if cx.settings.cluster.roles.broker {
-                    self.tasks.spawn(points::participant::run);
-                }
+                self.start(cx, parts);
             }
         }
-        while self.can_start_copy()
-            && let Some(log) = self.progress.waiting_copies.pop_front()
-        {
-            self.tasks.spawn(|io| copy::run(io, log));
+        self.copies.start_waiting(cx.now);
+        while let Some(task) = self.results.pop_front() {
+            self.resume(cx, parts, task);
         }
-        if self.tasks.deadline(cx.now).is_some_and(|at| at <= cx.now) {
-            let progress = &mut self.progress;
-            self.tasks.run(cx, &mut Parts { replicas, remote, metadata, groups, share_coordinator, txns, progress });
+        // One task may end the pause of another.
+        while is_due(self.next_timer(cx.now), cx.now) {
+            self.metadata.tick(cx, parts);
+            self.offsets.tick(cx, parts);
+            self.purger.tick(cx, parts, &self.metadata);
+            self.heartbeat.tick(cx, parts);
+            self.points.tick(cx, parts, &mut self.metadata);
+            self.participant.tick(cx, parts, &mut self.points);
+            self.copies.tick(cx, parts);
+        }
+        self.writers = writers;
+    }
+
+    fn start(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
+        self.metadata.begin_upload(cx, parts);
+        self.offsets.pause(cx, parts);
+        self.purger.start(cx.now, parts);
+        self.heartbeat.pause(cx.now, parts);
+        self.points.start(cx.now, parts);
+        self.periodic_tasks = 5;
+        self.participant.on_order(cx.now, Order::default());
+        if cx.settings.cluster.roles.broker {
+            self.participant.report(cx, parts, &mut self.points);
+            self.periodic_tasks += 1;
         }
     }
 
-    fn can_start_copy(&self) -> bool {
-        let Progress { copies, waiting_copies, .. } = &self.progress;
-        !waiting_copies.is_empty() && copies.len() - waiting_copies.len() < COPIES_MAX
+    pub fn on_result(&mut self, result: BackupResult) {
+        self.results.push_back(result.0);
+    }
+
+    fn resume(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, task: Task) {
+        match task {
+            Task::Metadata(outcome) => self.metadata.on_outcome(cx, parts, outcome),
+            Task::Offsets(shard, result) => self.offsets.on_written(cx, parts, shard, result),
+            Task::Purge(outcome) => self.purger.on_outcome(cx, parts, &self.metadata, outcome),
+            Task::Heartbeat => self.heartbeat.pause(cx.now, parts),
+            Task::Points(outcome) => self.points.on_outcome(cx, parts, &mut self.metadata, outcome),
+            Task::Participant(outcome) => {
+                self.participant.on_outcome(cx, parts, &mut self.points, &mut self.offsets, outcome);
+            }
+            Task::Copy(log, outcome) => self.copies.on_outcome(cx, parts, log, outcome),
+            Task::Restore(id, outcome) => {
+                self.restores.get_mut(&id).expect("a restore is kept until it ends").on_outcome(cx, parts, outcome);
+            }
+            Task::Request(id, outcome) => self.requests.on_outcome(cx, parts, id, outcome),
+        }
+    }
+
+    /// Asserts what holds at the end of every step. Only the simulator calls this.
+    pub(crate) fn check_invariants(&self) {
+        let running = [
+            self.metadata.is_running(),
+            self.offsets.is_running(),
+            self.purger.is_running(),
+            self.heartbeat.is_running(),
+            self.points.is_running(),
+            self.participant.is_running(),
+        ];
+        assert_eq!(running.into_iter().filter(|runs| *runs).count(), self.periodic_tasks, "no periodic task ends");
+        assert!(self.client_tasks() <= TASKS_MAX, "clients' requests are limited");
+        self.metadata.check_invariants();
+        self.offsets.check_invariants();
+        self.purger.check_invariants();
+        self.points.check_invariants(&self.metadata);
+        self.participant.check_invariants(&self.offsets);
+        self.copies.check_invariants();
+        self.restores.values().for_each(restore::Restorer::check_invariants);
+        self.requests.check_invariants();
     }
 
     /// Continues the restore of a partition that this broker has begun to lead.
     pub fn on_leader_ready(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {
-        if copy::source_of(cx.image, replicas, log).is_some()
-            && RemoteSettings::of(cx.settings).is_some()
-            && self.progress.copies.insert(log)
-        {
-            self.progress.waiting_copies.push_back(log);
+        if copy::source_of(cx.image, replicas, log).is_some() && RemoteSettings::of(cx.settings).is_some() {
+            self.copies.add(log);
         }
     }
 
     /// Takes a broker's report on the controller.
     pub fn on_report(&mut self, cx: &Cx<'_, '_>, report: Report) -> Option<Order> {
-        cx.status.is_controller.then(|| self.progress.board.on_report(cx.now, cx.image, report))
+        cx.status.is_controller.then(|| self.points.on_report(cx.now, cx.image, report))
     }
 
     pub fn on_order(&mut self, now: Millis, order: Option<Order>) {
         if let Some(order) = order {
-            self.progress.order = Some((now, order));
+            self.participant.on_order(now, order);
         }
     }
 
     /// What this node knows about the restore points.
     pub fn status(&self, cx: &Cx<'_, '_>) -> Order {
-        match self.progress.order.clone().filter(|_| !cx.status.is_controller) {
-            Some((at, order)) => Order { age_ms: order.age_ms + (cx.now - at), ..order },
-            None => self.progress.board.order(cx.now),
-        }
+        self.participant.order(cx.now).filter(|_| !cx.status.is_controller).unwrap_or_else(|| self.points.order(cx.now))
     }
 
     /// Has the controller take a restore point at once.
     pub fn request_point(&mut self) {
-        self.progress.board.request_point();
-        self.progress.metadata_due.wake();
+        self.points.request_point();
+        self.metadata.expedite();
     }
 
     /// Reports the age of the bucket's copy of the metadata and of the group offsets, if this node uploads them.
     pub fn collect_metrics(&self, now: Millis, sink: &mut dyn Sink) {
-        let Progress { metadata_synced_at, offsets_synced_at, .. } = self.progress;
-        let point_at = self.progress.board.age_ms(now).map(|age_ms| now - age_ms);
+        let (metadata_synced_at, offsets_synced_at) = (self.metadata.synced_at(), self.offsets.synced_at());
+        let point_at = self.points.age_ms(now).map(|age_ms| now - age_ms);
         for (kind, synced_at) in [("metadata", metadata_synced_at), ("offsets", offsets_synced_at), ("point", point_at)]
         {
             if let Some(at) = synced_at {
@@ -192,32 +264,22 @@ impl Backups {
         }
     }
 
-    /// Runs a client's request that reads the bucket.
-    pub fn serve<T: Send + 'static, F: Future<Output = Result<T, Refusal>> + Send + 'static>(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        read: impl FnOnce(Io) -> F,
-        operation: Callback<Result<T, Refusal>>,
-    ) {
+    /// Runs a client's request.
+    pub fn serve(&mut self, cx: &mut Cx<'_, '_>, request: BackupRequest) {
         if let Err(refusal) = self.admit(cx) {
-            return cx.complete(operation, Err(refusal));
+            return request.refuse(cx, refusal);
         }
-        self.tasks.spawn(|io| {
-            let read = read(io.clone());
-            async move {
-                let result = read.await;
-                io.with(move |cx, _| cx.complete(operation, result)).await;
-            }
-        });
+        let id = self.requests.add(request);
+        self.results.push_back(Task::Request(id, requests::Outcome::Admitted));
     }
 
     /// Starts a restore on the controller, unless it has begun. Returns its result once it has ended.
     pub fn restore(&mut self, cx: &Cx<'_, '_>, id: i64, request: Option<RestoreRequest>) -> Option<RestoreResult> {
-        let restores = &mut self.progress.restores;
-        match restores.get(&id).map(Option::is_some) {
-            Some(true) => return restores.remove(&id).flatten().map(|(_, result)| result),
-            Some(false) => return None,
-            None => restores.retain(|_, ended| ended.as_ref().is_none_or(|(at, _)| cx.now - at < RESULT_RETENTION_MS)),
+        let restores = &mut self.restores;
+        match restores.get(&id).map(restore::Restorer::ended_at) {
+            Some(Some(_)) => return restores.remove(&id).map(restore::Restorer::into_result),
+            Some(None) => return None,
+            None => restores.retain(|_, other| other.ended_at().is_none_or(|at| cx.now - at < RESULT_RETENTION_MS)),
         }
         let Some(request) = request else {
             return Some(Err(Refusal::new(ErrorCode::NotController, "The controller changed during the restore.")));
@@ -225,15 +287,13 @@ impl Backups {
         if let Err(refusal) = self.admit(cx) {
             return Some(Err(refusal));
         }
-        self.progress.restores.insert(id, None);
-        self.tasks.spawn(|io| async move {
-            let result = restore::run(&io, request).await;
-            io.with(move |cx, parts| {
-                parts.progress.restores.insert(id, Some((cx.now, result)));
-            })
-            .await;
-        });
+        self.restores.insert(id, restore::Restorer::new(id, request));
+        self.results.push_back(Task::Restore(id, restore::Outcome::Admitted));
         None
+    }
+
+    fn client_tasks(&self) -> usize {
+        self.requests.count() + self.restores.values().filter(|restore| restore.ended_at().is_none()).count()
     }
 
     fn admit(&self, cx: &Cx<'_, '_>) -> Result<(), Refusal> {
@@ -244,7 +304,7 @@ impl Backups {
             );
             return Err(Refusal::new(ErrorCode::InvalidConfig, message));
         }
-        if self.tasks.count() >= TASKS_MAX {
+        if self.periodic_tasks + self.copies.running() + self.client_tasks() >= TASKS_MAX {
             let message = "Too many requests are waiting for the remote store. Try again later.";
             return Err(Refusal::new(ErrorCode::ThrottlingQuotaExceeded, message));
         }
@@ -265,34 +325,56 @@ fn refusal_of(error: StoreError) -> Refusal {
     Refusal::new(code, error.message)
 }
 
-impl Io {
+fn no_controller() -> Refusal {
+    Refusal::new(ErrorCode::NotController, "The controller is not available.")
+}
+
+fn accepted(reply: Option<Reply>) -> Result<Reply, Refusal> {
+    match reply {
+        Some(Reply::Refused(refusal)) => Err(refusal),
+        Some(reply) => Ok(reply),
+        None => Err(no_controller()),
+    }
+}
+
+fn is_due(deadline: Option<Millis>, now: Millis) -> bool {
+    deadline.is_some_and(|at| at <= now)
+}
+
+/// Logs a failure that its task will retry, unless the next controller does. Repetitions are summarized.
+fn warn(cx: &Cx<'_, '_>, text: &'static str, subject: &str, refusal: &Refusal) {
+    if refusal.code != ErrorCode::NotController {
+        let change = Change { level: Level::Warn, text, subject: &subject, reason: "it will be retried" };
+        cx.state.log_change(change, |line| line.field("subject", subject).field("error", &refusal.message));
+    }
+}
+
+impl Parts<'_> {
     /// The current settings, which may have changed since the last call.
-    async fn settings(&self) -> RemoteSettings {
-        self.with(|_, parts| parts.remote.settings().cloned().expect("the store does not change while kqd runs")).await
+    fn settings(&self) -> &RemoteSettings {
+        self.remote.settings().expect("the store does not change while kqd runs")
     }
 
     /// The owner and a nonce, which together identify a write of a manifest.
-    async fn writer(&self) -> (String, i64) {
-        self.with(|cx, parts| {
-            let [.., a, b, c, d, e, f, g, h] = cx.state.incarnation.0;
-            parts.progress.writers += 1;
-            (
-                cx.image.manifest_owner(&cx.state.cluster_id),
-                i64::from_be_bytes([a, b, c, d, e, f, g, h]).wrapping_add(parts.progress.writers),
-            )
-        })
-        .await
+    fn writer(&mut self, cx: &Cx<'_, '_>) -> (String, i64) {
+        let [.., a, b, c, d, e, f, g, h] = cx.state.incarnation.0;
+        *self.writers += 1;
+        let nonce = i64::from_be_bytes([a, b, c, d, e, f, g, h]).wrapping_add(*self.writers);
+        (cx.image.manifest_owner(&cx.state.cluster_id), nonce)
     }
 
-    /// Logs a failure that its task will retry. Repetitions are summarized.
-    async fn warn(&self, text: &'static str, subject: String, refusal: Refusal) {
-        if refusal.code == ErrorCode::NotController {
-            return;
-        }
-        self.with(move |cx, _| {
-            let change = Change { level: Level::Warn, text, subject: &subject, reason: "it will be retried" };
-            cx.state.log_change(change, |line| line.field("subject", &subject).field("error", &refusal.message));
-        })
-        .await;
+    /// Has the local controller decide. `operation` continues once the records are committed.
+    fn decide(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        decide: impl FnOnce(&mut Controller) -> Result<(Vec<Record>, Reply), Refusal>,
+        operation: Callback<Decided>,
+    ) {
+        self.metadata.submit_decision(cx, decide, map(operation, |reply| accepted(reply).map(drop)));
+    }
+
+    /// Has the local controller commit `records`.
+    fn commit(&mut self, cx: &mut Cx<'_, '_>, records: Vec<Record>, operation: Callback<Decided>) {
+        self.decide(cx, |_| Ok((records, Reply::Done)), operation);
     }
 }

@@ -2,19 +2,18 @@
 //! its leader rewrites when the offsets change. The object has the leader epoch, which fences a deposed leader.
 
 use super::points::stored;
-use super::tasks::{Io, join_all};
-use super::{Parts, REQUESTS_MAX, backup_prefix, refusal_of};
-use crate::broker::{Cx, Pool};
+use super::{BackupResult, Parts, REQUESTS_MAX, Task, backup_prefix, is_due, refusal_of, warn};
+use crate::broker::continuation::to_backups;
+use crate::broker::{Callback, Cx, Pool};
 use crate::group::OFFSETS_TOPIC;
-use crate::meta::Refusal;
 use crate::meta::backup::{RestoredTopic, TopicBackup};
 use crate::record::crc::crc32c;
-use crate::remote::format::{read_list, read_text, seal, unseal, write_bytes, write_list};
-use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
+use crate::remote::format::{read_list, read_text, read_uuid, seal, unseal, write_bytes, write_list};
+use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, join_all};
 use crate::share::SHARE_STATE_TOPIC;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId, Uuid};
 use crate::wire::{Reader, WireError, Writer};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const MAGIC: &[u8; 4] = b"KQBO";
 /// The range of the time between uploads.
@@ -43,7 +42,7 @@ pub(crate) struct StoredOffsets {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+pub(super) enum Kind {
     Committed,
     Share,
 }
@@ -55,14 +54,39 @@ impl Kind {
     }
 }
 
-type Shard = (Kind, Partition);
+pub(super) type Shard = (Kind, Partition);
 
-/// What one round of uploads covers.
+#[derive(Debug, Default)]
+pub(super) struct OffsetUploader {
+    phase: Phase,
+    /// The checksum of each shard's last upload.
+    uploaded: BTreeMap<Shard, u32>,
+    /// The grace period as of the last pause.
+    grace_ms: Millis,
+    /// A restore point that waits for the current round, or for the next one, which then begins at once.
+    waiter: Option<Callback<()>>,
+    next_waiter: Option<Callback<()>>,
+    /// When the bucket was last known to have this node's offsets. `None` while it has none.
+    synced_at: Option<Millis>,
+}
+
+#[derive(Debug, Default)]
+enum Phase {
+    #[default]
+    Stopped,
+    Paused(Millis),
+    Uploading(Round),
+}
+
+/// One upload of each loaded shard.
+#[derive(Debug, Default)]
 struct Round {
     backup: Uuid,
-    /// The loaded shards.
-    shards: Vec<Shard>,
     began_at: Millis,
+    waiting: VecDeque<Shard>,
+    /// With the checksums of their offsets.
+    running: BTreeMap<Shard, u32>,
+    ended: BTreeMap<Shard, StoreResult<u32>>,
 }
 
 pub(super) fn write_list_of_offsets(w: &mut Writer, offsets: &[GroupOffset]) {
@@ -79,7 +103,7 @@ pub(super) fn read_list_of_offsets(r: &mut Reader<'_>) -> Result<Vec<GroupOffset
     read_list(r, |r| {
         Ok(GroupOffset {
             group: read_text(r)?,
-            topic_id: Uuid(r.take(16)?.try_into().unwrap_or_default()),
+            topic_id: read_uuid(r)?,
             partition: r.i32()?,
             offset: r.i64()?,
             metadata: read_text(r)?,
@@ -98,60 +122,122 @@ fn decode(key: &str, bytes: &[u8]) -> StoreResult<(Epoch, Vec<GroupOffset>)> {
     unseal(key, MAGIC, bytes, |r| Ok((r.i32()?, read_list_of_offsets(r)?)))
 }
 
-pub(super) async fn upload(io: Io) {
-    // The checksum of each shard's last upload.
-    let mut uploaded: BTreeMap<Shard, u32> = BTreeMap::new();
-    let mut waiting = None;
-    loop {
-        if let Some(operation) = waiting {
-            io.with(move |cx, _| cx.complete(operation, ())).await;
+impl OffsetUploader {
+    pub fn is_running(&self) -> bool {
+        !matches!(self.phase, Phase::Stopped)
+    }
+
+    pub fn synced_at(&self) -> Option<Millis> {
+        self.synced_at
+    }
+
+    /// Continues `operation` after a new round. A topic that is deleted after a restore point gets these offsets back.
+    pub fn flush(&mut self, operation: Callback<()>) {
+        assert!(!self.is_flushing(), "a broker writes its part of one restore point at a time");
+        self.next_waiter = Some(operation);
+    }
+
+    pub fn is_flushing(&self) -> bool {
+        self.waiter.is_some() || self.next_waiter.is_some()
+    }
+
+    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+        match self.phase {
+            Phase::Paused(until) => Some(if self.next_waiter.is_some() { now } else { until }),
+            _ => None,
         }
-        let settings = io.settings().await;
+    }
+
+    pub fn pause(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
+        if let Some(operation) = self.waiter.take() {
+            cx.complete(operation, ());
+        }
+        let settings = parts.settings();
         let interval_ms = (settings.backup_max_age_ms / 2).clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
-        io.sleep_until(interval_ms, |progress| &mut progress.offsets_due).await;
-        waiting = io.with(|_, parts| parts.progress.offsets_waiter.take()).await;
-        let grace_ms = settings.delete_grace_ms;
-        let Some(round) = io.with(|cx, parts| begin_round(cx, parts)).await else { continue };
-        let upload =
-            |shard: &Shard| upload_shard(io.clone(), round.backup, *shard, uploaded.get(shard).copied(), grace_ms);
-        let uploads: Vec<_> = round.shards.iter().map(upload).collect();
-        let results = join_all(uploads, UPLOADS_MAX).await;
-        uploaded.clear();
-        let mut failure = None;
-        for (shard, result) in round.shards.into_iter().zip(results) {
-            match result {
-                Ok(checksum) => uploaded.extend(checksum.map(|checksum| (shard, checksum))),
-                Err(error) => failure = Some(refusal_of(error)),
+        self.grace_ms = settings.delete_grace_ms;
+        self.phase = Phase::Paused(cx.now.saturating_add(interval_ms));
+    }
+
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
+        if is_due(self.deadline(cx.now), cx.now) {
+            self.waiter = self.next_waiter.take();
+            match self.begin_round(cx, parts) {
+                Some(round) => self.continue_round(cx, parts, round),
+                None => self.pause(cx, parts),
             }
         }
-        let began_at = round.began_at;
-        match failure {
-            Some(refusal) => io.warn("cannot back up group offsets", "offsets".to_owned(), refusal).await,
-            None => io.with(move |_, parts| parts.progress.offsets_synced_at = Some(began_at)).await,
+    }
+
+    pub fn on_written(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, shard: Shard, result: StoreResult<()>) {
+        let Phase::Uploading(mut round) = std::mem::take(&mut self.phase) else {
+            unreachable!("a round lasts until its uploads have ended");
+        };
+        let checksum = round.running.remove(&shard).expect("a round uploads each shard once");
+        round.ended.insert(shard, result.map(|()| checksum));
+        self.continue_round(cx, parts, round);
+    }
+
+    pub fn check_invariants(&self) {
+        if let Phase::Uploading(round) = &self.phase {
+            assert!((1..=UPLOADS_MAX).contains(&round.running.len()), "a round has uploads, within the limit");
+            assert!(round.waiting.is_empty() || round.running.len() == UPLOADS_MAX, "shards wait only at the limit");
+        } else {
+            assert!(self.waiter.is_none(), "the end of a round completes its flush");
         }
     }
-}
 
-/// Waits for a round of uploads. A topic that is deleted after a restore point gets these offsets back.
-pub(super) async fn flush(io: &Io) {
-    io.call(|_, parts, resolver| {
-        parts.progress.offsets_waiter = Some(resolver.callback());
-        parts.progress.offsets_due.wake();
-    })
-    .await;
-}
-
-fn begin_round(cx: &Cx<'_, '_>, parts: &mut Parts<'_>) -> Option<Round> {
-    let committed = parts.groups.loaded_shards(0).map(|(partition, _)| (Kind::Committed, partition));
-    let share = parts.share_coordinator.loaded_shards(0).map(|(partition, _)| (Kind::Share, partition));
-    let shards: Vec<Shard> = committed.chain(share).collect();
-    let synced_at = &mut parts.progress.offsets_synced_at;
-    *synced_at = (!shards.is_empty()).then(|| synced_at.unwrap_or(cx.now));
-    // Until the broker is ready, its image may lack the latest deletions.
-    if shards.is_empty() || !cx.status.is_ready() || !parts.remote.is_store_known() || cx.image.awaits_backup_merge() {
-        return None;
+    fn begin_round(&mut self, cx: &Cx<'_, '_>, parts: &Parts<'_>) -> Option<Round> {
+        let committed = parts.groups.loaded_shards(0).map(|(partition, _)| (Kind::Committed, partition));
+        let share = parts.share_coordinator.loaded_shards(0).map(|(partition, _)| (Kind::Share, partition));
+        let shards: VecDeque<Shard> = committed.chain(share).collect();
+        self.synced_at = (!shards.is_empty()).then_some(self.synced_at.unwrap_or(cx.now));
+        // Until the broker is ready, its image may lack the latest deletions.
+        if shards.is_empty()
+            || !cx.status.is_ready()
+            || !parts.remote.is_store_known()
+            || cx.image.awaits_backup_merge()
+        {
+            return None;
+        }
+        Some(Round { backup: cx.image.backup_id()?, began_at: cx.now, waiting: shards, ..Round::default() })
     }
-    Some(Round { backup: cx.image.backup_id()?, shards, began_at: cx.now })
+
+    /// Starts the uploads of changed shards up to the limit, or ends the round.
+    fn continue_round(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, mut round: Round) {
+        while round.running.len() < UPLOADS_MAX
+            && let Some(shard) = round.waiting.pop_front()
+        {
+            // The shard may have moved to another coordinator since the round began.
+            let Some((epoch, offsets)) = read_shard(cx, parts, shard) else { continue };
+            // The framing has a checksum of its own, which would cancel out of this one.
+            let checksum = crc32c(&encode(epoch, &offsets)[8..]);
+            if self.uploaded.get(&shard) == Some(&checksum) {
+                round.ended.insert(shard, Ok(checksum));
+                continue;
+            }
+            // A topic may have been deleted since the round began.
+            let kept = kept_topics(cx, self.grace_ms);
+            let key = format!("{}{}", shard.0.prefix(round.backup), shard.1);
+            let work = move |store: Store| write(store, key, epoch, offsets, kept);
+            let operation = to_backups(move |result| BackupResult(Task::Offsets(shard, result)));
+            cx.run_remote(Pool::Metadata, "write group offsets", work, operation);
+            round.running.insert(shard, checksum);
+        }
+        if round.running.is_empty() {
+            self.end_round(cx, round);
+            self.pause(cx, parts);
+        } else {
+            self.phase = Phase::Uploading(round);
+        }
+    }
+
+    fn end_round(&mut self, cx: &Cx<'_, '_>, round: Round) {
+        self.uploaded = round.ended.iter().filter_map(|(shard, ended)| Some((*shard, *ended.as_ref().ok()?))).collect();
+        match round.ended.into_values().rev().find_map(Result::err) {
+            Some(error) => warn(cx, "cannot back up group offsets", "offsets", &refusal_of(error)),
+            None => self.synced_at = Some(round.began_at),
+        }
+    }
 }
 
 /// Topics whose offsets stay in the bucket although the groups lack them: deleted topics, and those that may be in the
@@ -204,26 +290,6 @@ pub(super) fn read_all(cx: &Cx<'_, '_>, parts: &Parts<'_>) -> Option<(Vec<GroupO
     Some((committed, share))
 }
 
-/// Uploads a shard unless its checksum is `last`. Returns the checksum of what the bucket has.
-async fn upload_shard(
-    io: Io,
-    backup: Uuid,
-    shard: Shard,
-    last: Option<u32>,
-    grace_ms: Millis,
-) -> StoreResult<Option<u32>> {
-    let Some((epoch, offsets)) = io.with(move |cx, parts| read_shard(cx, parts, shard)).await else { return Ok(None) };
-    // The framing has a checksum of its own, which would cancel out of this one.
-    let checksum = crc32c(&encode(epoch, &offsets)[8..]);
-    if last != Some(checksum) {
-        // A topic may have been deleted since the round began.
-        let kept = io.with(move |cx, _| kept_topics(cx, grace_ms)).await;
-        let key = format!("{}{}", shard.0.prefix(backup), shard.1);
-        io.job(Pool::Metadata, "write group offsets", move |store| write(store, key, epoch, offsets, kept)).await?;
-    }
-    Ok(Some(checksum))
-}
-
 async fn write(
     store: Store,
     key: String,
@@ -250,18 +316,22 @@ async fn write(
 }
 
 /// Reads the offsets that a backup has for `topics`: those of the restore point with which each was restored, if any.
-pub(crate) async fn read_offsets(io: Io, backup: Uuid, topics: Vec<TopicId>) -> Result<StoredOffsets, Refusal> {
-    let mut origins: Vec<RestoredTopic> =
-        io.with(|cx, _| RestoredTopic::all(cx.image).map(|(_, origin)| origin).collect()).await;
+pub(super) fn read_offsets(
+    cx: &mut Cx<'_, '_>,
+    backup: Uuid,
+    topics: Vec<TopicId>,
+    operation: Callback<StoreResult<StoredOffsets>>,
+) {
+    let mut origins: Vec<RestoredTopic> = RestoredTopic::all(cx.image).map(|(_, origin)| origin).collect();
     let wanted: BTreeSet<TopicId> = topics.iter().copied().collect();
-    let is_own = io.with(move |cx, _| cx.image.backup_id() == Some(backup)).await;
+    let is_own = cx.image.backup_id() == Some(backup);
     origins.retain(|origin| !is_own && origin.point.is_some() && wanted.contains(&origin.source));
     origins.sort_by_key(|origin| origin.restored_at);
     let origins = origins.into_iter().map(|origin| (origin.source, origin)).collect();
     let work = move |store: Store| async move {
         at_points(&store, backup, read(store.clone(), backup, topics).await?, origins).await
     };
-    io.job(Pool::Metadata, "read group offsets", work).await.map_err(refusal_of)
+    cx.run_remote(Pool::Metadata, "read group offsets", work, operation);
 }
 
 async fn at_points(

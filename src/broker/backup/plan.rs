@@ -2,13 +2,12 @@
 
 use super::REQUESTS_MAX;
 use super::points::stored;
-use super::tasks::join_all;
 use crate::meta::TOPIC_PARTITIONS_MAX;
 use crate::meta::backup::TopicBackup;
 use crate::record::transactions::Cut;
 use crate::remote::{
     Cache, Gap, Manifest, PutMode, RemoteLog, RemoteSegment, Store, StoreError, StoreErrorKind, StoreResult,
-    add_lost_end, lacks_manifest, load_or_rebuild, topic_prefix,
+    add_lost_end, join_all, lacks_manifest, load_or_rebuild, topic_prefix,
 };
 use crate::types::{Millis, Offset, Partition, Uuid};
 use std::ops::Range;

@@ -4,76 +4,221 @@
 //! removed when a later pass finds nothing to delete, so an upload that was in flight does not leak.
 
 use super::grace::GracePeriods;
-use super::refusal_of;
-use super::tasks::Io;
-use crate::broker::Pool;
-use crate::meta::Refusal;
+use super::metadata::MetadataUploader;
+use super::verify::gap_keys;
+use super::{BackupResult, Decided, Parts, Task, is_due, refusal_of, warn};
+use crate::broker::continuation::to_backups;
+use crate::broker::{Callback, Cx, Pool};
 use crate::meta::backup::{RestoredTopic, TopicBackup};
+use crate::meta::{Refusal, Reply};
 use crate::remote::{Store, StoreResult, load_manifest, manifest_key, mark_deleted, topic_prefix};
-use crate::types::{Offset, Partition, TopicId};
-use std::collections::BTreeMap;
+use crate::types::{Millis, Offset, Partition, TopicId, Uuid};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-pub(super) async fn run(io: Io) {
-    let mut periods = GracePeriods::default();
-    loop {
-        let settings = io.settings().await;
-        io.sleep(settings.task_interval_ms.max(1)).await;
-        let copies = io.with(|cx, _| {
+#[derive(Debug, Default)]
+pub(super) struct Purger {
+    phase: Phase,
+    periods: GracePeriods,
+    /// The settings as of the last pause.
+    interval_ms: Millis,
+    grace_ms: Millis,
+    /// The restored topics that this pass has yet to check.
+    copies: VecDeque<(TopicId, RestoredTopic)>,
+    /// The deleted topics that this pass has yet to purge.
+    expired: VecDeque<TopicBackup>,
+}
+
+/// In the order of a pass. `String` is the name of a deleted topic.
+#[derive(Debug, Default)]
+enum Phase {
+    #[default]
+    Stopped,
+    Paused(Millis),
+    CheckingCopy(TopicId),
+    /// The controller records that a restored topic does not need its source.
+    RecordingCopy(TopicId),
+    /// With the periods and the expired topics that apply if the time is recorded.
+    RecordingTime(GracePeriods, Vec<TopicBackup>),
+    /// The controller records that the topic cannot be restored.
+    Marking(TopicId, String),
+    Deleting(TopicId, String),
+    RemovingRow(String),
+}
+
+#[derive(Debug)]
+pub(super) enum Outcome {
+    Decided(Decided),
+    Checked(StoreResult<CopyState>),
+    /// Whether there was anything to delete.
+    Deleted(StoreResult<bool>),
+}
+
+/// Whether a restored topic's own manifests have all restored offsets.
+#[derive(Debug)]
+pub(super) enum CopyState {
+    Incomplete,
+    Complete { has_gaps: bool },
+}
+
+impl Purger {
+    pub fn start(&mut self, now: Millis, parts: &Parts<'_>) {
+        self.phase = self.pause(now, parts);
+    }
+
+    pub fn is_running(&self) -> bool {
+        !matches!(self.phase, Phase::Stopped)
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        if let Phase::Paused(until) = self.phase { Some(until) } else { None }
+    }
+
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &MetadataUploader) {
+        if is_due(self.deadline(), cx.now) {
             let all = RestoredTopic::all(cx.image).filter(|(_, origin)| cx.status.is_controller && origin.is_copying);
-            all.collect::<Vec<_>>()
-        });
-        for (id, origin) in copies.await {
-            if let Err(refusal) = check_copy(&io, id, origin.offsets).await {
-                io.warn("cannot check the backup of a restored topic", id.to_text(), refusal).await;
-            }
+            self.copies = all.collect();
+            self.phase = self.check_next(cx, parts, metadata);
         }
-        let mut due =
-            periods.advance(&io, settings.task_interval_ms, settings.delete_grace_ms).await.unwrap_or_default();
-        let due = io.with(move |cx, _| {
-            due.retain(|topic| !RestoredTopic::is_copying_from(cx.image, topic.id));
-            due
-        });
-        for topic in due.await {
-            let name = topic.name.clone();
-            if let Err(refusal) = purge(&io, topic).await {
-                io.warn("cannot delete the remote objects of a deleted topic", name, refusal).await;
+    }
+
+    pub fn on_outcome(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        parts: &mut Parts<'_>,
+        metadata: &MetadataUploader,
+        outcome: Outcome,
+    ) {
+        self.phase = match (std::mem::take(&mut self.phase), outcome) {
+            (Phase::CheckingCopy(id), Outcome::Checked(Ok(CopyState::Complete { has_gaps }))) => {
+                parts.decide(cx, |controller| Ok(controller.decide_copied(id, has_gaps)), resume(Outcome::Decided));
+                Phase::RecordingCopy(id)
             }
+            (Phase::CheckingCopy(id), Outcome::Checked(result)) => {
+                self.end_check(cx, parts, metadata, id, result.err().map(refusal_of))
+            }
+            (Phase::RecordingCopy(id), Outcome::Decided(result)) => {
+                self.end_check(cx, parts, metadata, id, result.err())
+            }
+            (Phase::RecordingTime(after, expired), Outcome::Decided(Ok(()))) => {
+                self.begin_purges(cx, parts, after, expired)
+            }
+            // The controller may have been replaced. Losing the unrecorded time only lengthens the grace periods.
+            (Phase::RecordingTime(..), Outcome::Decided(Err(_))) => self.pause(cx.now, parts),
+            (Phase::Marking(id, name), Outcome::Decided(Ok(()))) => {
+                let (cluster_id, nonce) = parts.writer(cx);
+                let delete = move |store: Store| delete_objects(store, id, cluster_id, nonce);
+                cx.run_remote(Pool::Copy, "delete a topic", delete, resume(Outcome::Deleted));
+                Phase::Deleting(id, name)
+            }
+            (Phase::Deleting(id, name), Outcome::Deleted(Ok(false))) => {
+                parts.decide(cx, |controller| Ok(controller.decide_purged(id)), resume(Outcome::Decided));
+                Phase::RemovingRow(name)
+            }
+            (Phase::Deleting(_, name), Outcome::Deleted(result)) => {
+                self.end_purge(cx, parts, &name, result.err().map(refusal_of))
+            }
+            (Phase::Marking(_, name) | Phase::RemovingRow(name), Outcome::Decided(result)) => {
+                self.end_purge(cx, parts, &name, result.err())
+            }
+            _ => unreachable!("a purge gets the result that it waits for"),
+        };
+    }
+
+    pub fn check_invariants(&self) {
+        let is_checking = matches!(self.phase, Phase::CheckingCopy(_) | Phase::RecordingCopy(_));
+        assert!(is_checking || self.copies.is_empty(), "all copies are checked before anything is deleted");
+        let is_purging = matches!(self.phase, Phase::Marking(..) | Phase::Deleting(..) | Phase::RemovingRow(_));
+        assert!(is_purging || self.expired.is_empty(), "each pass decides anew which topics have expired");
+        assert!(self.expired.iter().all(|topic| !topic.is_lost), "a topic that a recovery has lost is never purged");
+    }
+
+    fn pause(&mut self, now: Millis, parts: &Parts<'_>) -> Phase {
+        let settings = parts.settings();
+        (self.interval_ms, self.grace_ms) = (settings.task_interval_ms, settings.delete_grace_ms);
+        Phase::Paused(now.saturating_add(self.interval_ms.max(1)))
+    }
+
+    fn check_next(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &MetadataUploader) -> Phase {
+        let Some((id, origin)) = self.copies.pop_front() else { return self.count_time(cx, parts, metadata) };
+        let (backup, offsets) = (cx.image.backup_id().unwrap_or_default(), origin.offsets);
+        let check = move |store: Store| check_copy(store, backup, id, offsets);
+        cx.run_remote(Pool::Metadata, "check a restored topic", check, resume(Outcome::Checked));
+        Phase::CheckingCopy(id)
+    }
+
+    fn end_check(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        parts: &mut Parts<'_>,
+        metadata: &MetadataUploader,
+        id: TopicId,
+        failure: Option<Refusal>,
+    ) -> Phase {
+        if let Some(refusal) = failure {
+            warn(cx, "cannot check the backup of a restored topic", &id.to_text(), &refusal);
         }
+        self.check_next(cx, parts, metadata)
+    }
+
+    /// Adds the last pause to the grace periods.
+    fn count_time(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &MetadataUploader) -> Phase {
+        let before = std::mem::take(&mut self.periods);
+        // A controller that cannot write the metadata may have been replaced.
+        let is_current = cx.status.is_controller && metadata.is_stored();
+        if !is_current || cx.image.unfinished_restores().next().is_some() {
+            return self.pause(cx.now, parts);
+        }
+        let (after, records, expired) = before.count(cx.image, self.interval_ms, self.grace_ms);
+        if records.is_empty() {
+            return self.begin_purges(cx, parts, after, expired);
+        }
+        let operation = resume(Outcome::Decided);
+        parts.decide(cx, |controller| Ok((controller.only_for_existing_rows(records), Reply::Done)), operation);
+        Phase::RecordingTime(after, expired)
+    }
+
+    fn begin_purges(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        parts: &mut Parts<'_>,
+        periods: GracePeriods,
+        mut expired: Vec<TopicBackup>,
+    ) -> Phase {
+        expired.retain(|topic| !RestoredTopic::is_copying_from(cx.image, topic.id));
+        self.periods = periods;
+        self.expired = expired.into();
+        self.purge_next(cx, parts)
+    }
+
+    fn purge_next(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) -> Phase {
+        let Some(topic) = self.expired.pop_front() else { return self.pause(cx.now, parts) };
+        parts.decide(cx, |controller| controller.decide_purge(&topic), resume(Outcome::Decided));
+        Phase::Marking(topic.id, topic.name)
+    }
+
+    fn end_purge(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, name: &str, failure: Option<Refusal>) -> Phase {
+        if let Some(refusal) = failure {
+            warn(cx, "cannot delete the remote objects of a deleted topic", name, &refusal);
+        }
+        self.purge_next(cx, parts)
     }
 }
 
-/// Records that a restored topic no longer needs its source, if its own manifests have all restored offsets.
-async fn check_copy(io: &Io, id: TopicId, offsets: Vec<Range<Offset>>) -> Result<(), Refusal> {
-    let is_complete = io.job(Pool::Metadata, "check a restored topic", move |store| is_uploaded(store, id, offsets));
-    if is_complete.await.map_err(refusal_of)? {
-        let has_gaps =
-            super::verify::gap_keys(io).await.map_err(refusal_of)?.iter().any(|key| key.contains(&id.to_text()));
-        io.decide(move |controller| Ok(controller.decide_copied(id, has_gaps))).await?;
-    }
-    Ok(())
+fn resume<T: 'static>(outcome: impl FnOnce(T) -> Outcome + Send + 'static) -> Callback<T> {
+    to_backups(move |result| BackupResult(Task::Purge(outcome(result))))
 }
 
-async fn is_uploaded(store: Store, id: TopicId, offsets: Vec<Range<Offset>>) -> StoreResult<bool> {
+async fn check_copy(store: Store, backup: Uuid, id: TopicId, offsets: Vec<Range<Offset>>) -> StoreResult<CopyState> {
     for (partition, restored) in (0..).zip(offsets) {
         let uploaded =
             load_manifest(&store, id, partition).await?.map_or(0..0, |(manifest, _)| manifest.start..manifest.end);
         if uploaded.start < restored.start || uploaded.end < restored.end {
-            return Ok(false);
+            return Ok(CopyState::Incomplete);
         }
     }
-    Ok(true)
-}
-
-async fn purge(io: &Io, topic: TopicBackup) -> Result<(), Refusal> {
-    let id = topic.id;
-    io.decide(move |controller| controller.decide_purge(&topic)).await?;
-    let (cluster_id, nonce) = io.writer().await;
-    let deleted = io.job(Pool::Copy, "delete a topic", move |store| delete_objects(store, id, cluster_id, nonce));
-    if !deleted.await.map_err(refusal_of)? {
-        io.decide(move |controller| Ok(controller.decide_purged(id))).await?;
-    }
-    Ok(())
+    let has_gaps = gap_keys(store, backup).await?.iter().any(|key| key.contains(&id.to_text()));
+    Ok(CopyState::Complete { has_gaps })
 }
 
 /// Returns whether there was anything to delete.

@@ -1,10 +1,8 @@
 //! Checks a backup without changing it, and keeps the list of the gaps that restores have left.
 
 use super::points::stored;
-use super::tasks::Io;
-use super::{backup_prefix, metadata, refusal_of};
-use crate::broker::Pool;
-use crate::meta::Refusal;
+use super::{Parts, backup_prefix, metadata};
+use crate::broker::Cx;
 use crate::meta::backup_state::COPIED_FROM;
 use crate::record::batch;
 use crate::remote::{
@@ -45,30 +43,17 @@ impl Findings {
     }
 }
 
-pub(crate) async fn verify(io: Io, subject: Subject) -> Result<Findings, Refusal> {
-    let findings = match subject {
-        Subject::Backup(id) => io.job(Pool::Metadata, "verify a backup", move |store| check_backup(store, id)).await,
-        Subject::Partition(backup, topic, partition, from) => {
-            let backup =
-                io.with(move |cx, _| cx.image.backup_id().filter(|_| backup.is_zero()).unwrap_or(backup)).await;
-            let check = move |store| check_partition(store, backup, topic, partition, from);
-            let findings = io.job(Pool::Read, "verify a partition", check).await;
-            let first =
-                findings.iter().flat_map(|found| &found.gaps).find(|(.., gap)| !gap.offsets.is_empty()).cloned();
-            io.with(move |cx, parts| {
-                let log = parts.replicas.find(topic, partition)?;
-                parts.remote.report_gap(cx, parts.replicas.hosted(log)?, log, &first?.2);
-                Some(())
-            })
-            .await;
-            findings
-        }
-        Subject::RestoredGaps => restored_gaps(&io).await,
-    };
-    findings.map_err(refusal_of)
+/// Passes the first gap in a partition on to its replica on this broker, if there is one.
+pub(super) fn report_gap(cx: &Cx<'_, '_>, parts: &mut Parts<'_>, topic: TopicId, findings: &Findings) {
+    if let Some((_, partition, gap)) = findings.gaps.iter().find(|(.., gap)| !gap.offsets.is_empty())
+        && let Some(log) = parts.replicas.find(topic, *partition)
+        && let Some(hosted) = parts.replicas.hosted(log)
+    {
+        parts.remote.report_gap(cx, hosted, log, gap);
+    }
 }
 
-async fn check_backup(store: Store, id: Uuid) -> StoreResult<Findings> {
+pub(super) async fn check_backup(store: Store, id: Uuid) -> StoreResult<Findings> {
     let mut findings = Findings::default();
     match metadata::read_newest(&store, id).await {
         Err(error) if error.is_lost_object() => findings.add_problem(-1, error.message),
@@ -90,7 +75,7 @@ async fn check_backup(store: Store, id: Uuid) -> StoreResult<Findings> {
     Ok(Findings { point_at: found.point.map(|point| point.taken_at), ..findings })
 }
 
-async fn check_partition(
+pub(super) async fn check_partition(
     store: Store,
     backup: Uuid,
     topic: TopicId,
@@ -164,25 +149,21 @@ pub(super) async fn record_gap(
     store.put(&key, gap.reason.clone().into_bytes(), PutMode::Overwrite).await.map(drop)
 }
 
-pub(super) async fn gap_keys(io: &Io) -> StoreResult<Vec<String>> {
-    let prefix = gaps_prefix(io.with(|cx, _| cx.image.backup_id().unwrap_or_default()).await);
-    io.job(Pool::Metadata, "list the gaps", move |store| async move { store.list(&prefix).await }).await
+pub(super) async fn gap_keys(store: Store, backup: Uuid) -> StoreResult<Vec<String>> {
+    store.list(&gaps_prefix(backup)).await
 }
 
-async fn restored_gaps(io: &Io) -> StoreResult<Findings> {
-    let keys = gap_keys(io).await?;
-    let gaps = io.with(move |cx, _| {
-        let parse = |key: &String| {
-            let mut fields = key.rsplit('/').next()?.split('.');
-            let name = cx.image.topic_by_id(Uuid::from_text(fields.next()?)?)?.name.clone();
-            let mut number = || fields.next()?.parse::<i64>().ok();
-            Some((
-                name,
-                number()? as Partition,
-                Gap { offsets: number()?..number()?, reason: "missing or damaged when they were copied".to_owned() },
-            ))
-        };
-        keys.iter().filter_map(parse).collect()
-    });
-    Ok(Findings { gaps: gaps.await, ..Findings::default() })
+/// The gaps that `keys` name. Those of deleted topics, and objects that kq has not written, are left out.
+pub(super) fn restored_gaps(cx: &Cx<'_, '_>, keys: &[String]) -> Findings {
+    let parse = |key: &String| {
+        let mut fields = key.rsplit('/').next()?.split('.');
+        let name = cx.image.topic_by_id(Uuid::from_text(fields.next()?)?)?.name.clone();
+        let mut number = || fields.next()?.parse::<i64>().ok();
+        Some((
+            name,
+            number()? as Partition,
+            Gap { offsets: number()?..number()?, reason: "missing or damaged when they were copied".to_owned() },
+        ))
+    };
+    Findings { gaps: keys.iter().filter_map(parse).collect(), ..Findings::default() }
 }

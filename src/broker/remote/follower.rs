@@ -3,13 +3,14 @@
 
 use super::jobs::{Pool, Snapshot};
 use super::status::Operation;
-use super::{RemoteLogManager, closed_log};
+use super::{IS_HOSTED, IS_TRACKED, RemoteLogManager, closed_log};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
-use crate::broker::replica_manager::{ReplicaManager, State};
+use crate::broker::replica_manager::{HostedPartition, ReplicaManager, State};
 use crate::config::RemoteSettings;
 use crate::log::LogSeed;
 use crate::remote::{FollowerTask, Store, StoreResult};
+use crate::replica::Follower;
 use crate::types::{LogId, Offset};
 
 impl RemoteLogManager {
@@ -28,8 +29,9 @@ impl RemoteLogManager {
         log: LogId,
         settings: &RemoteSettings,
     ) {
-        let (Some(hosted), Some(tracked)) = (replicas.hosted(log), self.partitions.get(&log)) else { return };
-        let State::Following(follower) = &hosted.state else { return };
+        let hosted = replicas.hosted(log).expect(IS_HOSTED);
+        let tracked = self.partitions.get(&log).expect(IS_TRACKED);
+        let follower = follower_of(hosted);
         let (term, leader_start) = (tracked.term, tracked.leader_local_start);
         let is_empty = follower.start() == follower.end();
         let task = FollowerTask {
@@ -69,15 +71,13 @@ impl RemoteLogManager {
         seed: StoreResult<LogSeed>,
     ) {
         self.counters.count(Operation::Metadata, 1, 0, seed.is_err());
+        // The role may have changed while the job ran. The next term has its own tasks.
         if self.current(replicas, log, term).is_none() {
             return;
         }
-        let end = replicas.hosted(log).and_then(|hosted| match &hosted.state {
-            State::Following(follower) => Some(follower.end()),
-            _ => None,
-        });
+        let end = follower_of(replicas.hosted(log).expect(IS_HOSTED)).end();
         match seed {
-            Ok(seed) if end.is_some_and(|end| end < seed.start) => replicas.restart_with(cx, log, seed),
+            Ok(seed) if end < seed.start => replicas.restart_with(cx, log, seed),
             other => self.end_task(cx, replicas, log, other.map(|_| false)),
         }
     }
@@ -90,6 +90,7 @@ impl RemoteLogManager {
         start: StoreResult<Offset>,
     ) {
         self.counters.count(Operation::Metadata, 0, 0, start.is_err());
+        // The role may have changed while the job ran. The next term has its own tasks.
         if self.current(replicas, log, term).is_none() {
             return;
         }
@@ -98,4 +99,9 @@ impl RemoteLogManager {
         }
         self.end_task(cx, replicas, log, start.map(|_| false));
     }
+}
+
+fn follower_of(hosted: &HostedPartition) -> &Follower {
+    let State::Following(follower) = &hosted.state else { unreachable!("a follower's term ends with its role") };
+    follower
 }

@@ -129,6 +129,7 @@ impl RemoteLogManager {
                 let message = format!("the remote store has not answered a request within {slow_ms} ms");
                 return health.set_store_error(cx, Some(message));
             }
+            // The tick is for a partition's task.
             _ => return,
         }
         let stored = cx.image.backup_id().filter(|_| cx.image.backup_field(STORED).is_some());
@@ -155,12 +156,13 @@ impl RemoteLogManager {
             let error = match found {
                 Err(error) => Some(format!("the remote store is unavailable: {error}")),
                 Ok(Some(false)) => Some(format!(
-                    "{url} lacks this cluster's backup, so it is not used (hint: correct remote.log.storage.url; if the \
-                     bucket is lost for good, run `kq backup reset`)"
+                    "{url} lacks this cluster's backup, so it is not used (hint: correct remote.log.storage.url; if \
+                     the bucket is lost for good, run `kq backup reset`)"
                 )),
                 Ok(_) => None,
             };
             let health = &mut manager.health;
+            assert!(!matches!(health.probe, Probe::DueAt(_)), "one probe runs at a time");
             // A late answer leaves the store slow until the next probe.
             if error.is_some() || !matches!(health.probe, Probe::Overdue) {
                 health.set_store_error(cx, error);

@@ -2,7 +2,7 @@
 
 use super::jobs::{Pool, Snapshot};
 use super::status::Operation;
-use super::{Phase, RemoteLogManager, closed_log, interval_ms};
+use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, closed_log, interval_ms};
 use crate::broker::context::Cx;
 use crate::broker::continuation::{ControllerCall, remote_call};
 use crate::broker::replica_manager::{HostedPartition, ReplicaManager, State};
@@ -66,7 +66,7 @@ impl LeaderState {
             undeleted: (0, 0),
             complete_at: cx.state.clocks().0,
             goal: None,
-            first_end: view(hosted).map_or(0, |replica| replica.end()),
+            first_end: view(hosted).expect("a replica with a role is open").end(),
             wanted_start: 0,
             orphan_check_at: early_check(cx, settings),
             audit_at: cx.now.saturating_add(settings.backup_max_age_ms),
@@ -86,6 +86,19 @@ impl LeaderState {
         uploaded.unwrap_or(0).max(leader.start()) >= leader.last_stable_offset()
     }
 
+    pub fn check_invariants(&self, role: Role) {
+        if let Some(claim) = &self.claim {
+            let is_last = self.manifest.as_ref().is_some_and(|known| Arc::ptr_eq(known, &claim.manifest));
+            assert!(is_last, "a claim is on the last manifest");
+        }
+        if let Some(manifest) = &self.manifest {
+            assert!(role.is_leader, "a follower writes no manifest");
+            assert_eq!(manifest.leader_epoch, role.epoch, "a leader's manifest fences earlier epochs");
+            assert!(!manifest.is_deleted, "no leader owns a deleted partition");
+        }
+        assert!(self.suspect.is_none() || self.loss.is_some(), "a gap is reported until an audit succeeds");
+    }
+
     fn accept(&mut self, claim: Claim) {
         let manifest = Arc::clone(&claim.manifest);
         self.remote_size = (manifest.segment_count(), manifest.bytes());
@@ -100,6 +113,7 @@ impl LeaderState {
 impl RemoteLogManager {
     /// Advances a tiered partition's log start offset. The replicas follow once the manifest has it.
     pub fn delete_records(&mut self, now: Millis, log: LogId, start: Offset) {
+        // A topic can be tiered although this broker has no store. The request then times out.
         let Some(tracked) = self.partitions.get_mut(&log) else { return };
         tracked.leader.wanted_start = tracked.leader.wanted_start.max(start);
         self.expedite(now, log);
@@ -115,6 +129,7 @@ impl RemoteLogManager {
 
     /// A check of the bucket has found a gap. The partition fails until an audit repairs it or finds it whole.
     pub fn report_gap(&mut self, cx: &Cx<'_, '_>, hosted: &HostedPartition, log: LogId, gap: &Gap) {
+        // A client can verify a partition that this replica does not upload.
         let (Some(settings), Some(tracked)) = (&self.settings, self.partitions.get_mut(&log)) else { return };
         if tracked.role.is_leader {
             let state = &mut tracked.leader;
@@ -164,7 +179,8 @@ impl RemoteLogManager {
         log: LogId,
         settings: &Arc<RemoteSettings>,
     ) {
-        let (Some(hosted), Some(tracked)) = (replicas.hosted(log), self.partitions.get_mut(&log)) else { return };
+        let hosted = replicas.hosted(log).expect(IS_HOSTED);
+        let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
         let state = &mut tracked.leader;
         let (Some(claim), Ok(leader)) = (&state.claim, hosted.leader()) else { return self.claim(cx, hosted, log) };
         let (manifest, is_complete) = (&claim.manifest, state.is_complete(leader));
@@ -198,7 +214,8 @@ impl RemoteLogManager {
     }
 
     fn claim(&mut self, cx: &mut Cx<'_, '_>, hosted: &HostedPartition, log: LogId) {
-        let (Some(tracked), Some(replica)) = (self.partitions.get(&log), view(hosted)) else { return };
+        let tracked = self.partitions.get(&log).expect(IS_TRACKED);
+        let replica = view(hosted).expect("a replica with a role is open");
         let (term, role, known) = (tracked.term, tracked.role, tracked.leader.manifest.as_ref());
         let local_epochs = match replica {
             ReplicaView::Leader(leader) => leader.epochs(),
@@ -250,6 +267,7 @@ impl RemoteLogManager {
         backlog: Option<Backlog>,
     ) {
         self.counters.count(Operation::Metadata, 1, 0, result.is_err());
+        // The role may have changed while the job ran. The next term has its own tasks.
         let Some(tracked) = self.current(replicas, log, term) else { return };
         tracked.leader.backlog = backlog.unwrap_or_default();
         let Claimed { claim, restart, transactions } = match result {
@@ -279,11 +297,12 @@ impl RemoteLogManager {
         is_upload: bool,
     ) {
         let cache = self.limited_cache();
-        let (Some(hosted), Some(tracked)) = (replicas.hosted(log), self.partitions.get_mut(&log)) else { return };
+        let hosted = replicas.hosted(log).expect(IS_HOSTED);
+        let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
         let (remote, state, now) = (hosted.remote.settings, &mut tracked.leader, cx.state.clocks().0);
-        let (Some(claim), Ok(leader), Some(mode)) = (state.claim.take(), hosted.leader(), Mode::of(&remote)) else {
-            return self.end_task(cx, replicas, log, Ok(false));
-        };
+        let claim = state.claim.take().expect("a leader's task follows a claim");
+        let leader = hosted.leader().expect("a leader that serves does so until its term ends");
+        let mode = Mode::of(&remote).expect("a replica with a role uses the store");
         let (manifest, last_stable) = (&claim.manifest, leader.last_stable_offset());
         // One interval passes until the next task, and one is left for the upload.
         let overdue_at = state.complete_at.saturating_add(settings.backup_max_age_ms) - 2 * interval_ms(settings);
@@ -353,12 +372,13 @@ impl RemoteLogManager {
         progress: Progress,
         backlog: Option<Backlog>,
     ) {
-        let Some(settings) = self.settings.clone() else { return };
+        let settings = self.settings.clone().expect(HAS_STORE);
         self.copy_quota.copied(cx.now, settings.copy_bytes_per_second, progress.uploaded_bytes);
         let operation = if progress.uploads > 0 { Operation::Copy } else { Operation::Metadata };
         self.counters.count(operation, progress.uploads, progress.uploaded_bytes, result.is_err());
         self.counters.count(Operation::Delete, progress.deletions, 0, progress.undeleted.0 > 0);
         let may_delete = self.health.is_reachable();
+        // The role may have changed while the job ran. The next term has its own tasks.
         let Some(tracked) = self.current(replicas, log, term) else { return };
         let state = &mut tracked.leader;
         state.backlog = backlog.unwrap_or(state.backlog);
@@ -427,6 +447,7 @@ fn topic_info(cx: &Cx<'_, '_>, hosted: &HostedPartition) -> TopicInfo {
 
 /// Lets readers use a manifest. A backup, and a history that the log does not continue, add nothing to the local log.
 fn publish(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, manifest: Arc<Manifest>) {
+    // A held leader that is released may still have to wait for a new leader epoch.
     let Ok(start) = replicas.leader_at(log, -1).map(Leader::start) else { return };
     let is_served = manifest.is_tiered && manifest.diverged_at == 0;
     // The log start offset must not skip a gap, or the followers would delete the records that fill it.
@@ -451,6 +472,7 @@ fn end_transactions(
     }
     for txn in transactions {
         let known = replicas.leader_at(log, -1).ok().and_then(|leader| leader.producers().get(txn.producer_id));
+        // The local log may have the marker.
         let Some(producer) = known.filter(|known| known.txn_first_offset.is_some_and(|first| first < end)) else {
             continue;
         };
@@ -468,10 +490,14 @@ fn end_transactions(
 /// Tells the controller that a tiered leader has recovered (KIP-704), so that its next start does not need the bucket.
 /// A change of the ISR does that too, but a sole replica never makes one.
 fn end_recovery(cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {
-    let Some(hosted) = replicas.hosted(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
+    let hosted = replicas.hosted(log).expect(IS_HOSTED);
     let (topic, partition) = (hosted.name.topic_id, hosted.name.partition);
-    let (Some(known), Ok(leader)) = (cx.image.partition(topic, partition), hosted.leader()) else { return };
-    if known.recovering && known.isr == [cx.node] && leader.proposed().is_none() {
+    if hosted.remote.settings.is_tiered
+        && let (Some(known), Ok(leader)) = (cx.image.partition(topic, partition), hosted.leader())
+        && known.recovering
+        && known.isr == [cx.node]
+        && leader.proposed().is_none()
+    {
         let (broker, epoch) = (cx.node, cx.status.broker_epoch);
         let (leader_epoch, partition_epoch) = (leader.epoch, known.partition_epoch);
         let isr = vec![(broker, epoch)];

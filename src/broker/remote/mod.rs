@@ -36,6 +36,11 @@ const VISITS_PER_STEP: usize = 100;
 /// Elections and compaction cause passing failures of some kinds. They are reported once they have repeated this often.
 const PASSING_FAILURES_MAX: u32 = 3;
 
+// The invariants that several assertions share.
+const HAS_STORE: &str = "only a node with a store has remote work";
+const IS_TRACKED: &str = "a partition with a task is tracked";
+const IS_HOSTED: &str = "the removal of a replica ends its term before the next tick";
+
 #[derive(Debug)]
 pub struct RemoteLogManager {
     /// `None` without a store.
@@ -154,6 +159,27 @@ impl RemoteLogManager {
         }
     }
 
+    /// Asserts what holds at the end of every step. Only the simulator calls this.
+    pub(crate) fn check_invariants(&self, replicas: &ReplicaManager) {
+        let is_idle = self.partitions.is_empty() && self.running_uploads == 0 && self.pending_reads == 0;
+        assert!(self.settings.is_some() || is_idle, "{HAS_STORE}");
+        let (mut due, mut failing) = (0, 0);
+        for (log, tracked) in &self.partitions {
+            assert_eq!(replicas.hosted(*log).and_then(Role::of), Some(tracked.role), "a new role starts a new term");
+            if let Phase::Due(at) = tracked.phase {
+                assert!(self.due.contains(&(at, *log)), "a partition without a running task is scheduled");
+                due += 1;
+            }
+            if tracked.is_queued {
+                assert!(tracked.role.is_leader && self.uploaders.contains(log), "a queued leader gets its turn");
+            }
+            failing += usize::from(self.health.error_of(*log).is_some());
+            tracked.leader.check_invariants(tracked.role);
+        }
+        assert_eq!(self.due.len(), due, "a partition has one task at a time");
+        assert_eq!(self.health.failing_partitions(), failing, "a failure is forgotten with its term");
+    }
+
     fn run_due(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
         if !Arc::ptr_eq(&self.source, cx.settings) {
             self.reconfigure(cx);
@@ -163,7 +189,7 @@ impl RemoteLogManager {
         if self.deadline().is_none_or(|at| at > cx.now) {
             return;
         }
-        let Some(settings) = self.settings.clone() else { return };
+        let settings = self.settings.clone().expect(HAS_STORE);
         self.check_health(cx, &settings);
         if self.is_paused {
             return;
@@ -178,6 +204,7 @@ impl RemoteLogManager {
         }
         while self.running_uploads < uploads_max(&settings) && self.copy_quota.free_at(cx.now) <= cx.now {
             let Some(log) = self.uploaders.pop_front() else { break };
+            // The term in which the partition was queued may have ended.
             let Some(tracked) = self.partitions.get_mut(&log).filter(|tracked| tracked.is_queued) else { continue };
             tracked.is_queued = false;
             if matches!(tracked.phase, Phase::Due(_)) && tracked.leader.has_claim() {
@@ -192,6 +219,7 @@ impl RemoteLogManager {
 
     fn reconfigure(&mut self, cx: &Cx<'_, '_>) {
         self.source = Arc::clone(cx.settings);
+        // Dynamic settings come from stored records. If they describe no valid store, the last valid ones stay.
         let Some(settings) = RemoteSettings::of(cx.settings) else { return };
         let rates = |of: &RemoteSettings| (of.copy_bytes_per_second, of.fetch_bytes_per_second);
         if self.settings().map(rates) != Some(rates(&settings)) {
@@ -227,6 +255,7 @@ impl RemoteLogManager {
             self.due.remove(&(at, log));
         }
         self.health.forget(log);
+        // The replica is gone, or has no work on the store in its new role.
         let (Some(hosted), Some(role)) = (hosted, role) else { return };
         self.last_term += 1;
         let leader = LeaderState::new(cx, hosted, &settings);
@@ -264,7 +293,7 @@ impl RemoteLogManager {
     }
 
     fn set_phase(&mut self, log: LogId, phase: Phase) {
-        let Some(tracked) = self.partitions.get_mut(&log) else { return };
+        let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
         if let Phase::Due(at) = std::mem::replace(&mut tracked.phase, phase) {
             self.due.remove(&(at, log));
         }
@@ -276,12 +305,15 @@ impl RemoteLogManager {
     /// The partition that a job was started for, unless its term has ended.
     fn current(&mut self, replicas: &ReplicaManager, log: LogId, term: u64) -> Option<&mut Tracked> {
         let role = replicas.hosted(log).and_then(Role::of);
-        self.partitions.get_mut(&log).filter(|tracked| tracked.term == term && Some(tracked.role) == role)
+        let tracked = self.partitions.get_mut(&log).filter(|known| known.term == term && Some(known.role) == role)?;
+        assert!(matches!(tracked.phase, Phase::Running { .. }), "a task runs until its job has ended");
+        Some(tracked)
     }
 
     /// Ends a task and schedules the next one. `has_more`: it need not wait for the interval.
     fn end_task(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, log: LogId, result: Result<bool, StoreError>) {
-        let (Some(settings), Some(tracked)) = (&self.settings, self.partitions.get_mut(&log)) else { return };
+        let settings = self.settings.as_ref().expect(HAS_STORE);
+        let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
         let delay = match result {
             Ok(has_more) => {
                 tracked.failures = 0;
@@ -291,9 +323,8 @@ impl RemoteLogManager {
             Err(error) => {
                 tracked.failures = tracked.failures.saturating_add(1);
                 let is_certain = matches!(error.kind, StoreErrorKind::Unavailable | StoreErrorKind::Damaged);
-                if let Some(hosted) = replicas.hosted(log)
-                    && (is_certain || tracked.failures >= PASSING_FAILURES_MAX)
-                {
+                if is_certain || tracked.failures >= PASSING_FAILURES_MAX {
+                    let hosted = replicas.hosted(log).expect(IS_HOSTED);
                     self.health.report(cx, log, &hosted.name, &error);
                 }
                 let backoff = settings.retry_backoff_ms.saturating_mul(1 << (tracked.failures - 1).min(30));

@@ -1,8 +1,8 @@
 //! Reads and lookups by time in a tiered partition that this broker leads, whether the records are local or remote.
 
-use super::RemoteLogManager;
 use super::jobs::Pool;
 use super::status::Operation;
+use super::{HAS_STORE, RemoteLogManager};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
 use crate::broker::purgatory::{Callback, Waiting, WakeReason, map};
@@ -54,7 +54,7 @@ impl RemoteLogManager {
             Ok(manifest) => manifest,
             Err(failure) => return cx.complete(operation, Err(failure)),
         };
-        let Some(settings) = &self.settings else { return };
+        let settings = self.settings.as_ref().expect(HAS_STORE);
         let free_at = self.fetch_quota.free_at(cx.now);
         // The caller finds the new log start offset when it tries again.
         if free_at > cx.now || read.offset < manifest.start {
@@ -106,7 +106,7 @@ impl RemoteLogManager {
             Ok(manifest) => manifest,
             Err(failure) => return cx.complete(operation, failed(failure)),
         };
-        let limit_ms = self.settings().map_or(0, |settings| settings.list_offsets_timeout_ms);
+        let limit_ms = self.settings().expect(HAS_STORE).list_offsets_timeout_ms;
         let deadline = cx.now.saturating_add(if timeout_ms > 0 { timeout_ms } else { limit_ms });
         let cache = self.limited_cache();
         let work = move |store: Store| async move {
@@ -122,7 +122,7 @@ impl RemoteLogManager {
     }
 
     pub(super) fn limited_cache(&self) -> Cache {
-        self.cache.limited_to(self.settings().map_or(0, |settings| settings.index_cache_bytes))
+        self.cache.limited_to(self.settings().expect(HAS_STORE).index_cache_bytes)
     }
 
     /// The manifest for one more read.
@@ -159,7 +159,7 @@ impl RemoteLogManager {
         let token = cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(deadline));
         let done = remote_call(move |manager, cx, replicas, result: StoreResult<(u64, T)>| {
             let bytes = result.as_ref().map_or(0, |(bytes, _)| *bytes);
-            let rate = manager.settings().map_or(i64::MAX, |settings| settings.fetch_bytes_per_second);
+            let rate = manager.settings().expect(HAS_STORE).fetch_bytes_per_second;
             manager.pending_reads -= 1;
             manager.fetch_quota.copied(cx.now, rate, bytes);
             manager.counters.count(Operation::Fetch, 1, bytes, result.is_err());

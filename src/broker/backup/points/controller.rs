@@ -1,15 +1,16 @@
 //! The controller's part in restore points.
 
 use super::{Order, Phase, Report, stored, term_hash};
-use crate::broker::backup::refusal_of;
-use crate::broker::backup::tasks::{Io, Wakeup};
-use crate::broker::{Cx, Pool};
-use crate::config::RemoteSettings;
+use crate::broker::backup::metadata::MetadataUploader;
+use crate::broker::backup::{BackupResult, Decided, Parts, Task, is_due, refusal_of};
+use crate::broker::continuation::to_backups;
+use crate::broker::{Callback, Cx, Pool};
 use crate::error::ErrorCode;
 use crate::meta::backup::DEFAULT_PREFIX;
 use crate::meta::backup_state::{DEFAULTS_AGREE, keep_longer, set};
 use crate::meta::record::Record;
 use crate::meta::{Controller, Image, Refusal};
+use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, NodeId, Uuid};
 use std::collections::BTreeMap;
 
@@ -24,9 +25,58 @@ const UPLOAD_SILENCES: Millis = 12;
 const KEPT_MIN: i64 = 3;
 const KEPT_MAX: i64 = 300;
 
-/// What the controller knows about the restore points and the brokers.
 #[derive(Debug, Default)]
-pub(crate) struct Board {
+pub(in crate::broker::backup) struct PointController {
+    stage: Stage,
+    known: Tracker,
+    /// When the next attempt is due, and when the last one began.
+    due_at: Millis,
+    attempted_at: Millis,
+    /// The number of attempts that have failed in a row.
+    failures: u32,
+    /// The settings as of the last pause between attempts.
+    max_age_ms: Millis,
+    grace_ms: Millis,
+}
+
+/// What the controller waits for. A [`Phase`] is what it asks of the brokers. `Uuid` is the backup id.
+#[derive(Debug, Default)]
+enum Stage {
+    #[default]
+    Stopped,
+    /// Between attempts, or while the brokers work on one.
+    Paused(Millis, Option<Attempt>),
+    /// Follows a pause in which the brokers' retention defaults have changed.
+    StoringDefaults(Option<Attempt>),
+    /// A new controller takes the age of the backup from the bucket.
+    ReadingLastPoint(Uuid),
+    Numbering(Uuid),
+    FlushingMetadata(Attempt),
+    Completing(Attempt),
+}
+
+/// A point that has its number.
+#[derive(Clone, Debug)]
+struct Attempt {
+    backup: Uuid,
+    number: i64,
+    nodes: Vec<NodeId>,
+    began_at: Millis,
+    /// The same time by the wall clock.
+    taken_at: Millis,
+}
+
+#[derive(Debug)]
+pub(in crate::broker::backup) enum Outcome {
+    Decided(Decided),
+    PointRead(StoreResult<stored::Found>),
+    Flushed(Result<(), Refusal>),
+    Completed(StoreResult<()>),
+}
+
+/// What the controller knows about the restore points and the brokers. A node forgets it when it loses the role.
+#[derive(Debug, Default)]
+struct Tracker {
     round: Option<Round>,
     /// Each broker's last report, with its time.
     reports: BTreeMap<NodeId, (Millis, Report)>,
@@ -35,8 +85,10 @@ pub(crate) struct Board {
     problem: Option<String>,
     /// A client waits for a new point.
     is_wanted: bool,
-    changed: Wakeup,
-    pub(super) phase_changed: Wakeup,
+    /// The controller's current or next pause ends at once.
+    has_changed: bool,
+    /// So does that of this node's participant.
+    has_new_phase: bool,
 }
 
 #[derive(Debug)]
@@ -47,24 +99,14 @@ struct Round {
     brokers: Vec<NodeId>,
 }
 
-impl Board {
-    pub fn order(&self, now: Millis) -> Order {
+impl Tracker {
+    fn order(&self, now: Millis) -> Order {
         let (point, phase) = self.round.as_ref().map_or((0, Phase::Idle), |round| (round.number, round.phase));
         let (last_point, at) = self.last.unwrap_or((0, now));
         Order { point, phase, last_point, age_ms: now - at, problem: self.problem.clone() }
     }
 
-    /// The age of the last point, on the controller.
-    pub fn age_ms(&self, now: Millis) -> Option<Millis> {
-        self.last.map(|(_, at)| now - at)
-    }
-
-    pub fn request_point(&mut self) {
-        self.is_wanted = true;
-        self.changed.wake();
-    }
-
-    pub fn on_report(&mut self, now: Millis, image: &Image, report: Report) -> Order {
+    fn on_report(&mut self, now: Millis, image: &Image, report: Report) -> Order {
         let is_current = self
             .round
             .as_ref()
@@ -74,7 +116,7 @@ impl Board {
         }
         if is_current && report.has_failed {
             self.round = None;
-            self.changed.wake();
+            self.has_changed = true;
         }
         self.reports.insert(report.broker, (now, report));
         self.advance(image);
@@ -82,10 +124,12 @@ impl Board {
     }
 
     fn advance(&mut self, image: &Image) {
+        // Brokers also report between points.
         let Some(round) = &mut self.round else { return };
         let has_completed =
             |(_, report): &&(Millis, Report)| report.point == round.number && report.completed == round.phase;
         let add = |sum: i64, id| Some(sum.wrapping_add(self.reports.get(id).filter(has_completed)?.1.leaders));
+        // The phase lasts until every broker has completed it.
         let Some(leaders) = round.brokers.iter().try_fold(0, add) else { return };
         let expected = image.topics().flat_map(|topic| {
             (0..).zip(&topic.partitions).map(|(index, known)| term_hash(topic.id, index, known.leader_epoch))
@@ -95,8 +139,8 @@ impl Board {
         } else {
             round.phase = round.phase.next();
         }
-        self.changed.wake();
-        self.phase_changed.wake();
+        self.has_changed = true;
+        self.has_new_phase = true;
     }
 
     /// Whether all parts are uploaded.
@@ -138,110 +182,256 @@ fn failure(message: String) -> Refusal {
     Refusal::new(ErrorCode::KafkaStorageError, message)
 }
 
-pub(crate) async fn run(io: Io) {
-    let (mut due_at, mut failures) = (0, 0);
-    loop {
-        let settings = io.settings().await;
-        let (interval_ms, check_ms) = (settings.backup_max_age_ms / 2, check_ms(&settings));
-        pause(&io, &settings).await;
-        let state = io.with(|cx, parts| {
-            let board = &mut parts.progress.board;
-            if !cx.status.is_controller {
-                *board = Board::default();
-                return None;
+impl PointController {
+    pub fn start(&mut self, now: Millis, parts: &Parts<'_>) {
+        self.stage = self.pause(now, parts);
+    }
+
+    pub fn is_running(&self) -> bool {
+        !matches!(self.stage, Stage::Stopped)
+    }
+
+    pub fn order(&self, now: Millis) -> Order {
+        self.known.order(now)
+    }
+
+    /// The age of the last point, on the controller.
+    pub fn age_ms(&self, now: Millis) -> Option<Millis> {
+        self.known.last.map(|(_, at)| now - at)
+    }
+
+    pub fn request_point(&mut self) {
+        (self.known.is_wanted, self.known.has_changed) = (true, true);
+    }
+
+    pub fn on_report(&mut self, now: Millis, image: &Image, report: Report) -> Order {
+        self.known.on_report(now, image, report)
+    }
+
+    /// Whether the phase has changed since this node's participant last ended a pause.
+    pub fn has_new_phase(&self) -> bool {
+        self.known.has_new_phase
+    }
+
+    pub fn acknowledge_phase(&mut self) {
+        self.known.has_new_phase = false;
+    }
+
+    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+        match self.stage {
+            Stage::Paused(until, _) => Some(if self.known.has_changed { now } else { until }),
+            _ => None,
+        }
+    }
+
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &mut MetadataUploader) {
+        if is_due(self.deadline(cx.now), cx.now)
+            && let Stage::Paused(_, attempt) = &mut self.stage
+        {
+            let attempt = attempt.take();
+            self.known.has_changed = false;
+            let changes = self.known.changed_defaults(cx).filter(|_| cx.status.is_controller).unwrap_or_default();
+            self.stage = if changes.is_empty() {
+                self.after_pause(cx, parts, metadata, attempt)
+            } else {
+                parts.commit(cx, changes, resume(Outcome::Decided));
+                Stage::StoringDefaults(attempt)
+            };
+        }
+    }
+
+    pub fn on_outcome(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        parts: &mut Parts<'_>,
+        metadata: &mut MetadataUploader,
+        outcome: Outcome,
+    ) {
+        self.stage = match (std::mem::take(&mut self.stage), outcome) {
+            // A failure leaves the defaults different for the next pause.
+            (Stage::StoringDefaults(attempt), Outcome::Decided(_)) => self.after_pause(cx, parts, metadata, attempt),
+            (_, Outcome::Decided(Err(refusal)) | Outcome::Flushed(Err(refusal))) => {
+                self.finish(cx.now, parts, Err(refusal))
             }
-            board.last.get_or_insert((0, cx.now));
-            if parts.progress.metadata_error.is_some() {
-                board.problem.clone_from(&parts.progress.metadata_error);
+            (_, Outcome::PointRead(Err(error)) | Outcome::Completed(Err(error))) => {
+                self.finish(cx.now, parts, Err(refusal_of(error)))
             }
-            let backup = cx.image.backup_id().filter(|_| parts.progress.is_metadata_stored)?;
-            Some((backup, cx.now, std::mem::take(&mut board.is_wanted)))
-        });
-        let Some((backup, now, is_wanted)) = state.await else {
-            due_at = 0;
-            continue;
+            (Stage::ReadingLastPoint(backup), Outcome::PointRead(Ok(found))) => {
+                if let Some(stored::Point { number, taken_at, .. }) = found.point {
+                    // A point from the future was timed by another clock, so its age is unknown.
+                    let age_ms = cx.state.wall_time().saturating_sub(taken_at);
+                    if age_ms >= 0 {
+                        self.known.last = Some((number, cx.now - age_ms));
+                    }
+                }
+                number_point(cx, parts, backup)
+            }
+            (Stage::Numbering(backup), Outcome::Decided(Ok(()))) => self.begin_round(cx, parts, metadata, backup),
+            (Stage::FlushingMetadata(attempt), Outcome::Flushed(Ok(()))) => {
+                let Attempt { backup, number, nodes, taken_at, .. } = attempt.clone();
+                let kept = (self.grace_ms / self.interval_ms().max(1)).clamp(KEPT_MIN, KEPT_MAX) as usize;
+                let write = move |store: Store| stored::complete(store, backup, (number, taken_at), nodes, kept);
+                cx.run_remote(Pool::Metadata, "complete a restore point", write, resume(Outcome::Completed));
+                Stage::Completing(attempt)
+            }
+            (Stage::Completing(attempt), Outcome::Completed(Ok(()))) => {
+                self.known.last = Some((attempt.number, attempt.began_at));
+                self.finish(cx.now, parts, Ok(()))
+            }
+            _ => unreachable!("a restore point gets the result that it waits for"),
+        };
+    }
+
+    pub fn check_invariants(&self, metadata: &MetadataUploader) {
+        let attempt = match &self.stage {
+            Stage::Paused(_, attempt) | Stage::StoringDefaults(attempt) => attempt.as_ref(),
+            Stage::FlushingMetadata(attempt) | Stage::Completing(attempt) => Some(attempt),
+            Stage::Stopped | Stage::ReadingLastPoint(_) | Stage::Numbering(_) => None,
+        };
+        if let Some(round) = &self.known.round {
+            let is_same = |attempt: &Attempt| attempt.number == round.number && attempt.nodes == round.brokers;
+            assert!(attempt.is_some_and(is_same), "brokers work only on the point that the controller is taking");
+            assert!(!round.brokers.is_empty(), "a point has at least one part");
+        }
+        let is_waiting = matches!(self.stage, Stage::FlushingMetadata(_));
+        assert!(is_waiting || !metadata.is_flushing(), "a point waits for its flush of the metadata");
+    }
+
+    fn interval_ms(&self) -> Millis {
+        self.max_age_ms / 2
+    }
+
+    fn check_ms(&self) -> Millis {
+        (self.max_age_ms / 8).clamp(CHECK_MS_MIN, CHECK_MS_MAX)
+    }
+
+    /// Pauses between attempts.
+    fn pause(&mut self, now: Millis, parts: &Parts<'_>) -> Stage {
+        let settings = parts.settings();
+        (self.max_age_ms, self.grace_ms) = (settings.backup_max_age_ms, settings.delete_grace_ms);
+        Stage::Paused(now.saturating_add(self.check_ms()), None)
+    }
+
+    fn after_pause(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        parts: &mut Parts<'_>,
+        metadata: &mut MetadataUploader,
+        attempt: Option<Attempt>,
+    ) -> Stage {
+        if let Some(attempt) = attempt {
+            return self.check_round(cx, parts, metadata, attempt);
+        }
+        let Some(backup) = self.usable_backup(cx, metadata) else {
+            self.due_at = 0;
+            return self.pause(cx.now, parts);
         };
         // The setting may have been lowered.
-        due_at = due_at.min(now.saturating_add(interval_ms));
-        if is_wanted {
-            failures = 0;
-        } else if now < due_at {
-            continue;
+        self.due_at = self.due_at.min(cx.now.saturating_add(self.interval_ms()));
+        if std::mem::take(&mut self.known.is_wanted) {
+            self.failures = 0;
+        } else if cx.now < self.due_at {
+            return self.pause(cx.now, parts);
         }
-        let result = take_point(&io, backup, &settings).await;
-        failures = if result.is_ok() { 0 } else { failures + 1 };
-        due_at = io
-            .with(move |cx, parts| {
-                let board = &mut parts.progress.board;
-                (board.round, board.problem) = (None, result.err().map(|refusal| refusal.message));
-                board.phase_changed.wake();
-                // An attempt may delay commits, so they get rarer.
-                if failures == 0 {
-                    now.saturating_add(interval_ms)
-                } else {
-                    cx.now + (check_ms << failures.min(10)).min(interval_ms / 2)
-                }
-            })
-            .await;
+        self.attempted_at = cx.now;
+        if self.known.last.is_some_and(|(number, _)| number > 0) {
+            return number_point(cx, parts, backup);
+        }
+        let read = move |store: Store| stored::newest(store, backup, i64::MAX, None);
+        cx.run_remote(Pool::Metadata, "read a restore point", read, resume(Outcome::PointRead));
+        Stage::ReadingLastPoint(backup)
     }
-}
 
-fn check_ms(settings: &RemoteSettings) -> Millis {
-    (settings.backup_max_age_ms / 8).clamp(CHECK_MS_MIN, CHECK_MS_MAX)
-}
-
-/// Waits for a change, and keeps the retention defaults up to date.
-async fn pause(io: &Io, settings: &RemoteSettings) {
-    io.sleep_until(check_ms(settings), |progress| &mut progress.board.changed).await;
-    let changes = io.with(|cx, parts| parts.progress.board.changed_defaults(cx).filter(|_| cx.status.is_controller));
-    // A failure leaves them different for the next call.
-    let _ = io.commit(changes.await.unwrap_or_default()).await;
-}
-
-async fn take_point(io: &Io, backup: Uuid, settings: &RemoteSettings) -> Result<(), Refusal> {
-    learn_last_point(io, backup).await?;
-    io.decide(Controller::decide_backup_write).await?;
-    let (number, nodes, began_at, taken_at) = io
-        .with(|cx, parts| {
-            let (number, board) = (cx.image.backup_writes().unwrap_or(0), &mut parts.progress.board);
-            board.round = Some(Round { number, phase: Phase::Prepare, began_at: cx.now, brokers: brokers(cx) });
-            board.phase_changed.wake();
-            (number, brokers(cx), cx.now, cx.state.wall_time())
-        })
-        .await;
-    if nodes.is_empty() {
-        return Err(failure("no broker is running".to_owned()));
+    /// Applies this node's role. Returns the backup id if it is the controller and has uploaded the metadata.
+    fn usable_backup(&mut self, cx: &Cx<'_, '_>, metadata: &MetadataUploader) -> Option<Uuid> {
+        if !cx.status.is_controller {
+            self.known = Tracker::default();
+            return None;
+        }
+        self.known.last.get_or_insert((0, cx.now));
+        if let Some(error) = metadata.error() {
+            self.known.problem = Some(error);
+        }
+        cx.image.backup_id().filter(|_| metadata.is_stored())
     }
-    let silence_ms = settings.backup_max_age_ms.saturating_mul(2).clamp(SILENCE_MS_MIN, SILENCE_MS_MAX);
-    while !io.with(move |cx, parts| parts.progress.board.check(cx, silence_ms)).await? {
-        pause(io, settings).await;
-    }
-    crate::broker::backup::metadata::flush(io).await?;
-    let kept = (settings.delete_grace_ms / (settings.backup_max_age_ms / 2).max(1)).clamp(KEPT_MIN, KEPT_MAX) as usize;
-    let write = io.job(Pool::Metadata, "complete a restore point", move |store| {
-        stored::complete(store, backup, (number, taken_at), nodes, kept)
-    });
-    write.await.map_err(refusal_of)?;
-    io.with(move |_, parts| parts.progress.board.last = Some((number, began_at))).await;
-    Ok(())
-}
 
-/// A new controller takes the age of the backup from the bucket.
-async fn learn_last_point(io: &Io, backup: Uuid) -> Result<(), Refusal> {
-    if io.with(|_, parts| parts.progress.board.last.is_some_and(|(number, _)| number > 0)).await {
-        return Ok(());
+    fn begin_round(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        parts: &Parts<'_>,
+        metadata: &mut MetadataUploader,
+        backup: Uuid,
+    ) -> Stage {
+        let (number, nodes) = (cx.image.backup_writes().unwrap_or(0), brokers(cx));
+        if nodes.is_empty() {
+            return self.finish(cx.now, parts, Err(failure("no broker is running".to_owned())));
+        }
+        self.known.round = Some(Round { number, phase: Phase::Prepare, began_at: cx.now, brokers: nodes.clone() });
+        self.known.has_new_phase = true;
+        let attempt = Attempt { backup, number, nodes, began_at: cx.now, taken_at: cx.state.wall_time() };
+        self.check_round(cx, parts, metadata, attempt)
     }
-    let found =
-        io.job(Pool::Metadata, "read a restore point", move |store| stored::newest(store, backup, i64::MAX, None));
-    if let Some(stored::Point { number, taken_at, .. }) = found.await.map_err(refusal_of)?.point {
-        io.with(move |cx, parts| {
-            // A point from the future was timed by another clock, so its age is unknown.
-            let age_ms = cx.state.wall_time() - taken_at;
-            if age_ms >= 0 {
-                parts.progress.board.last = Some((number, cx.now - age_ms));
+
+    fn check_round(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        parts: &Parts<'_>,
+        metadata: &mut MetadataUploader,
+        attempt: Attempt,
+    ) -> Stage {
+        let silence_ms = self.max_age_ms.saturating_mul(2).clamp(SILENCE_MS_MIN, SILENCE_MS_MAX);
+        match self.known.check(cx, silence_ms) {
+            Ok(false) => Stage::Paused(cx.now.saturating_add(self.check_ms()), Some(attempt)),
+            Ok(true) => {
+                metadata.flush(resume(Outcome::Flushed));
+                Stage::FlushingMetadata(attempt)
             }
-        })
-        .await;
+            Err(refusal) => self.finish(cx.now, parts, Err(refusal)),
+        }
     }
-    Ok(())
+
+    fn finish(&mut self, now: Millis, parts: &Parts<'_>, result: Result<(), Refusal>) -> Stage {
+        if result.is_ok() {
+            self.failures = 0;
+            self.due_at = self.attempted_at.saturating_add(self.interval_ms());
+        } else {
+            // An attempt may delay commits, so they get rarer.
+            self.failures = self.failures.saturating_add(1);
+            self.due_at = now + (self.check_ms() << self.failures.min(10)).min(self.interval_ms() / 2);
+        }
+        (self.known.round, self.known.problem) = (None, result.err().map(|refusal| refusal.message));
+        self.known.has_new_phase = true;
+        self.pause(now, parts)
+    }
+}
+
+fn resume<T: 'static>(outcome: impl FnOnce(T) -> Outcome + Send + 'static) -> Callback<T> {
+    to_backups(move |result| BackupResult(Task::Points(outcome(result))))
+}
+
+fn number_point(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, backup: Uuid) -> Stage {
+    parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
+    Stage::Numbering(backup)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_ends_once_all_brokers_have_completed_the_phase() {
+        let attempt = Attempt { backup: Uuid::ZERO, number: 7, nodes: vec![1, 2], began_at: 0, taken_at: 0 };
+        let round = Round { number: 7, phase: Phase::Hold, began_at: 0, brokers: vec![1, 2] };
+        let known = Tracker { round: Some(round), ..Tracker::default() };
+        let mut points = PointController { stage: Stage::Paused(100, Some(attempt)), known, ..Default::default() };
+        let mut report = |broker, point| {
+            let report = Report { broker, point, completed: Phase::Hold, ..Report::default() };
+            let order = points.on_report(10, &Image::default(), report);
+            points.check_invariants(&MetadataUploader::default());
+            (order.phase, points.deadline(10), points.has_new_phase())
+        };
+        assert_eq!(report(1, 7), (Phase::Hold, Some(100), false));
+        assert_eq!(report(2, 6), (Phase::Hold, Some(100), false));
+        assert_eq!(report(2, 7), (Phase::Offsets, Some(10), true));
+    }
 }

@@ -1,13 +1,17 @@
 //! A broker's part in restore points.
 
+use super::controller::PointController;
 use super::stored::{self, Contents};
 use super::{Order, Phase, Report, term_hash};
-use crate::broker::backup::tasks::Io;
-use crate::broker::backup::{Parts, offsets};
+use crate::broker::backup::offsets::{self, OffsetUploader};
+use crate::broker::backup::{BackupResult, Parts, Task, is_due};
 use crate::broker::context::Event;
-use crate::broker::{Cx, Pool};
+use crate::broker::continuation::to_backups;
+use crate::broker::{Callback, Cx, Pool};
+use crate::meta::Reply;
 use crate::meta::backup::retention_configs;
 use crate::record::transactions::Cut;
+use crate::remote::{Store, StoreResult};
 use crate::types::{Epoch, LogId, Millis, Offset, Partition, TopicId};
 
 /// The range of the time between reports.
@@ -18,9 +22,38 @@ const REPORT_TIMEOUT_MS: Millis = 1_000;
 const HOLD_MS_MIN: Millis = 100;
 const HOLD_MS_MAX: Millis = 1_000;
 
+#[derive(Debug, Default)]
+pub(in crate::broker::backup) struct Participant {
+    stage: Stage,
+    part: Part,
+    /// The controller's last response, and its time.
+    order: Option<(Millis, Order)>,
+}
+
+/// What the broker waits for. A [`Phase`] is what the controller asks of it.
+#[derive(Debug, Default)]
+enum Stage {
+    #[default]
+    Stopped,
+    Paused(Millis),
+    Reporting {
+        sent_at: Millis,
+        max_age_ms: Millis,
+    },
+    FlushingOffsets(Contents),
+    Writing,
+}
+
+#[derive(Debug)]
+pub(in crate::broker::backup) enum Outcome {
+    Reported { is_answered: bool },
+    Flushed,
+    Written(StoreResult<()>),
+}
+
 /// This broker's state in the current point.
 #[derive(Debug, Default)]
-pub(crate) struct Part {
+struct Part {
     report: Report,
     began_at: Millis,
     held_until: Option<Millis>,
@@ -36,75 +69,116 @@ enum Next {
     Write(Contents),
 }
 
-pub(crate) async fn run(io: Io) {
-    loop {
-        let max_age_ms = io.settings().await.backup_max_age_ms;
-        let next = match report(&io).await {
-            Some(order) => {
-                io.with(move |cx, parts| {
-                    let mut part = std::mem::take(&mut parts.progress.part);
-                    let next = part.follow(cx, parts, &order, max_age_ms);
-                    parts.progress.part = part;
-                    next
-                })
-                .await
-            }
-            None => Next::ReportAfter(Millis::MAX),
-        };
-        match next {
-            Next::Write(contents) => write(&io, contents).await,
-            Next::ReportAfter(0) => {}
-            Next::ReportAfter(ms) => {
-                let ms = ms.min(max_age_ms / 8).clamp(REPORT_MS_MIN, REPORT_MS_MAX);
-                io.sleep_until(ms, |progress| &mut progress.board.phase_changed).await;
-            }
+impl Participant {
+    pub fn is_running(&self) -> bool {
+        !matches!(self.stage, Stage::Stopped)
+    }
+
+    pub fn on_order(&mut self, now: Millis, order: Order) {
+        self.order = Some((now, order));
+    }
+
+    /// The controller's last response, with the age that its point has at `now`.
+    pub fn order(&self, now: Millis) -> Option<Order> {
+        self.order.clone().map(|(at, order)| Order { age_ms: order.age_ms.saturating_add(now - at), ..order })
+    }
+
+    pub fn deadline(&self, now: Millis, local: &PointController) -> Option<Millis> {
+        match self.stage {
+            Stage::Paused(until) => Some(if local.has_new_phase() { now } else { until }),
+            _ => None,
         }
     }
-}
 
-/// Sends the current report, and returns the controller's response.
-async fn report(io: &Io) -> Option<Order> {
-    let sent_at = io.with(|cx, _| cx.now).await;
-    let sent = io.call(|cx, parts, resolver| {
-        let (operation, progress) = (resolver.callback(), &mut *parts.progress);
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, local: &mut PointController) {
+        if is_due(self.deadline(cx.now, local), cx.now) {
+            local.acknowledge_phase();
+            self.report(cx, parts, local);
+        }
+    }
+
+    /// Sends the current report to the controller, which may be the `local` one.
+    pub fn report(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, local: &mut PointController) {
+        self.stage = Stage::Reporting { sent_at: cx.now, max_age_ms: parts.settings().backup_max_age_ms };
+        let operation = resume(|reply: Option<Reply>| Outcome::Reported { is_answered: reply.is_some() });
         let report =
-            Report { broker: cx.node, defaults: retention_configs(&cx.settings.topic), ..progress.part.report.clone() };
+            Report { broker: cx.node, defaults: retention_configs(&cx.settings.topic), ..self.part.report.clone() };
         let is_ready = cx.status.is_ready() && !cx.status.is_shut_down;
         if is_ready && cx.status.is_controller {
-            progress.order = Some((cx.now, progress.board.on_report(cx.now, cx.image, report)));
-            cx.complete(operation, Some(crate::meta::Reply::Done));
+            self.order = Some((cx.now, local.on_report(cx.now, cx.image, report)));
+            cx.complete(operation, Some(Reply::Done));
         } else if is_ready && cx.status.controller.is_some_and(|id| cx.image.takes_backup_reports(id)) {
             cx.emit(Event::BackupReport(Box::new((cx.now + REPORT_TIMEOUT_MS, report)), operation));
         } else {
             cx.complete(operation, None);
         }
-    });
-    sent.await?;
-    io.with(move |_, parts| {
-        // The last point has aged while the response was on its way.
-        let (at, order) = parts.progress.order.as_mut()?;
-        *at = sent_at.min(*at);
-        Some(order.clone())
-    })
-    .await
+    }
+
+    pub fn on_outcome(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        parts: &mut Parts<'_>,
+        local: &mut PointController,
+        offsets: &mut OffsetUploader,
+        outcome: Outcome,
+    ) {
+        match (std::mem::take(&mut self.stage), outcome) {
+            (Stage::Reporting { max_age_ms, .. }, Outcome::Reported { is_answered: false }) => {
+                self.pause(cx.now, Millis::MAX, max_age_ms);
+            }
+            (Stage::Reporting { sent_at, max_age_ms }, Outcome::Reported { is_answered: true }) => {
+                let (at, order) = self.order.as_mut().expect("a node starts with an idle order");
+                // The last point has aged while the response was on its way.
+                *at = sent_at.min(*at);
+                match self.part.follow(cx, parts, order, max_age_ms) {
+                    Next::ReportAfter(0) => self.report(cx, parts, local),
+                    Next::ReportAfter(ms) => self.pause(cx.now, ms, max_age_ms),
+                    Next::Write(contents) => {
+                        offsets.flush(resume(|()| Outcome::Flushed));
+                        self.stage = Stage::FlushingOffsets(contents);
+                    }
+                }
+            }
+            (Stage::FlushingOffsets(contents), Outcome::Flushed) => {
+                // If the image lacks the backup id yet, the controller misses this part and fails the point.
+                let backup = cx.image.backup_id().unwrap_or_default();
+                let (number, node) = (self.part.report.point, cx.node);
+                let write = move |store: Store| stored::write_part(store, backup, number, node, contents);
+                cx.run_remote(Pool::Metadata, "write a restore point", write, resume(Outcome::Written));
+                self.stage = Stage::Writing;
+            }
+            (Stage::Writing, Outcome::Written(written)) => {
+                let report = &mut self.part.report;
+                (report.completed, report.has_failed, report.problem) =
+                    (Phase::Upload, written.is_err(), written.err().map(|error| error.message));
+                self.report(cx, parts, local);
+            }
+            _ => unreachable!("a participant gets the result that it waits for"),
+        }
+    }
+
+    pub fn check_invariants(&self, offsets: &OffsetUploader) {
+        let Part { report, held_until, pending, .. } = &self.part;
+        assert!(!report.has_failed || report.problem.is_some(), "a failed part reports why");
+        assert!(pending.is_empty() || report.completed == Phase::Ends, "records are uploaded after the ends are taken");
+        let may_hold = (Phase::Prepare..=Phase::Ends).contains(&report.completed);
+        assert!(held_until.is_none() || may_hold, "commits are held only between Prepare and Upload");
+        if matches!(self.stage, Stage::FlushingOffsets(_) | Stage::Writing) {
+            assert!(report.completed == Phase::Ends && !report.has_failed, "only a complete part is written");
+            assert!(pending.is_empty(), "a part is written after its records");
+            assert!(held_until.is_none(), "commits do not wait for the store");
+        }
+        let is_waiting = matches!(self.stage, Stage::FlushingOffsets(_));
+        assert!(is_waiting || !offsets.is_flushing(), "a part waits for its flush of the offsets");
+    }
+
+    fn pause(&mut self, now: Millis, ms: Millis, max_age_ms: Millis) {
+        self.stage = Stage::Paused(now.saturating_add(ms.min(max_age_ms / 8).clamp(REPORT_MS_MIN, REPORT_MS_MAX)));
+    }
 }
 
-async fn write(io: &Io, contents: Contents) {
-    offsets::flush(io).await;
-    let (backup, number, node) = io
-        .with(|cx, parts| (cx.image.backup_id().unwrap_or_default(), parts.progress.part.report.point, cx.node))
-        .await;
-    let written = io
-        .job(Pool::Metadata, "write a restore point", move |store| {
-            stored::write_part(store, backup, number, node, contents)
-        })
-        .await;
-    io.with(move |_, parts| {
-        let report = &mut parts.progress.part.report;
-        (report.completed, report.has_failed, report.problem) =
-            (Phase::Upload, written.is_err(), written.err().map(|error| error.message));
-    })
-    .await;
+fn resume<T: 'static>(outcome: impl FnOnce(T) -> Outcome + Send + 'static) -> Callback<T> {
+    to_backups(move |result| BackupResult(Task::Participant(outcome(result))))
 }
 
 impl Part {
@@ -187,7 +261,8 @@ impl Part {
                 (self.contents.committed, self.contents.share) =
                     offsets::read_all(cx, parts).ok_or("a coordinator is loading")?
             }
-            _ => {
+            Phase::Idle | Phase::Upload | Phase::Uploaded => unreachable!("the phase is between Idle and Upload"),
+            Phase::Ends => {
                 for (_, hosted, leader) in led() {
                     let open = leader.producers().iter().filter_map(|one| Some((one.id, one.txn_first_offset?)));
                     let (topic, partition) = (hosted.name.topic_id, hosted.name.partition);
@@ -202,14 +277,17 @@ impl Part {
     fn upload(&mut self, cx: &Cx<'_, '_>, parts: &mut Parts<'_>) -> Result<Option<String>, &'static str> {
         let mut wait = None;
         for (topic, partition, epoch) in std::mem::take(&mut self.pending) {
-            let cut = self.contents.cuts.get_mut(&(topic, partition));
-            let Some(cut) = cut.filter(|_| cx.image.topic_by_id(topic).is_some()) else { continue };
+            // The topic may have been deleted since its end was taken.
+            if cx.image.topic_by_id(topic).is_none() {
+                continue;
+            }
+            let cut = self.contents.cuts.get_mut(&(topic, partition)).expect("a pending partition has a cut");
             let log = parts.replicas.find(topic, partition).filter(|log| parts.replicas.leader_at(*log, epoch).is_ok());
             let (log, hosted) =
                 log.and_then(|log| Some((log, parts.replicas.hosted(log)?))).ok_or("its partitions have changed")?;
             // The transactions of a mirrored topic are another cluster's, and none of them is aborted.
             let end = if hosted.is_read_only() {
-                hosted.leader().map_or(0, |leader| leader.last_stable_offset())
+                hosted.leader().expect("this node leads the log").last_stable_offset()
             } else {
                 cut.end
             };

@@ -3,7 +3,7 @@
 use crate::broker::backup::backup_prefix;
 use crate::broker::backup::offsets::{GroupOffset, read_list_of_offsets, write_list_of_offsets};
 use crate::record::transactions::Cut;
-use crate::remote::format::{confirmed, read_list, seal, unseal, write_list};
+use crate::remote::format::{confirmed, read_list, read_uuid, seal, unseal, write_list};
 use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use crate::types::{Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -137,7 +137,7 @@ fn decode_part(key: &str, bytes: &[u8]) -> StoreResult<Contents> {
         let (committed, share) = (read_list_of_offsets(r)?, read_list_of_offsets(r)?);
         let mut uploaded = BTreeMap::new();
         let cuts = read_list(r, |r| {
-            let partition = (Uuid(r.take(16)?.try_into().unwrap_or_default()), r.i32()?);
+            let partition = (read_uuid(r)?, r.i32()?);
             uploaded.insert(partition, r.i64()?..r.i64()?);
             Ok((partition, Cut { end: r.i64()?, open: read_list(r, |r| Ok((r.i64()?, r.i64()?)))? }))
         })?;
