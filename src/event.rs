@@ -1,12 +1,11 @@
 //! The values that the core's inputs and effects carry.
 
 mod close;
-mod deprecated;
 mod zookeeper;
 
 pub use crate::compat::event::{Effect, Input};
+pub use crate::compat::renamed::event::*;
 pub use close::CloseKind;
-pub use deprecated::*;
 pub use zookeeper::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 
 use crate::error::ErrorCode;

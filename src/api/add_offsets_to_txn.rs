@@ -7,9 +7,9 @@ use super::txn_errors::fenced_error;
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, GroupCoordinator, OrderingClass, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::{OFFSETS_TOPIC, partition_of};
 use crate::message;
+use crate::step::Effect;
 use crate::txn::{AddPartitions, Protocol};
 use crate::types::ProducerId;
 use crate::wire::Str;
@@ -97,5 +97,5 @@ impl Delayed<()> for DelayedAddOffsets {
 
 fn send_response(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
     let error_code = fenced_error(code, to.version >= FENCED_FROM).code();
-    to.send(&AddOffsetsToTxnResponse { error_code, ..Default::default() }, out);
+    to.reply(&AddOffsetsToTxnResponse { error_code, ..Default::default() }, out);
 }

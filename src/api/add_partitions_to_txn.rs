@@ -9,9 +9,9 @@ use super::txn_partitions::PartitionResults;
 use super::{Api, Context, REQUEST_PARTITIONS_MAX};
 use crate::broker::{Broker, Callback, cx, fan_out, map, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::OFFSETS_TOPIC;
 use crate::message;
+use crate::step::Effect;
 use crate::txn::{AddPartitions, Protocol};
 use crate::wire::Str;
 
@@ -92,7 +92,7 @@ pub(super) fn handle(
         }],
     };
     if transactions.is_empty() {
-        return to.send(&AddPartitionsToTxnResponse::default(), out);
+        return to.reply(&AddPartitionsToTxnResponse::default(), out);
     }
     let then = move |_: &Broker, results: Vec<AddPartitionsToTxnResult<'static>>, out: &mut Vec<Effect<'_>>| {
         let response = match to.version {
@@ -102,7 +102,7 @@ pub(super) fn handle(
                 ..Default::default()
             },
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let mut budget = REQUEST_PARTITIONS_MAX;
     for (part, transaction) in fan_out(transactions.len(), respond(then)).zip(transactions) {

@@ -5,9 +5,9 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, VoterChange, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Refusal, Reply};
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -57,7 +57,7 @@ pub(super) fn handle(
     let to = cx.to;
     let answer = move |_: &Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
         let (error_code, error_message) = error_fields(result);
-        to.send(&AddRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
+        to.reply(&AddRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
     };
     if let Some(refusal) = check_cluster_id(broker, request.cluster_id.as_deref()) {
         return answer(broker, Err(refusal), out);

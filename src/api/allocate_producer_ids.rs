@@ -2,9 +2,9 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
+use crate::step::Effect;
 
 pub enum AllocateProducerIds {}
 
@@ -51,7 +51,7 @@ pub(super) fn handle(
             },
             other => AllocateProducerIdsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let command = Command::AllocateProducerIds { broker: request.broker_id, epoch: request.broker_epoch };
     broker.command(command, respond(then), out);

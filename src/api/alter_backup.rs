@@ -4,10 +4,10 @@ use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::backup::BackupRequest;
 use crate::broker::{Broker, cx, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::Refusal;
 use crate::meta::backup_state::{RESTORE_POINT, RESTORE_PREFIX, STORED, set};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum AlterBackup {}
@@ -58,7 +58,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterBackupR
     let (to, point) = (cx.to, broker.state.image.backup_writes().unwrap_or(0));
     let reply = move |_: &Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
         let (error_code, error_message) = error_fields(result.as_ref().err());
-        to.send(&AlterBackupResponse { error_code, error_message, point }, out);
+        to.reply(&AlterBackupResponse { error_code, error_message, point }, out);
     };
     broker.backups.request_point();
     broker.backups.serve(cx!(broker, out), BackupRequest::Commit(records, respond(reply)));

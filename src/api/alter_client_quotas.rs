@@ -3,10 +3,10 @@
 use super::security_changes::{self, error_fields, invalid};
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Refusal, SecurityChange};
 use crate::security::quota_config::{QuotaEntity, QuotaKind};
+use crate::step::Effect;
 use crate::wire::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,7 +78,7 @@ pub(super) fn handle(
             let (error_code, error_message) = error_fields(result.and_then(|()| outcome.clone()));
             EntryResult { error_code, error_message, entity }
         });
-        to.send(&AlterClientQuotasResponse { entries: entries.collect(), ..Default::default() }, out);
+        to.reply(&AlterClientQuotasResponse { entries: entries.collect(), ..Default::default() }, out);
     };
     security_changes::submit(broker, changes, then, out);
 }

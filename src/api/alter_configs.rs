@@ -6,9 +6,9 @@ use super::incremental_alter_configs::{Change, alter};
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::config::Op;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{DryRun, Refusal};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum AlterConfigs {}
@@ -81,7 +81,7 @@ pub(super) fn handle(
                 resource_name: change.name.into(),
             }
         });
-        to.send(&AlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
+        to.reply(&AlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
     };
     alter(broker, cx, changes.collect(), dry_run, then, out);
 }

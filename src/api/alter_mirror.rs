@@ -5,11 +5,11 @@ use super::security_changes::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 pub use crate::meta::mirror::MirrorAction;
 use crate::meta::mirror::MirrorChange;
 use crate::meta::{Controller, Refusal, Reply};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum AlterMirror {}
@@ -63,7 +63,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterMirrorR
     let to = cx.to;
     let answer = move |result, out: &mut Vec<Effect<'_>>| {
         let (error_code, error_message) = error_fields(result);
-        to.send(&AlterMirrorResponse { error_code, error_message }, out);
+        to.reply(&AlterMirrorResponse { error_code, error_message }, out);
     };
     let Some(action) = MirrorAction::from_code(request.action) else {
         return answer(Err(Refusal::new(ErrorCode::InvalidRequest, "The mirror action is unknown.")), out);

@@ -4,9 +4,9 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, IsrChange, Refusal, Reply};
+use crate::step::Effect;
 use crate::types::{Partition, Uuid};
 
 pub enum AlterPartition {}
@@ -87,7 +87,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterPartiti
             }
             other => AlterPartitionResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let command = Command::AlterPartition { broker: request.broker_id, epoch: request.broker_epoch, parts };
     broker.command(command, respond(then), out);

@@ -5,9 +5,9 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, FactorChange, Reassignment, Refusal, Reply, TOPIC_NAME_BYTES_MAX};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum AlterPartitionReassignments {}
@@ -107,7 +107,7 @@ pub(super) fn handle(
                 response.error_message = Some(message.into());
             }
         }
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let factor_change = if allowed { FactorChange::Allowed } else { FactorChange::Forbidden };
     broker.command(Command::Reassign { partitions, factor_change }, respond(then), out);

@@ -4,8 +4,9 @@
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, ReplyTo, cx};
 use crate::error::ErrorCode;
-use crate::event::{DirUse, Effect, QueryResult, StorageQuery};
+use crate::event::{DirUse, QueryResult, StorageQuery};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 use std::sync::Arc;
 
@@ -103,7 +104,7 @@ impl Delayed<QueryResult> for DelayedMoves {
             AlterReplicaLogDirTopicResult { topic_name: topic.into(), partitions }
         });
         let response = AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() };
-        to.send(&response, out);
+        to.reply(&response, out);
     }
 }
 

@@ -4,11 +4,11 @@ use super::share_groups::{StateResults, UNKNOWN_PARTITION_MESSAGE, ensure_enable
 use super::{Api, Context};
 use crate::broker::{Broker, Callback, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::share::{Command, CommandResult, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::meta::feature;
+use crate::step::Effect;
 use crate::types::{Offset, TopicId, Uuid};
 use crate::wire::Str;
 use std::collections::BTreeMap;
@@ -106,7 +106,7 @@ pub(super) fn handle(
                 }
             }
         }
-        to.send(&AlterShareGroupOffsetsResponse { responses, ..Default::default() }, out);
+        to.reply(&AlterShareGroupOffsetsResponse { responses, ..Default::default() }, out);
     });
     let group = GroupId::from(&*request.group_id);
     let next = then(move |broker, enabled: Result<(), Refusal>, out| match enabled {
@@ -138,5 +138,5 @@ fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
         error_message: refusal.message.map(Into::into),
         ..Default::default()
     };
-    to.send(&response, out);
+    to.reply(&response, out);
 }

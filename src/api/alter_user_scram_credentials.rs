@@ -7,10 +7,10 @@ use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::config::security::Mechanism;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Image, Refusal, SCRAM_MECHANISMS, SCRAM_USER_BYTES_MAX, SECURITY_CHANGES_MAX, SecurityChange};
 use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
+use crate::step::Effect;
 use crate::wire::{Bytes, Str};
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ pub(super) fn handle(
             let (error_code, error_message) = error_fields(result.and_then(|()| outcome.clone()));
             AlterUserScramCredentialsResult { user: user.into(), error_code, error_message }
         });
-        to.send(&AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }, out);
+        to.reply(&AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }, out);
     };
     security_changes::submit(broker, changes, then, out);
 }

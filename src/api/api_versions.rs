@@ -8,9 +8,9 @@ pub use crate::compat::messages::{ApiVersions, ApiVersionsRequest};
 use super::{Api, Context, OWN, Row, TABLE, init_producer_id, push_telemetry};
 use crate::broker::{Broker, ReplyTo};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::feature::{Feature, SUPPORTED};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum ApiVersionsV5 {}
@@ -157,7 +157,7 @@ fn send_response(
         finalized_features: SUPPORTED.iter().copied().map(finalized).filter(|f| f.max_version_level > 0).collect(),
         ..Default::default()
     };
-    to.send(&response, out);
+    to.reply(&response, out);
 }
 
 /// KIP-511's rule for client software names and versions: letters and digits, with dashes and dots only inside.

@@ -4,9 +4,9 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, DirectoryAssignment, Refusal, Reply};
+use crate::step::Effect;
 use crate::types::{Partition, TopicId, Uuid};
 use std::collections::BTreeMap;
 
@@ -126,7 +126,7 @@ pub(super) fn handle(
             }
             other => AssignReplicasToDirsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let command = Command::AssignDirectories { broker: request.broker_id, epoch: request.broker_epoch, replicas };
     broker.command(command, respond(then), out);

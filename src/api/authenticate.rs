@@ -9,8 +9,8 @@ use crate::broker::security::sessions::{Attempt, ExpectedFrame, Sessions};
 use crate::broker::{Broker, ReplyTo};
 use crate::config::security::Mechanism;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::security::sasl::Failure;
+use crate::step::Effect;
 use crate::types::Millis;
 use crate::wire::header::RequestHeader;
 use crate::wire::{Chunk, Message, Reader, Str, WireError};
@@ -84,7 +84,7 @@ fn check_frame(
             let (to, _) = decode::<ApiVersionsV5>(frame)?;
             let error_code = ErrorCode::IllegalSaslState.code();
             let mut delayed = Vec::new();
-            to.send(&ApiVersionsResponse { error_code, ..Default::default() }, &mut delayed);
+            to.reply(&ApiVersionsResponse { error_code, ..Default::default() }, &mut delayed);
             sessions.close_after_delay(attempt, delayed);
         }
         ExpectedFrame::Token { .. } => return Err(format!("expected SaslAuthenticate, received {}", name())),
@@ -107,7 +107,7 @@ fn handshake(
     let mut response = SaslHandshakeResponse { error_code: ErrorCode::None.code(), mechanisms };
     if let Some(mechanism) = Mechanism::from_name(&request.mechanism).filter(|mechanism| offered.contains(mechanism)) {
         sessions.on_handshake(attempt, mechanism, to.version == 0);
-        to.send(&response, out);
+        to.reply(&response, out);
         return Ok(());
     }
     let reason = if sessions.is_authenticated(frame.conn) {
@@ -118,7 +118,7 @@ fn handshake(
     attempt.record_failure(&request.mechanism, &Failure::disclosed(None, reason));
     response.error_code = ErrorCode::UnsupportedSaslMechanism.code();
     let mut delayed = Vec::new();
-    to.send(&response, &mut delayed);
+    to.reply(&response, &mut delayed);
     sessions.close_after_delay(attempt, delayed);
     Ok(())
 }
@@ -135,7 +135,7 @@ fn token(
         Ok((token, session_lifetime_ms)) => {
             let response =
                 SaslAuthenticateResponse { auth_bytes: token.into(), session_lifetime_ms, ..Default::default() };
-            to.send(&response, out);
+            to.reply(&response, out);
         }
         Err(message) => {
             let response = SaslAuthenticateResponse {
@@ -144,7 +144,7 @@ fn token(
                 ..Default::default()
             };
             let mut delayed = Vec::new();
-            to.send(&response, &mut delayed);
+            to.reply(&response, &mut delayed);
             sessions.close_after_delay(attempt, delayed);
         }
     }

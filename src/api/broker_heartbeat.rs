@@ -6,9 +6,9 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Heartbeat, Refusal, Reply};
+use crate::step::Effect;
 use crate::types::Uuid;
 
 pub enum BrokerHeartbeat {}
@@ -76,7 +76,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: BrokerHeartb
             },
             other => BrokerHeartbeatResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.command(Command::Heartbeat(heartbeat), respond(then), out);
 }

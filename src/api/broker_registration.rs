@@ -5,9 +5,9 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Refusal, Registration, Reply};
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -66,7 +66,7 @@ pub(super) fn handle(
     let to = cx.to;
     if request.cluster_id != broker.state.cluster_id {
         let error_code = ErrorCode::InconsistentClusterId.code();
-        return to.send(&BrokerRegistrationResponse { error_code, ..Default::default() }, out);
+        return to.reply(&BrokerRegistrationResponse { error_code, ..Default::default() }, out);
     }
     let listener = |l: Listener<'_>| (l.name.into_owned(), l.host.into_owned(), l.port);
     let feature = |f: Feature<'_>| (f.name.into_owned(), f.min_supported_version, f.max_supported_version);
@@ -90,7 +90,7 @@ pub(super) fn handle(
                 BrokerRegistrationResponse { error_code, ..Default::default() }
             }
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.command(Command::RegisterBroker(registration), respond(then), out);
 }

@@ -6,11 +6,11 @@
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::consumer::Partitions;
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::meta::feature;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::BTreeSet;
@@ -84,7 +84,7 @@ pub(super) fn handle(
     if !broker.state.settings.groups.consumer_protocol || feature::GROUP.level(&broker.state.image) == 0 {
         let groups =
             names.into_iter().map(|name| described_group(broker, name, Err(ErrorCode::UnsupportedVersion))).collect();
-        return to.send(&ConsumerGroupDescribeResponse { groups, ..Default::default() }, out);
+        return to.reply(&ConsumerGroupDescribeResponse { groups, ..Default::default() }, out);
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), GroupCommand::DescribeConsumer)).collect();
@@ -93,7 +93,7 @@ pub(super) fn handle(
             authorized_operations: operations,
             ..described_group(broker, name, result)
         });
-        to.send(&ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.reply(&ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
     };
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }

@@ -6,11 +6,11 @@
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::consumer::{Heartbeat, Partitions};
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply, Refusal};
 use crate::message;
 use crate::meta::feature;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::BTreeSet;
@@ -106,7 +106,7 @@ pub(super) fn handle(
             assignment,
             ..Default::default()
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let command = GroupCommand::Consume(Box::new(heartbeat), to.version);
     let caller = broker.security.caller(to.conn, to.slot, cx.peer);
@@ -134,5 +134,5 @@ fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
         error_message: refusal.message.map(Into::into),
         ..Default::default()
     };
-    to.send(&response, out);
+    to.reply(&response, out);
 }

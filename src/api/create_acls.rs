@@ -3,10 +3,10 @@
 use super::security_changes::{self, error_fields, invalid};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Refusal, SecurityChange};
 use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum CreateAcls {}
@@ -82,7 +82,7 @@ fn parse(creation: AclCreation<'_>) -> Result<Acl, Refusal> {
 fn send_response(to: ReplyTo, results: Vec<Result<(), Refusal>>, out: &mut Vec<Effect<'_>>) {
     let results = results.into_iter().map(error_fields);
     let results = results.map(|(error_code, error_message)| AclCreationResult { error_code, error_message }).collect();
-    to.send(&CreateAclsResponse { results, ..Default::default() }, out);
+    to.reply(&CreateAclsResponse { results, ..Default::default() }, out);
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@ use super::delegation_tokens::{self, NO_TIMESTAMP, Outcome};
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::delegation_token::{NewToken, RENEWERS_MAX};
 use crate::security::principal::Principal;
+use crate::step::Effect;
 use crate::wire::{Bytes, Str};
 
 pub enum CreateDelegationToken {}
@@ -73,7 +73,7 @@ pub(super) fn handle(
     let (owner_kind, owner) = request.owner(&requester);
     // Kafka accepts an owner of any type, whose token then logs in as the user of that name.
     if owner_kind != "User" || request.renewers.iter().any(|renewer| renewer.principal_type != "User") {
-        return to.send(&refusal(&request, &requester, ErrorCode::InvalidPrincipalType), out);
+        return to.reply(&refusal(&request, &requester, ErrorCode::InvalidPrincipalType), out);
     }
     // One more than the limit is enough for the refusal.
     let renewers = request.renewers.iter().take(RENEWERS_MAX + 1);
@@ -96,7 +96,7 @@ pub(super) fn handle(
             },
             Err(code) => CreateDelegationTokenResponse { error_code: code.code(), ..principals },
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     delegation_tokens::submit(
         broker,

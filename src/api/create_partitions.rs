@@ -6,10 +6,10 @@ use super::metadata::is_internal;
 use super::{Api, Context, ServedBy, throttle};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, DryRun, MorePartitions, Refusal, Reply};
 use crate::share::SHARE_STATE_TOPIC;
+use crate::step::Effect;
 use crate::txn::STATE_TOPIC;
 use crate::wire::Str;
 
@@ -98,7 +98,7 @@ pub(super) fn handle(
             };
             CreatePartitionsTopicResult { name: name.into(), error_code: code.code(), error_message: message }
         });
-        to.send(&CreatePartitionsResponse { results: results.collect(), ..Default::default() }, out);
+        to.reply(&CreatePartitionsResponse { results: results.collect(), ..Default::default() }, out);
     };
     broker.command(Command::CreatePartitions { topics, dry_run }, respond(then), out);
 }

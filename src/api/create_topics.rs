@@ -5,9 +5,9 @@
 use super::{Api, Context, ServedBy, throttle};
 use crate::broker::{Broker, respond};
 use crate::config::{self, Described};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Created, DryRun, NewTopic, Refusal, Reply};
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::BTreeMap;
@@ -111,7 +111,7 @@ pub(super) fn handle(
             .chain(throttled)
             .map(|(name, result)| topic_result(broker, &requested_configs, name, result))
             .collect();
-        to.send(&CreateTopicsResponse { topics, ..Default::default() }, out);
+        to.reply(&CreateTopicsResponse { topics, ..Default::default() }, out);
     };
     broker.command(Command::CreateTopics { topics, dry_run }, respond(then), out);
 }

@@ -8,11 +8,11 @@ use super::{Api, Context, Row, security_changes, throttle};
 use crate::broker::security::Quoted;
 use crate::broker::{Access, Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::meta::controller::broker_without_tables;
 use crate::meta::delegation_token::{DelegationToken, TokenDecision, Tokens, hmac_of};
 use crate::meta::{Controller, Refusal, Reply};
 use crate::security::principal::Principal;
+use crate::step::Effect;
 use crate::types::Millis;
 use crate::wire::{Message, WireError};
 use std::ops::ControlFlow;
@@ -50,11 +50,11 @@ pub(super) fn check_login(
     match row.key {
         CreateDelegationToken::KEY => {
             let request = CreateDelegationTokenRequest::read_prefix(body, to.version)?;
-            to.send(&create_delegation_token::refusal(&request, &caller, code), out);
+            to.reply(&create_delegation_token::refusal(&request, &caller, code), out);
         }
-        RenewDelegationToken::KEY => to.send(&renew_delegation_token::response(Err(code)), out),
-        ExpireDelegationToken::KEY => to.send(&expire_delegation_token::response(Err(code)), out),
-        _ => to.send(&describe_delegation_token::refusal(code), out),
+        RenewDelegationToken::KEY => to.reply(&renew_delegation_token::response(Err(code)), out),
+        ExpireDelegationToken::KEY => to.reply(&expire_delegation_token::response(Err(code)), out),
+        _ => to.reply(&describe_delegation_token::refusal(code), out),
     }
     Ok(ControlFlow::Break(()))
 }

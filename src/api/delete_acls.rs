@@ -3,11 +3,11 @@
 use super::security_changes::{self, error_fields, invalid};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Refusal, SECURITY_CHANGES_MAX, SecurityChange};
 use crate::security::acl::{Acl, AclFilter};
 use crate::security::authorizer::Acls;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum DeleteAcls {}
@@ -141,5 +141,5 @@ fn send_response(to: ReplyTo, results: Vec<Result<Vec<Acl>, Refusal>>, out: &mut
             error_fields(result.map(|acls| matching_acls.extend(acls.into_iter().map(matching))));
         filter_results.push(DeleteAclsFilterResult { error_code, error_message, matching_acls });
     }
-    to.send(&DeleteAclsResponse { filter_results, ..Default::default() }, out);
+    to.reply(&DeleteAclsResponse { filter_results, ..Default::default() }, out);
 }

@@ -6,9 +6,9 @@ pub use crate::compat::messages::{DeletableGroupResult, DeleteGroups, DeleteGrou
 use super::share_groups::{Deletions, delete_state, then};
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, Callback, cx, fan_out, respond};
-use crate::event::Effect;
 use crate::group::{CoordinatorResult, GroupCommand, GroupId, Refusal};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum DeleteGroupsV3 {}
@@ -55,7 +55,7 @@ pub(super) fn handle(
     let to = cx.to;
     let names: Vec<String> = request.groups_names.into_iter().map(|name| name.into_owned()).collect();
     if names.is_empty() {
-        return to.send(&v3::DeleteGroupsResponse::default(), out);
+        return to.reply(&v3::DeleteGroupsResponse::default(), out);
     }
     let groups = names.clone();
     let answer = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
@@ -64,7 +64,7 @@ pub(super) fn handle(
             error_code: code_of(result).code(),
             error_message: None,
         });
-        to.send(&v3::DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
+        to.reply(&v3::DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
     };
     for (part, group) in fan_out(groups.len(), respond(answer)).zip(groups) {
         if broker.groups.is_share_group(&broker.state.image, &group) {

@@ -6,8 +6,8 @@ use super::{Api, Context};
 use crate::broker::{Broker, Delayed, ReplyTo, WaitFor, cx};
 use crate::broker::{PartitionStatus, wait_ms};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::types::{LogId, Offset};
 use crate::wire::Str;
 
@@ -83,7 +83,7 @@ pub(super) fn handle(
         response.topics.push(DeleteRecordsTopicResult { name: topic.name.into_owned().into(), partitions });
     }
     if waits.is_empty() {
-        return cx.to.send(&response, out);
+        return cx.to.reply(&response, out);
     }
 
     let positions: Vec<(usize, usize)> = waits.iter().map(|(_, _, position)| *position).collect();
@@ -121,7 +121,7 @@ impl Delayed<Vec<PartitionStatus>> for DelayedDeleteRecords {
             let answer = &mut response.topics[t].partitions[p];
             (answer.low_watermark, answer.error_code) = (-1, code.code());
         }
-        to.send(&response, out);
+        to.reply(&response, out);
     }
 }
 

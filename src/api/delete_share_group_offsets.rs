@@ -4,10 +4,10 @@ use super::share_groups::{Deletions, UNKNOWN_PARTITION_MESSAGE, delete_state};
 use super::{Api, Context, dedup_names};
 use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::meta::feature;
+use crate::step::Effect;
 use crate::types::{TopicId, Uuid};
 use crate::wire::Str;
 
@@ -67,7 +67,7 @@ pub(super) fn handle(
     let answer = respond(move |_, result: Result<Deletions, Refusal>, out| match result {
         Ok(deletions) => {
             let responses = names.into_iter().zip(ids).map(|(name, id)| topic_result(name, id, &deletions)).collect();
-            to.send(&DeleteShareGroupOffsetsResponse { responses, ..Default::default() }, out);
+            to.reply(&DeleteShareGroupOffsetsResponse { responses, ..Default::default() }, out);
         }
         Err(refusal) => refuse(to, refusal, out),
     });
@@ -96,5 +96,5 @@ fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
         error_message: refusal.message.map(Into::into),
         ..Default::default()
     };
-    to.send(&response, out);
+    to.reply(&response, out);
 }

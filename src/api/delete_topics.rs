@@ -7,9 +7,9 @@ mod repeat;
 use super::{Api, Context, ServedBy, throttle};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Refusal, Reply, ResourceType};
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::{Message, Str};
 
@@ -111,7 +111,7 @@ pub(super) fn handle(
     }
     let to = cx.to;
     if ids.is_empty() {
-        return to.send(&DeleteTopicsResponse { responses, ..Default::default() }, out);
+        return to.reply(&DeleteTopicsResponse { responses, ..Default::default() }, out);
     }
     let names: Vec<(Uuid, String)> =
         ids.iter().filter_map(|id| Some((*id, broker.state.image.topic_by_id(*id)?.name.clone()))).collect();
@@ -132,7 +132,7 @@ pub(super) fn handle(
                 Err(refusal) => refused(name, id, refusal),
             });
         }
-        to.send(&DeleteTopicsResponse { responses, ..Default::default() }, out);
+        to.reply(&DeleteTopicsResponse { responses, ..Default::default() }, out);
     };
     broker.command(Command::DeleteTopics(ids), respond(then), out);
 }

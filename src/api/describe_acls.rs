@@ -3,10 +3,10 @@
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::Refusal;
 use crate::security::acl::{Acl, AclFilter};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum DescribeAcls {}
@@ -68,7 +68,7 @@ pub(super) fn handle(
             ..Default::default()
         },
     };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 fn describe<'a>(

@@ -3,8 +3,8 @@
 use super::{Api, Context};
 use crate::broker::{Broker, cx};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum DescribeBackup {}
@@ -44,7 +44,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeBackupRequ
     let Some(max_age_ms) = broker.remote.settings().map(|settings| settings.backup_max_age_ms) else {
         return cx
             .to
-            .send(&DescribeBackupResponse { error_code: ErrorCode::InvalidConfig.code(), ..Default::default() }, out);
+            .reply(&DescribeBackupResponse { error_code: ErrorCode::InvalidConfig.code(), ..Default::default() }, out);
     };
     let (order, status, image) = (broker.backups.status(cx!(broker, out)), broker.status(), &broker.state.image);
     let is_active = status.is_controller || status.controller.is_some_and(|id| image.takes_backup_reports(id));
@@ -58,5 +58,5 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeBackupRequ
         problem: if is_active { order.problem.map(Into::into) } else { Some(inactive.into()) },
         unfinished_restores: image.unfinished_restores().map(Into::into).collect(),
     };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }

@@ -4,10 +4,10 @@ use super::security_changes::invalid;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::Refusal;
 use crate::security::quota_config::{CLIENT_ID, IP, QuotaConfigs, USER, canonical_ip};
+use crate::step::Effect;
 use crate::wire::Str;
 use std::collections::BTreeMap;
 
@@ -85,7 +85,7 @@ pub(super) fn handle(
             entries: None,
         },
     };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 fn describe(

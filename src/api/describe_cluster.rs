@@ -6,8 +6,8 @@ use super::metadata::CLUSTER_OPERATIONS;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::types::NodeId;
 use crate::wire::Str;
 
@@ -79,7 +79,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClus
         response.error_code = ErrorCode::MismatchedEndpointType.code();
         response.error_message = Some(message.into());
     }
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 fn brokers(broker: &Broker, listener: usize, with_fenced: bool) -> (NodeId, Vec<DescribeClusterBroker<'static>>) {

@@ -7,9 +7,9 @@ use crate::broker::Broker;
 use crate::config::table::KnownName;
 use crate::config::{self, Described};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Refusal, ResourceType};
+use crate::step::Effect;
 use crate::wire::{STRING_BYTES_MAX, Str};
 use std::collections::BTreeSet;
 
@@ -97,7 +97,7 @@ pub(super) fn handle(
         }
     });
     let response = DescribeConfigsResponse { results: results.collect(), ..Default::default() };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 /// All settings of a resource.

@@ -6,10 +6,10 @@ use super::{Api, Context};
 use crate::broker::{Access, Broker};
 use crate::config::security::TokenSettings;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::delegation_token::DelegationToken;
 use crate::security::acl::{Operation, ResourceKind};
+use crate::step::Effect;
 use crate::wire::{Bytes, Str};
 use std::collections::BTreeSet;
 
@@ -66,7 +66,7 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let Some(settings) = &broker.state.internal.tokens else {
-        return cx.to.send(&refusal(ErrorCode::DelegationTokenAuthDisabled), out);
+        return cx.to.reply(&refusal(ErrorCode::DelegationTokenAuthDisabled), out);
     };
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(&broker.state, &caller);
@@ -85,7 +85,7 @@ pub(super) fn handle(
     };
     let found: Vec<_> = DelegationToken::all(&broker.state.image).filter(is_requested).filter(is_visible).collect();
     let tokens = found.iter().filter_map(|token| describe(token, settings)).collect();
-    cx.to.send(&DescribeDelegationTokenResponse { tokens, ..Default::default() }, out);
+    cx.to.reply(&DescribeDelegationTokenResponse { tokens, ..Default::default() }, out);
 }
 
 pub(super) fn refusal(code: ErrorCode) -> DescribeDelegationTokenResponse<'static> {

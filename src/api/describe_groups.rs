@@ -6,9 +6,9 @@
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::{Bytes, Str};
 
 pub enum DescribeGroups {}
@@ -70,7 +70,7 @@ pub(super) fn handle(
             authorized_operations: operations,
             ..described_group(name, result, to.version)
         });
-        to.send(&DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.reply(&DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
     };
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }

@@ -5,8 +5,9 @@
 use super::{Api, Context};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
-use crate::event::{DirUse, Effect, QueryResult, StorageQuery};
+use crate::event::{DirUse, QueryResult, StorageQuery};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +84,7 @@ pub(super) fn handle(
             },
             _ => DescribeLogDirsResponse { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() },
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.query_storage(StorageQuery::Dirs, respond(then), out);
 }

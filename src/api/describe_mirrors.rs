@@ -4,8 +4,8 @@
 use super::alter_mirror::MirrorSetting;
 use super::{Api, Context, ServedBy, dedup_names};
 use crate::broker::{Broker, MirrorInput};
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum DescribeMirrors {}

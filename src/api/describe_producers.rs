@@ -4,8 +4,8 @@
 
 use super::{Api, Context};
 use crate::broker::Broker;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
@@ -69,7 +69,7 @@ pub(super) fn handle(
         TopicResponse { name: topic.name, partitions }
     });
     let response = DescribeProducersResponse { topics: topics.collect(), ..Default::default() };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 fn partition_response(broker: &Broker, topic: &str, partition_index: i32) -> PartitionResponse<'static> {

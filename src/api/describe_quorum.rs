@@ -8,10 +8,10 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::METADATA_TOPIC;
 use crate::meta::quorum::NodeProgress;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -107,7 +107,7 @@ pub(super) fn handle(
         format!("The metadata is stored in ZooKeeper at {}, not in a controller quorum.", at.connect()).into()
     });
     let response = DescribeQuorumResponse { error_message, topics, nodes, ..Default::default() };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData) -> PartitionResult<'static> {

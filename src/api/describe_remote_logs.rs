@@ -3,9 +3,9 @@
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
-use crate::event::Effect;
 use crate::message;
 use crate::security::acl::{Operation, ResourceKind};
+use crate::step::Effect;
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
@@ -65,7 +65,7 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let Some(settings) = broker.remote.settings() else {
-        return cx.to.send(&DescribeRemoteLogsResponse::default(), out);
+        return cx.to.reply(&DescribeRemoteLogsResponse::default(), out);
     };
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(&broker.state, &caller).for_request(DescribeRemoteLogs::NAME, cx.peer.listener);
@@ -105,5 +105,5 @@ pub(super) fn handle(
             error: summary.error.map(shown),
         });
     }
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }

@@ -6,13 +6,13 @@ use super::share_groups::{StateResults, call_share_coordinator, then};
 use super::{Api, Context};
 use crate::broker::{Broker, Callback, PartitionEnds, cx, fan_out, map, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::consumer::Partitions;
 use crate::group::share::{Command, CommandResult, Reply};
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::meta::feature;
 use crate::share::{SHARE_STATE_TOPIC, StateCommand, StateResult};
+use crate::step::Effect;
 use crate::types::{Offset, Partition, TopicId, Uuid};
 use crate::wire::Str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,7 +81,7 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     if request.groups.is_empty() {
-        return to.send(&DescribeShareGroupOffsetsResponse::default(), out);
+        return to.reply(&DescribeShareGroupOffsetsResponse::default(), out);
     }
     let names: Vec<String> = request.groups.iter().map(|group| group.group_id.to_string()).collect();
     let answer = respond(move |_, results: Vec<GroupOffsets>, out| {
@@ -96,7 +96,7 @@ pub(super) fn handle(
                 },
             }
         });
-        to.send(&DescribeShareGroupOffsetsResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.reply(&DescribeShareGroupOffsetsResponse { groups: groups.collect(), ..Default::default() }, out);
     });
     let mut listed = BTreeSet::new();
     for (part, group) in fan_out(request.groups.len(), answer).zip(request.groups) {

@@ -7,10 +7,10 @@ use super::metadata::is_internal;
 use super::{Api, Context};
 use crate::broker::{Access, Broker, LiveBroker};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{TopicImage, check_topic_name};
 use crate::security::acl::{Operation, ResourceKind};
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 use std::ops::Range;
@@ -82,7 +82,7 @@ pub(super) fn handle(
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(&broker.state, &caller).for_request(DescribeTopicPartitions::NAME, cx.peer.listener);
     let response = build_response(broker, &access, &request, &broker.cache().live_brokers(cx.peer.listener));
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 fn build_response(

@@ -3,8 +3,8 @@
 use super::txn_partitions::by_topic;
 use super::{Api, Context, dedup_names, refusal_of, submit_txn};
 use crate::broker::{Broker, fan_out, map, respond};
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::txn::{Command, Reply};
 use crate::wire::Str;
 
@@ -56,10 +56,10 @@ pub(super) fn handle(
     let to = cx.to;
     let ids = dedup_names(request.transactional_ids);
     if ids.is_empty() {
-        return to.send(&DescribeTransactionsResponse::default(), out);
+        return to.reply(&DescribeTransactionsResponse::default(), out);
     }
     let then = move |_: &Broker, transaction_states: Vec<TransactionState<'static>>, out: &mut Vec<Effect<'_>>| {
-        to.send(&DescribeTransactionsResponse { transaction_states, ..Default::default() }, out);
+        to.reply(&DescribeTransactionsResponse { transaction_states, ..Default::default() }, out);
     };
     for (part, id) in fan_out(ids.len(), respond(then)).zip(&ids) {
         let transactional_id = id.clone();

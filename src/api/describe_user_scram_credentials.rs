@@ -4,9 +4,9 @@ use super::security_changes::error_fields;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Image, Refusal, SCRAM_MECHANISMS};
+use crate::step::Effect;
 use crate::wire::Str;
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let results = describe(&broker.state.image, request.users.as_deref().unwrap_or_default());
-    cx.to.send(&DescribeUserScramCredentialsResponse { results, ..Default::default() }, out);
+    cx.to.reply(&DescribeUserScramCredentialsResponse { results, ..Default::default() }, out);
 }
 
 /// One result for each distinct name in `users`, or for every user if there is none.

@@ -18,7 +18,8 @@ use super::{
 };
 use crate::broker::security::Quoted;
 use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo, cx};
-use crate::event::{Effect, Level, Peer};
+use crate::event::{Level, Peer};
+use crate::step::Effect;
 use crate::types::{ConnId, Millis};
 use crate::wire::header::RequestHeader;
 use crate::wire::{Chunk, Message, Reader, WireError};

@@ -5,9 +5,9 @@
 use super::{Api, Context, ServedBy, each_partition};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Election, PartitionResult as Result1, Refusal, Reply};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum ElectLeaders {}
@@ -67,7 +67,7 @@ pub(super) fn handle(
         1 => Election::Unclean,
         other => {
             let refusal = Refusal::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}."));
-            return to.send(&refused(refusal, chosen.unwrap_or_default()), out);
+            return to.reply(&refused(refusal, chosen.unwrap_or_default()), out);
         }
     };
     let requested = chosen.clone().unwrap_or_default();
@@ -76,7 +76,7 @@ pub(super) fn handle(
             Some(Reply::Elected(results)) => elected(results),
             other => refused(Refusal::of(other), requested),
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.command(Command::ElectLeaders { election, partitions: chosen }, respond(then), out);
 }

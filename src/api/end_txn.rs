@@ -6,8 +6,8 @@
 use super::txn_errors::fenced_error;
 use super::{Api, Context, refusal_of, submit_txn};
 use crate::broker::{Broker, respond};
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::txn::{Command, Protocol, Reply};
 use crate::wire::Str;
 
@@ -64,7 +64,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: EndTxnReques
                 EndTxnResponse { error_code, ..Default::default() }
             }
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     submit_txn(broker, &request.transactional_id, command, respond(then), out);
 }

@@ -10,9 +10,9 @@ use super::{Api, Context, ServedBy, find};
 use crate::broker::security::{Forwarded, UNKNOWN_HOST};
 use crate::broker::{Broker, Caller, ReplyTo};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::security::principal::Principal;
+use crate::step::Effect;
 use crate::wire::header::RequestHeader;
 use crate::wire::{Bytes, Chunk, Cx, Field, Reader, Str, Writer};
 use std::net::IpAddr;
@@ -56,7 +56,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: EnvelopeRequ
             broker.security.insert_forwarded(conn, slot, Forwarded { client, envelope: Some(cx.to) });
             out.push(Effect::Again { conn, slot, peer: cx.peer.clone(), bytes: request.request_data.into_owned() });
         }
-        Err(code) => cx.to.send(&refusal(code), out),
+        Err(code) => cx.to.reply(&refusal(code), out),
     }
 }
 

@@ -3,8 +3,8 @@
 use super::delegation_tokens::{self, Outcome, expiry_fields};
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Bytes;
 
 pub enum ExpireDelegationToken {}
@@ -47,7 +47,7 @@ pub(super) fn handle(
         &cx,
         ExpireDelegationToken::NAME,
         |tokens, caller| tokens.expire(caller, &request.hmac, request.expiry_time_period_ms),
-        move |outcome, out| to.send(&response(outcome), out),
+        move |outcome, out| to.reply(&response(outcome), out),
         out,
     );
 }

@@ -19,10 +19,11 @@ use super::{Api, Context};
 use crate::broker::{Access, Caller, WAIT_MS_MAX, WakeReason};
 use crate::broker::{Broker, Delayed, LeadershipChecks, LiveBroker, ReplyTo, SessionKey, SessionPart, cx};
 use crate::error::ErrorCode;
-use crate::event::{Effect, QueryResult, Read, StorageQuery};
+use crate::event::{QueryResult, Read, StorageQuery};
 use crate::message;
 use crate::replica::ReplicaView;
 use crate::security::acl::{Operation, ResourceKind};
+use crate::step::Effect;
 use crate::types::{Epoch, LogId, Millis, Offset, Uuid};
 use crate::wire::{Records, Str};
 use read_replica::preferred_read_replica;
@@ -191,7 +192,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         Ok(started) => started,
         Err(code) => {
             let response = FetchResponse { error_code: code.code(), ..Default::default() };
-            return cx.to.send(&response, out);
+            return cx.to.reply(&response, out);
         }
     };
     parts.sort_by_key(|(_, part)| part.turn);
@@ -483,7 +484,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
     }
     if broker.security.quotas.throttles_fetch(now, fetch.to, plans.iter().map(|plan| bytes_of(&plan.data)).sum()) {
         // The session records nothing as sent, so the next fetch returns all of this. A full fetch opens no session.
-        return fetch.to.send(&response, out);
+        return fetch.to.reply(&response, out);
     }
     if let SessionMode::Open = fetch.session {
         let parts = || fetch.parts.iter().cloned().collect();
@@ -532,7 +533,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
         add_leader_hints(broker, fetch.listener, &mut response);
     }
     let earlier = out.len();
-    fetch.to.send(&response, out);
+    fetch.to.reply(&response, out);
     remote::attach(fetch.remote, &mut out[earlier..]);
 }
 
@@ -566,4 +567,4 @@ fn add(response: &mut FetchResponse<'static>, key: SessionKey, data: PartitionDa
     }
 }
 
-pub use super::deprecated::ends_ask;
+pub use crate::compat::renamed::api::ends_ask;

@@ -4,9 +4,9 @@ use super::restore_backup::error_fields;
 use super::{Api, Context};
 use crate::broker::backup::{self, BackupRequest, GroupOffset};
 use crate::broker::{Broker, cx, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::Refusal;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -69,7 +69,7 @@ pub(super) fn handle(
         };
         let offsets = committed.into_iter().map(convert(false)).chain(share.into_iter().map(convert(true))).collect();
         let warnings = damaged.into_iter().map(Into::into).collect();
-        to.send(&FetchBackupOffsetsResponse { error_code, error_message, offsets, warnings }, out);
+        to.reply(&FetchBackupOffsetsResponse { error_code, error_message, offsets, warnings }, out);
     };
     let read = BackupRequest::ReadOffsets(request.backup_id, request.topic_ids, respond(reply));
     broker.backups.serve(cx!(broker, out), read);

@@ -5,12 +5,12 @@
 use super::{Api, Context};
 use crate::broker::{Broker, GroupCoordinator, LiveBroker, ReplyTo, ShareCoordinator, TxnCoordinator, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::{OFFSETS_TOPIC, partition_of};
 use crate::message;
 use crate::meta::feature;
 use crate::share::ShareError;
 use crate::share::state::parse_coordinator_key;
+use crate::step::Effect;
 use crate::txn::STATE_TOPIC;
 use crate::types::NodeId;
 use crate::wire::Str;
@@ -160,7 +160,7 @@ pub(super) fn error_coordinator(key: String, code: ErrorCode) -> Coordinator<'st
 
 fn send_response(to: ReplyTo, coordinators: Vec<Coordinator<'_>>, out: &mut Vec<Effect<'_>>) {
     if to.version >= 4 {
-        return to.send(&FindCoordinatorResponse { coordinators, ..Default::default() }, out);
+        return to.reply(&FindCoordinatorResponse { coordinators, ..Default::default() }, out);
     }
     let one = coordinators.into_iter().next().expect("a request before version 4 has one key");
     let message = if one.error_code == 0 { Some(ErrorCode::None.name().into()) } else { one.error_message };
@@ -172,5 +172,5 @@ fn send_response(to: ReplyTo, coordinators: Vec<Coordinator<'_>>, out: &mut Vec<
         port: one.port,
         ..Default::default()
     };
-    to.send(&response, out);
+    to.reply(&response, out);
 }

@@ -3,9 +3,9 @@
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::broker::telemetry::TelemetryClient;
-use crate::event::Effect;
 use crate::message;
 use crate::record::Codec;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -66,5 +66,5 @@ pub(super) fn handle(
         },
         Err(code) => GetTelemetrySubscriptionsResponse { error_code: code.code(), ..Default::default() },
     };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }

@@ -5,10 +5,10 @@
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::command::Identity;
 use crate::group::{CoordinatorResult, GroupCommand};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum Heartbeat {}
@@ -67,5 +67,5 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatReq
 }
 
 fn send_response(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
-    to.send(&HeartbeatResponse { error_code: code.code(), ..Default::default() }, out);
+    to.reply(&HeartbeatResponse { error_code: code.code(), ..Default::default() }, out);
 }

@@ -11,11 +11,11 @@ use crate::config::{
     Op, TopicSettings, apply_op, client_metrics, describe_broker, describe_group, describe_topic, group_config,
 };
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::backup::check_tiering;
 use crate::meta::controller::cordon::registered_log_dirs;
 use crate::meta::{Command, ConfigChange, DryRun, Overrides, Refusal, Reply, ResourceType};
+use crate::step::Effect;
 use crate::types::NodeId;
 use crate::wire::{Message, Str};
 use std::collections::BTreeSet;
@@ -93,7 +93,7 @@ pub(super) fn handle(
                 resource_name: change.name.into(),
             }
         });
-        to.send(&IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
+        to.reply(&IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
     };
     alter(broker, cx, changes.collect(), dry_run, then, out);
 }

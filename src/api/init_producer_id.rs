@@ -8,9 +8,9 @@ use super::txn_errors::fenced_error;
 use super::{Api, Context, refusal_of, submit_txn};
 use crate::broker::{Broker, Delayed, ReplyTo, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
+use crate::step::Effect;
 use crate::txn;
 use crate::wire::Str;
 
@@ -79,7 +79,7 @@ pub(super) fn handle(
         }
         let then = move |_: &Broker, reply: txn::Reply, out: &mut Vec<Effect<'_>>| match reply {
             txn::Reply::Producer { id: producer_id, epoch: producer_epoch } => {
-                to.send(&InitProducerIdResponse { producer_id, producer_epoch, ..Default::default() }, out);
+                to.reply(&InitProducerIdResponse { producer_id, producer_epoch, ..Default::default() }, out);
             }
             other => refuse(to, fenced_error(refusal_of(&other), to.version >= FENCED_FROM), out),
         };
@@ -87,7 +87,7 @@ pub(super) fn handle(
         return submit_txn(broker, transactional_id, command, respond(then), out);
     }
     if let Some(producer_id) = broker.cluster.producer_ids.next() {
-        return to.send(&InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);
+        return to.reply(&InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);
     }
     let (node, epoch) = (broker.state.node, broker.status().broker_epoch);
     let deadline = cx.now.saturating_add(broker.state.settings.cluster.request_timeout_ms.max(1));
@@ -122,11 +122,11 @@ impl Delayed<Option<Reply>> for DelayedAllocation {
                 ..Default::default()
             },
         };
-        self.0.send(&response, out);
+        self.0.reply(&response, out);
     }
 }
 
 fn refuse(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
     let response = InitProducerIdResponse { error_code: code.code(), producer_epoch: -1, ..Default::default() };
-    to.send(&response, out);
+    to.reply(&response, out);
 }

@@ -3,9 +3,9 @@
 use super::share_state::{Outcome, Topics, submit};
 use super::{Api, Context};
 use crate::broker::{Broker, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::share::StateCommand;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -71,7 +71,7 @@ pub(super) fn handle(
             topic_id,
             partitions: partitions.into_iter().map(partition_result).collect(),
         });
-        to.send(&InitializeShareGroupStateResponse { results: results.collect() }, out);
+        to.reply(&InitializeShareGroupStateResponse { results: results.collect() }, out);
     };
     submit(broker, &request.group_id, topics.collect(), respond(then), out);
 }

@@ -6,10 +6,10 @@
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::command::Join;
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::{Bytes, STRING_BYTES_MAX, Str};
 
 /// A new member's id is its instance id or client id, followed by a hyphen and a UUID. It must fit in a string.
@@ -124,7 +124,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
             members: members.collect(),
             ..Default::default()
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let caller = broker.security.caller(to.conn, to.slot, cx.peer);
     broker.groups.submit_as(
@@ -139,5 +139,5 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
 
 fn refuse(to: ReplyTo, code: ErrorCode, member_id: String, out: &mut Vec<Effect<'_>>) {
     let response = JoinGroupResponse { error_code: code.code(), member_id: member_id.into(), ..Default::default() };
-    to.send(&response, out);
+    to.reply(&response, out);
 }

@@ -6,10 +6,10 @@
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::command::Leaver;
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum LeaveGroup {}
@@ -89,5 +89,5 @@ fn send_response(to: ReplyTo, code: ErrorCode, members: Vec<MemberResponse<'_>>,
     // Up to v2 the single member's error is the top-level error.
     let one = members.first().filter(|_| to.version <= 2).map(|member| member.error_code);
     let error_code = one.unwrap_or(code.code());
-    to.send(&LeaveGroupResponse { error_code, members, ..Default::default() }, out);
+    to.reply(&LeaveGroupResponse { error_code, members, ..Default::default() }, out);
 }

@@ -4,10 +4,10 @@ use super::restore_backup::error_fields;
 use super::{Api, Context};
 use crate::broker::backup::{Backup, BackupList, BackupRequest};
 use crate::broker::{Broker, cx, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::backup::TopicBackup;
 use crate::meta::{Refusal, SecurityChange};
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -69,7 +69,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListBackupsR
     let reply = move |_: &Broker, result: Result<BackupList, Refusal>, out: &mut Vec<Effect<'_>>| {
         let (error_code, error_message) = error_fields(result.as_ref().err());
         let backups = result.unwrap_or_default().into_iter().map(listed).collect();
-        to.send(&ListBackupsResponse { error_code, error_message, backups }, out);
+        to.reply(&ListBackupsResponse { error_code, error_message, backups }, out);
     };
     let only = Some(request.backup_id).filter(|id| *id != Uuid::ZERO);
     broker.backups.serve(cx!(broker, out), BackupRequest::List(only, respond(reply)));

@@ -6,9 +6,9 @@ use super::loggers::BROKER_LOGGER;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::ResourceType;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum ListConfigResources {}
@@ -61,7 +61,7 @@ pub(super) fn handle(
     let mut response = ListConfigResourcesResponse::default();
     if wanted.iter().any(|kind| !known.contains(kind)) {
         response.error_code = ErrorCode::UnsupportedVersion.code();
-        return cx.to.send(&response, out);
+        return cx.to.reply(&response, out);
     }
     let resource = |name: String, kind| ConfigResource { resource_name: name.into(), resource_type: kind };
     if wanted.contains(&TOPIC) {
@@ -79,5 +79,5 @@ pub(super) fn handle(
             response.config_resources.extend(brokers.map(|one| resource(one.id.to_string(), kind)));
         }
     }
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }

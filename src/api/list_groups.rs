@@ -5,9 +5,9 @@
 use super::{Api, Context};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::{CoordinatorResult, GroupReply};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum ListGroups {}
@@ -55,7 +55,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRe
                 // Groups whose coordinator has moved meanwhile are omitted.
                 Ok(_) | Err(ErrorCode::NotCoordinator) => {}
                 Err(code) => {
-                    return to.send(&ListGroupsResponse { error_code: code.code(), ..Default::default() }, out);
+                    return to.reply(&ListGroupsResponse { error_code: code.code(), ..Default::default() }, out);
                 }
             }
         }
@@ -70,7 +70,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRe
                 group_type: group.kind.into(),
             },
         );
-        to.send(&ListGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.reply(&ListGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
     };
     broker.groups.list(cx!(broker, out), &mut broker.replicas, respond(then));
 }

@@ -7,10 +7,11 @@
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, Reader, ReplyTo, WAIT_MS_MAX, cx};
 use crate::error::ErrorCode;
-use crate::event::{Effect, QueryResult, StorageQuery};
+use crate::event::{QueryResult, StorageQuery};
 use crate::message;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::replica::ReplicaView;
+use crate::step::Effect;
 use crate::types::{LogId, Millis};
 use crate::wire::Str;
 use std::collections::BTreeSet;
@@ -113,7 +114,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
 /// Runs the next query, or responds if none remain.
 fn next(broker: &mut Broker, mut lookups: Lookups, out: &mut Vec<Effect<'_>>) {
     let Some(((t, p), log, query)) = lookups.queries.pop() else {
-        return lookups.to.send(&lookups.response, out);
+        return lookups.to.reply(&lookups.response, out);
     };
     let timeout_ms = lookups.timeout_ms;
     let operation = Box::new(DelayedListOffsets { lookups, position: (t, p), log });

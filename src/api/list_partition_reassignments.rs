@@ -2,9 +2,9 @@
 
 use super::{Api, Context, ServedBy, each_partition};
 use crate::broker::{Broker, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Refusal, Reply};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum ListPartitionReassignments {}
@@ -85,7 +85,7 @@ pub(super) fn handle(
                 response.error_message = Some(message.into());
             }
         }
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.command(Command::ListReassignments(chosen), respond(then), out);
 }

@@ -5,9 +5,9 @@
 use super::{Api, Context, dedup_names};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::consumer::compile_unicode;
 use crate::message;
+use crate::step::Effect;
 use crate::txn::{Description, State};
 use crate::types::ProducerId;
 use crate::wire::Str;
@@ -58,7 +58,7 @@ pub(super) fn handle(
     let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
     let pattern = match pattern.map(compile_unicode).transpose() {
         Ok(pattern) => pattern,
-        Err(refusal) => return to.send(&failure(refusal.code), out),
+        Err(refusal) => return to.reply(&failure(refusal.code), out),
     };
     let any_state = request.state_filters.is_empty();
     let (states, unknown_states): (Vec<String>, Vec<String>) =
@@ -77,7 +77,7 @@ pub(super) fn handle(
             transaction_states: listed.into_iter().map(summary).collect(),
             ..Default::default()
         });
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.txns.list(cx!(broker, out), &mut broker.replicas, filter, respond(then));
 }

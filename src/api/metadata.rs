@@ -8,10 +8,11 @@
 use super::{Api, Context};
 use crate::broker::{Access, Broker, Caller, LiveBroker, respond};
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level};
+use crate::event::Level;
 use crate::message;
 use crate::meta::{Command, DryRun, NewTopic, Reply, TopicImage, check_topic_name};
 use crate::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
+use crate::step::Effect;
 use crate::types::{Millis, Uuid};
 use crate::wire::Str;
 use std::collections::BTreeSet;
@@ -139,7 +140,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
     let to = cx.to;
     if missing.is_empty() {
         let response = build_response(broker, &params, &[]);
-        return to.send(&response, out);
+        return to.reply(&response, out);
     }
     let mut missing = missing;
     missing.sort();
@@ -164,7 +165,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
             }
         }
         let response = build_response(broker, &params, &refused);
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let (command, until) = (Command::CreateTopics { topics, dry_run: DryRun::No }, cx.now.saturating_add(CREATION_MS));
     broker.send_to_controller(until, command, respond(then), out);

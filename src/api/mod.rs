@@ -4,9 +4,9 @@
 
 use crate::broker::{Broker, Callback, cx};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::{CoordinatorResult, GroupReply};
 use crate::meta::TOPIC_NAME_BYTES_MAX;
+use crate::step::Effect;
 use crate::txn;
 use crate::wire::{Message, Str};
 use std::collections::BTreeSet;
@@ -44,7 +44,6 @@ pub mod delete_records;
 pub mod delete_share_group_offsets;
 pub mod delete_share_group_state;
 pub mod delete_topics;
-mod deprecated;
 pub mod describe_acls;
 #[doc(hidden)]
 pub mod describe_backup;
@@ -128,10 +127,10 @@ pub mod verify_backup;
 pub mod write_share_group_state;
 pub mod write_txn_markers;
 
-pub(crate) use dispatch::{dispatch_frame, finish_replies};
 pub use crate::compat::api::dispatch;
 pub use crate::step::VerifiedFetch;
 pub use dispatch::{Context, Frame};
+pub(crate) use dispatch::{dispatch_frame, finish_replies};
 pub use peer::fetch::verify_fetch_response;
 pub(crate) use throttle::read_throttle_time_ms;
 
@@ -438,7 +437,7 @@ pub fn find(key: i16) -> Option<&'static Row> {
     TABLE.binary_search_by_key(&key, |row| row.key).ok().map(|at| &TABLE[at]).or_else(own)
 }
 
-pub use deprecated::At;
+pub use crate::compat::renamed::api::At;
 
 #[cfg(test)]
 mod tests {

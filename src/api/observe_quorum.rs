@@ -3,8 +3,9 @@
 
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
 use crate::message;
+use crate::step::Effect;
 use crate::types::NodeId;
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Bytes, Message, Reader, WireError};
@@ -59,12 +60,12 @@ pub(super) fn handle_frame(
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((to, messages)) = broker.metadata.next_observer_response() {
         let messages = messages.into_iter().map(|message| Told { message: message.into() }).collect();
-        to.send(&ObserveQuorumResponse { messages }, out);
+        to.reply(&ObserveQuorumResponse { messages }, out);
     }
     while let Some((node, observer, messages)) = broker.metadata.next_observer_request(&broker.cluster.peers) {
         let messages = messages.into_iter().map(|message| Said { message: message.into() }).collect();
         let request = ObserveQuorumRequest { observer: observer as i64, messages };
-        out.push(Effect::Send { node, lane: PeerChannel::Observe, frame: frame(0, 0, &request) });
+        out.push(Effect::Send { node, channel: PeerChannel::Observe, frame: frame(0, 0, &request) });
     }
 }
 

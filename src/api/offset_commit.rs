@@ -6,11 +6,11 @@
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::command::{Commit, CommitTopic, Identity};
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::meta::TopicImage;
+use crate::step::Effect;
 use crate::types::{Epoch, Offset, Partition, Uuid};
 use crate::wire::Str;
 
@@ -93,7 +93,7 @@ pub(super) fn handle(
     }
     let mut response = OffsetCommitResponse { topics, ..Default::default() };
     if commits.is_empty() {
-        return to.send(&response, out);
+        return to.reply(&response, out);
     }
     let commit = Commit {
         who: Identity {
@@ -108,7 +108,7 @@ pub(super) fn handle(
     let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         fill_pending(partitions.map(|partition| &mut partition.error_code), result);
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.groups.submit(
         cx!(broker, out),

@@ -3,9 +3,9 @@
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum OffsetDelete {}
@@ -83,7 +83,7 @@ pub(super) fn handle(
             for partition in partitions.filter(|partition| partition.error_code == PENDING) {
                 partition.error_code = codes.next().unwrap_or(ErrorCode::UnknownServerError).code();
             }
-            to.send(&OffsetDeleteResponse { topics, ..Default::default() }, out);
+            to.reply(&OffsetDeleteResponse { topics, ..Default::default() }, out);
         }
         other => refuse(to, code_of(&other), out),
     };
@@ -100,5 +100,5 @@ pub(super) fn handle(
 const PENDING: i16 = i16::MIN;
 
 fn refuse(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
-    to.send(&OffsetDeleteResponse { error_code: code.code(), ..Default::default() }, out);
+    to.reply(&OffsetDeleteResponse { error_code: code.code(), ..Default::default() }, out);
 }

@@ -9,10 +9,10 @@
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::command::{FetchOffsets, UnstablePartitions};
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -142,10 +142,10 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
             .map(|((answer, unstable), result)| group_response(broker, to.version, answer, &unstable, result))
             .collect();
         if to.version >= 8 {
-            return to.send(&OffsetFetchResponse { groups, ..Default::default() }, out);
+            return to.reply(&OffsetFetchResponse { groups, ..Default::default() }, out);
         }
         let group = groups.into_iter().next().expect("a request before version 8 has one group");
-        to.send(&old_response(group), out);
+        to.reply(&old_response(group), out);
     };
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }

@@ -4,8 +4,8 @@
 
 use super::{Api, Context};
 use crate::broker::Broker;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum OffsetForLeaderEpoch {}
@@ -64,7 +64,7 @@ pub(super) fn handle(
         OffsetForLeaderTopicResult { topic: topic.topic, partitions }
     });
     let response = OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 fn epoch_end_offset(broker: &Broker, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {

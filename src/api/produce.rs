@@ -17,9 +17,10 @@ use crate::broker::{
 };
 use crate::broker::{PartitionStatus, wait_ms};
 use crate::error::ErrorCode;
-use crate::event::{CloseKind, Effect};
+use crate::event::CloseKind;
 use crate::message;
 use crate::record::batch::{self};
+use crate::step::Effect;
 use crate::types::{LogId, Offset, Uuid};
 use crate::wire::{Bytes, Records, Str};
 use validate::Checks;
@@ -242,7 +243,7 @@ fn append_and_respond<'a>(
         0 => finish_without_ack(to, &response, out),
         _ if waits.is_empty() => {
             add_leader_hints(broker, sender.listener, &mut response);
-            to.send(&response, out);
+            to.reply(&response, out);
         }
         _ => {
             let offsets: Vec<_> = waits.iter().map(|wait| (wait.log, wait.until)).collect();
@@ -273,9 +274,9 @@ fn finish_without_ack(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec
     let parts = response.responses.iter().flat_map(|topic| topic.partition_responses.iter());
     match parts.map(|part| part.error_code).find(|code| *code != 0) {
         Some(code) => {
-let code = ErrorCode::from_code(code);
-out.push(Effect::RequestFailed { api: Produce::NAME, code, count: 1 });
-out.push(Effect::close(to.conn, CloseKind::FailedProduce, code));
+            let code = ErrorCode::from_code(code);
+            out.push(Effect::RequestFailed { api: Produce::NAME, code, count: 1 });
+            out.push(Effect::close(to.conn, CloseKind::FailedProduce, code));
         }
         None => out.push(Effect::Reply { conn: to.conn, slot: to.slot, chunks: Vec::new(), throttle_ms: 0 }),
     }
@@ -369,7 +370,7 @@ fn respond_after_wait(
         answer.log_append_time_ms = -1;
     }
     add_leader_hints(broker, sender.listener, &mut response);
-    sender.to.send(&response, out);
+    sender.to.reply(&response, out);
 }
 
 /// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).

@@ -6,8 +6,8 @@ use crate::broker::Broker;
 use crate::broker::telemetry::{PushRequest, TelemetryClient};
 use crate::config::internal::InternalSettings;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Bytes;
 
@@ -61,5 +61,5 @@ pub(super) fn handle(
         metrics: &request.metrics,
     };
     let code = broker.telemetry.push(&broker.state, client, push, out).err().unwrap_or(ErrorCode::None);
-    cx.to.send(&PushTelemetryResponse { error_code: code.code(), ..Default::default() }, out);
+    cx.to.reply(&PushTelemetryResponse { error_code: code.code(), ..Default::default() }, out);
 }

@@ -5,8 +5,9 @@ pub use crate::compat::api::pump_quorum as pump;
 
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::header::RequestHeader;
 use crate::wire::{Bytes, Message, Reader, WireError};
 
@@ -42,7 +43,7 @@ pub(super) fn handle_frame(
 pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     for (node, message) in broker.metadata.take_quorum_messages() {
         let request = QuorumMessageRequest { message: message.into() };
-        out.push(Effect::Send { node, lane: PeerChannel::Quorum, frame: frame(0, 0, &request) });
+        out.push(Effect::Send { node, channel: PeerChannel::Quorum, frame: frame(0, 0, &request) });
     }
 }
 

@@ -3,9 +3,9 @@
 use super::add_raft_voter::{check_cluster_id, error_fields, result_of};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, VoterChange, cx, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::Reply;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -51,7 +51,7 @@ pub(super) fn handle(
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let late = "A majority of voters did not confirm the change in time; it may still take effect".to_owned();
         let (error_code, error_message) = error_fields(result_of(reply, late));
-        to.send(&RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
+        to.reply(&RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
     };
     if let Some(refusal) = check_cluster_id(broker, request.cluster_id.as_deref()) {
         return then(broker, Some(Reply::Refused(refusal)), out);

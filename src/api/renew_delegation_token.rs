@@ -3,8 +3,8 @@
 use super::delegation_tokens::{self, Outcome, expiry_fields};
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Bytes;
 
 pub enum RenewDelegationToken {}
@@ -47,7 +47,7 @@ pub(super) fn handle(
         &cx,
         RenewDelegationToken::NAME,
         |tokens, caller| tokens.renew(caller, &request.hmac, request.renew_period_ms),
-        move |outcome, out| to.send(&response(outcome), out),
+        move |outcome, out| to.reply(&response(outcome), out),
         out,
     );
 }

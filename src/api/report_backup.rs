@@ -5,8 +5,8 @@ use super::{Api, Context, ServedBy};
 use crate::broker::backup::{Order, Phase, Report};
 use crate::broker::{Broker, cx};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum ReportBackup {}
@@ -96,5 +96,5 @@ pub(super) fn handle(
         },
         None => ReportBackupResponse { error_code: ErrorCode::NotController.code(), ..Default::default() },
     };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }

@@ -3,8 +3,8 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, MirrorInput};
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::{Message, Str, Writer};
 

@@ -7,9 +7,9 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::backup::{PartitionPlan, RestoreRequest, TopicPlan, TopicRequest};
 use crate::broker::{Broker, cx};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::Refusal;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -119,7 +119,7 @@ pub(super) fn handle(
             RestoreBackupResponse { error_code, error_message, is_done: true, topics }
         }
     };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }
 
 fn topic_result(plan: TopicPlan) -> RestorableTopicResult<'static> {

@@ -4,8 +4,8 @@
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::{Bytes, Str};
 
 pub enum SaslAuthenticate {}
@@ -46,5 +46,5 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: SaslAuthenticateRe
         error_message: Some(message.into()),
         ..Default::default()
     };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }

@@ -5,8 +5,8 @@
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum SaslHandshake {}
@@ -36,5 +36,5 @@ message! {
 
 pub(super) fn handle(_: &mut Broker, cx: Context<'_>, _: SaslHandshakeRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let response = SaslHandshakeResponse { error_code: ErrorCode::IllegalSaslState.code(), mechanisms: Vec::new() };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }

@@ -2,8 +2,8 @@
 
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::meta::{Image, Refusal, Reply, SecurityChange};
+use crate::step::Effect;
 use crate::wire::Str;
 
 /// The controller's current state, including uncommitted changes. A decision based on it holds if it is submitted in

@@ -5,10 +5,10 @@
 use super::share_fetch::{error_fields, needs_leader_hint, requester, session_key};
 use super::{Api, Context};
 use crate::broker::{Broker, LiveBroker, ShareRequest, ShareResult, cx, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::share::partition;
 use crate::share::session::TopicPartition;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::BTreeMap;
@@ -91,7 +91,7 @@ pub(super) fn handle(
         Ok(session) => session,
         Err(error) => {
             let (error_code, error_message) = error_fields(Some(error));
-            return to.send(&ShareAcknowledgeResponse { error_code, error_message, ..Default::default() }, out);
+            return to.reply(&ShareAcknowledgeResponse { error_code, error_message, ..Default::default() }, out);
         }
     };
     let mut partitions: BTreeMap<TopicPartition, Vec<partition::AcknowledgementBatch>> = BTreeMap::new();
@@ -116,7 +116,7 @@ pub(super) fn handle(
         fetch: None,
     };
     let operation =
-        respond(move |broker, result: ShareResult, out| to.send(&response(broker, listener, &group, result), out));
+        respond(move |broker, result: ShareResult, out| to.reply(&response(broker, listener, &group, result), out));
     broker.share_partitions.submit(cx!(broker, out), &mut broker.replicas, request, operation);
 }
 

@@ -6,12 +6,12 @@ use super::{Api, Context};
 use crate::broker::{Broker, FetchLimits, LiveBroker, PartitionResult, Requester, ShareRequest, ShareResult};
 use crate::broker::{ReplyTo, WAIT_MS_MAX, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::feature;
 use crate::share::ShareError;
 use crate::share::partition::{self, AcquireLimits, AcquireMode, AcquiredRange};
 use crate::share::session::{ShareSessionKey, TopicPartition};
+use crate::step::Effect;
 use crate::types::{FileRange, LogId, Uuid};
 use crate::wire::{Chunk, Records, Str};
 use std::collections::BTreeMap;
@@ -111,7 +111,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRe
         Ok(checked) => checked,
         Err(error) => {
             let (error_code, error_message) = error_fields(Some(error));
-            return to.send(&ShareFetchResponse { error_code, error_message, ..Default::default() }, out);
+            return to.reply(&ShareFetchResponse { error_code, error_message, ..Default::default() }, out);
         }
     };
     let mut partitions: BTreeMap<TopicPartition, Vec<partition::AcknowledgementBatch>> = BTreeMap::new();
@@ -244,7 +244,7 @@ fn send(to: ReplyTo, mut response: ShareFetchResponse<'_>, out: &mut Vec<Effect<
         }
     }
     let position = out.len();
-    to.send(&response, out);
+    to.reply(&response, out);
     if let Some(Effect::Reply { chunks, .. }) = out.get_mut(position) {
         for (chunk, buffer) in chunks.iter_mut().filter(|chunk| matches!(chunk, Chunk::Range(_))).zip(buffers) {
             *chunk = Chunk::Bytes(buffer);

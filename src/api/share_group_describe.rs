@@ -3,12 +3,12 @@
 use super::{Api, Context, GROUP_OPERATIONS, dedup_names};
 use crate::broker::{Broker, cx, fan_out, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::Refusal;
 use crate::group::consumer::Partitions;
 use crate::group::share::{ASSIGNOR_NAME, Command, CommandResult, Description, Reply};
 use crate::message;
 use crate::meta::feature;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -76,7 +76,7 @@ pub(super) fn handle(
     let names = dedup_names(request.group_ids);
     if names.is_empty() || feature::SHARE.level(&broker.state.image) == 0 {
         let groups = names.into_iter().map(|name| refused(name, ErrorCode::UnsupportedVersion.into())).collect();
-        return to.send(&ShareGroupDescribeResponse { groups, ..Default::default() }, out);
+        return to.reply(&ShareGroupDescribeResponse { groups, ..Default::default() }, out);
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let ids = names.clone();
@@ -88,7 +88,7 @@ pub(super) fn handle(
             Ok(other) => unreachable!("the reply to Describe is {other:?}"),
             Err(refusal) => refused(name, refusal),
         });
-        to.send(&ShareGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.reply(&ShareGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
     });
     for (part, name) in fan_out(names.len(), answer).zip(names) {
         if name.is_empty() {

@@ -4,11 +4,11 @@ use super::share_groups::{StateResults, ensure_enabled, initialize, then};
 use super::{Api, Context};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::share::{Command, CommandResult, Heartbeat, Reply, Settings, check_heartbeat};
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::meta::feature;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 use std::sync::Arc;
@@ -108,7 +108,7 @@ fn submit(broker: &mut Broker, to: ReplyTo, group: GroupId, heartbeat: Heartbeat
             assignment,
             ..Default::default()
         };
-        to.send(&response, out);
+        to.reply(&response, out);
         if let Some(initialization) = reply.initialization {
             // No request waits for the result. A later heartbeat assigns the partitions or tries again.
             initialize(broker, id, initialization, respond(|_, _: Result<StateResults, Refusal>, _| {}), out);
@@ -124,5 +124,5 @@ fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
         error_message: refusal.message.map(Into::into),
         ..Default::default()
     };
-    to.send(&response, out);
+    to.reply(&response, out);
 }

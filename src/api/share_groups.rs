@@ -4,11 +4,12 @@
 use crate::broker::{Broker, Callback, Delayed, ShareCoordinator, cx, fan_out, map};
 use crate::change_log::Change;
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level};
+use crate::event::Level;
 use crate::group::consumer::Partitions;
 use crate::group::share::{Command, CommandResult, Initialization, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};
 use crate::share::{ShareError, SharePartitionKey, StateCommand, StateResult};
+use crate::step::Effect;
 use crate::types::TopicId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

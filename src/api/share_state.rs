@@ -1,8 +1,8 @@
 //! The common part of the share coordinator's five APIs, which carry one command for each share-partition.
 
 use crate::broker::{Broker, Callback, cx, fan_out, map};
-use crate::event::Effect;
 use crate::share::{ShareError, SharePartitionKey, ShareState, StateCommand, StateResult};
+use crate::step::Effect;
 use crate::types::{Partition, TopicId};
 use crate::wire::Str;
 use std::sync::Arc;

@@ -8,10 +8,10 @@ use super::streams_group_heartbeat::is_enabled;
 use super::{Api, Context, GROUP_OPERATIONS, dedup_names};
 use crate::broker::{Broker, cx, fan_out, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::Refusal;
 use crate::group::streams::{ASSIGNOR_NAME, Command, CommandResult, Description, Reply, Tasks, to_lists};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum StreamsGroupDescribe {}
@@ -122,7 +122,7 @@ pub(super) fn handle(
     let names = dedup_names(request.group_ids);
     if names.is_empty() || !is_enabled(broker) {
         let groups = names.into_iter().map(|name| refused(name, ErrorCode::UnsupportedVersion.into())).collect();
-        return to.send(&StreamsGroupDescribeResponse { groups, ..Default::default() }, out);
+        return to.reply(&StreamsGroupDescribeResponse { groups, ..Default::default() }, out);
     }
     let authorized_operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let topology_description_status = if request.include_topology_description { NOT_STORED } else { NOT_REQUESTED };
@@ -135,7 +135,7 @@ pub(super) fn handle(
             Ok(other) => unreachable!("the reply to Describe is {other:?}"),
             Err(refusal) => refused(name, refusal),
         });
-        to.send(&StreamsGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.reply(&StreamsGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
     });
     for (part, name) in fan_out(names.len(), answer).zip(names) {
         if name.is_empty() {

@@ -16,7 +16,7 @@ use crate::broker::{Broker, Caller, ReplyTo, cx, respond};
 use crate::change_log::Change;
 use crate::config::streams::StreamsSettings;
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level};
+use crate::event::Level;
 use crate::group::Refusal;
 use crate::group::consumer::JOIN_EPOCH;
 use crate::group::streams::wire::{owned, owned_offsets, owned_pairs};
@@ -25,6 +25,7 @@ use crate::group::streams::{
 };
 use crate::message;
 use crate::meta::{self, FirstUse, feature};
+use crate::step::Effect;
 use crate::types::Millis;
 use crate::wire::Str;
 
@@ -175,7 +176,7 @@ fn submit(broker: &mut Broker, sender: Sender, group: &str, heartbeat: Heartbeat
             if let (Some((_, detail)), Some(failure)) = (status, failure) {
                 *detail = format!("{detail}; {failure}");
             }
-            to.send(&to_response(to.version, member_id, &settings, reply), out);
+            to.reply(&to_response(to.version, member_id, &settings, reply), out);
         });
         internal_topics::create(broker, &sender, missing, send, out);
     });
@@ -222,7 +223,7 @@ fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
         error_message: refusal.message.map(Into::into),
         ..Default::default()
     };
-    to.send(&response, out);
+    to.reply(&response, out);
 }
 
 #[cfg(test)]

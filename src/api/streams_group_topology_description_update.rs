@@ -7,8 +7,8 @@ use super::streams_group_heartbeat::is_enabled;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum StreamsGroupTopologyDescriptionUpdate {}
@@ -72,5 +72,5 @@ pub(super) fn handle(
             .then(|| "The broker has no streams group topology description plugin configured.".into()),
         ..Default::default()
     };
-    cx.to.send(&response, out);
+    cx.to.reply(&response, out);
 }

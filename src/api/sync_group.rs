@@ -5,10 +5,10 @@
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::command::{Identity, Sync};
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
+use crate::step::Effect;
 use crate::wire::{Bytes, Str};
 
 pub enum SyncGroup {}
@@ -83,7 +83,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
             assignment: synced.assignment.into(),
             ..Default::default()
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.groups.submit(
         cx!(broker, out),
@@ -95,5 +95,5 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
 }
 
 fn refuse(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
-    to.send(&SyncGroupResponse { error_code: code.code(), ..Default::default() }, out);
+    to.reply(&SyncGroupResponse { error_code: code.code(), ..Default::default() }, out);
 }

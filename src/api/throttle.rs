@@ -26,8 +26,8 @@ use super::write_txn_markers::WriteTxnMarkers;
 use super::{Api, Context, Row, ServedBy};
 use crate::broker::security::quotas::{ClientRequest, Throttle, Usage};
 use crate::broker::{Access, Broker};
-use crate::event::Effect;
 use crate::security::acl::Operation;
+use crate::step::Effect;
 use crate::wire::{Chunk, Message};
 
 /// The size of a request header without its client id and tagged fields.

@@ -4,9 +4,9 @@
 use super::add_raft_voter::{error_fields, result_of};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, VoterChange, cx, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::Reply;
+use crate::step::Effect;
 use crate::wire::Str;
 
 /// Timeout for the transfer, in milliseconds.
@@ -48,7 +48,7 @@ pub(super) fn handle(
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let late = format!("Node {} did not become the quorum leader in time", request.voter_id);
         let (error_code, error_message) = error_fields(result_of(reply, late));
-        to.send(&TransferQuorumLeaderResponse { error_code, error_message }, out);
+        to.reply(&TransferQuorumLeaderResponse { error_code, error_message }, out);
     };
     broker.metadata.change_voters(cx!(broker, out), VoterChange::Transfer(request.voter_id), CHANGE_MS, respond(then));
 }

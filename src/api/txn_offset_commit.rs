@@ -17,10 +17,10 @@ use crate::broker::{
     Broker, Delayed, OrderingClass, ReplyTo, TxnProducer, Verification, VerificationGuard, cx, respond,
 };
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::group::command::{Commit, CommitTopic, Identity};
 use crate::group::{CoordinatorResult, OFFSETS_TOPIC};
 use crate::message;
+use crate::step::Effect;
 use crate::txn::{AddPartitions, Protocol};
 use crate::wire::Str;
 
@@ -180,7 +180,7 @@ impl PendingResponse {
         });
         let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         fill_pending(partitions.map(|partition| &mut partition.error_code), result);
-        to.send(&v6::TxnOffsetCommitResponse { topics, ..Default::default() }, out);
+        to.reply(&v6::TxnOffsetCommitResponse { topics, ..Default::default() }, out);
     }
 }
 

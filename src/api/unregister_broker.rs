@@ -2,9 +2,9 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Refusal, Reply};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum UnregisterBroker {}
@@ -53,7 +53,7 @@ pub(super) fn handle(
                 }
             }
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     broker.command(Command::UnregisterBroker(request.broker_id), respond(then), out);
 }

@@ -6,8 +6,8 @@
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum UnregisterController {}
@@ -46,5 +46,5 @@ pub(super) fn handle(
     let is_active = broker.status().controller == Some(id);
     let error_message = is_active.then(|| format!("Controller {id} cannot be unregistered while it is active.").into());
     let error_code = if is_active { ErrorCode::InvalidRequest } else { ErrorCode::None }.code();
-    cx.to.send(&UnregisterControllerResponse { error_code, error_message, ..Default::default() }, out);
+    cx.to.reply(&UnregisterControllerResponse { error_code, error_message, ..Default::default() }, out);
 }

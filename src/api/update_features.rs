@@ -5,9 +5,9 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, DryRun, FeatureUpdate, LevelChange, Refusal, Reply};
+use crate::step::Effect;
 use crate::wire::Str;
 
 pub enum UpdateFeatures {}
@@ -75,7 +75,7 @@ pub(super) fn handle(
     let updates = request.feature_updates.into_iter().map(update).collect();
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        to.send(&build_response(to, reply), out);
+        to.reply(&build_response(to, reply), out);
     };
     broker.command(Command::UpdateFeatures { updates, dry_run }, respond(then), out);
 }

@@ -5,9 +5,9 @@ use super::restore_backup::error_fields;
 use super::{Api, Context};
 use crate::broker::backup::{BackupRequest, Findings, Subject};
 use crate::broker::{Broker, cx, respond};
-use crate::event::Effect;
 use crate::message;
 use crate::meta::Refusal;
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -76,7 +76,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: VerifyBackup
             next_offset: findings.next_offset.unwrap_or(-1),
             gaps: gaps.collect(),
         };
-        to.send(&response, out);
+        to.reply(&response, out);
     };
     let subject = match (request.backup_id, request.topic_id) {
         (Uuid::ZERO, Uuid::ZERO) => Subject::RestoredGaps,

@@ -6,9 +6,9 @@ use super::share_state::{Outcome, Topics, submit};
 use super::{Api, Context};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::share::{self, RecordState, ShareError, ShareState, StateCommand};
+use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -78,7 +78,7 @@ pub(super) fn handle(
             topic_id,
             partitions: partitions.into_iter().map(partition_result).collect(),
         });
-        to.send(&WriteShareGroupStateResponse { results: results.collect() }, out);
+        to.reply(&WriteShareGroupStateResponse { results: results.collect() }, out);
     };
     submit(broker, &request.group_id, topics.collect(), respond(then), out);
 }

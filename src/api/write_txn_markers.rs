@@ -7,10 +7,10 @@ use super::txn_partitions::PartitionResults;
 use super::{Api, Context, REQUEST_PARTITIONS_MAX};
 use crate::broker::{Broker, MarkerWrite, cx, fan_out, map, respond, write_markers};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::message;
 use crate::record::Marker;
 use crate::share::SHARE_STATE_TOPIC;
+use crate::step::Effect;
 use crate::txn::{Protocol, STATE_TOPIC};
 use crate::wire::Str;
 
@@ -78,10 +78,10 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     if request.markers.is_empty() {
-        return to.send(&WriteTxnMarkersResponse::default(), out);
+        return to.reply(&WriteTxnMarkersResponse::default(), out);
     }
     let then = move |_: &Broker, markers: Vec<WritableTxnMarkerResult<'static>>, out: &mut Vec<Effect<'_>>| {
-        to.send(&WriteTxnMarkersResponse { markers }, out);
+        to.reply(&WriteTxnMarkersResponse { markers }, out);
     };
     let mut budget = REQUEST_PARTITIONS_MAX;
     for (part, entry) in fan_out(request.markers.len(), respond(then)).zip(request.markers) {

@@ -4,8 +4,9 @@
 //! them. One that cannot blocks its [`OrderingClass`]: later requests of that class are deferred and dispatched again
 //! one by one.
 
-use crate::event::{Effect, Peer};
+use crate::event::Peer;
 use crate::record::ValidationSummary;
+use crate::step::Effect;
 use crate::types::{ConnId, NodeId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

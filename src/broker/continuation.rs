@@ -11,10 +11,11 @@ use super::share::{Attempt, CallResult, SharePartitionCall};
 use super::txn::MarkerDelivery;
 use super::{Broker, Cx, MirrorInput, cx};
 use crate::error::ErrorCode;
-use crate::event::{CloseKind, Effect, Level, QueryResult};
+use crate::event::{CloseKind, Level, QueryResult};
 use crate::meta::Reply;
 use crate::replica::IsrChange;
 use crate::share::{ShareError, StateResult};
+use crate::step::Effect;
 use crate::types::{ConnId, LogId, NodeId, Uuid};
 
 /// Why a command was sent to the controller.
@@ -114,9 +115,8 @@ impl Delayed<Option<Reply>> for ControllerCall {
             ControllerCall::DeadLetterTopic(job) => broker.dead_letters.on_topic_created(cx, replicas, job, reply),
             ControllerCall::Local(request) => cluster.channel.on_local_reply(cx, *request, reply),
             ControllerCall::Forwarded(conn) => {
-                let reason =
-                    format!("{}: there is no active controller, or it is changing", CloseKind::ForwardingTimeout);
-                cx.out.push(Effect::Close { conn, reason });
+                let detail = "there is no active controller, or it is changing";
+                cx.out.push(Effect::close(conn, CloseKind::ForwardingTimeout, detail));
             }
             ControllerCall::Notification => {}
         }

@@ -5,8 +5,9 @@ use super::context::Event;
 use super::continuation::ControllerCall;
 use super::purgatory::{Callback, Waiting};
 use super::{Broker, ShareCoordinator, cx, write_markers};
-use crate::event::{DisconnectReason, Effect, Level, PeerChannel, QueryResult, StorageQuery};
+use crate::event::{DisconnectReason, Level, PeerChannel, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
+use crate::step::Effect;
 use crate::types::{Millis, NodeId, Offset};
 
 impl Broker {

@@ -4,9 +4,9 @@ use super::cluster::NodeView;
 use super::purgatory::{Token, Waiting, WakeReason};
 use super::{Broker, META_LOG, cx};
 use crate::error::ErrorCode;
-use crate::event::{DisconnectReason, Effect, Input, PeerChannel};
+use crate::event::{DisconnectReason, PeerChannel};
 use crate::security::principal::Principal;
-use crate::step::{ConnectionFact, FailedLogin};
+use crate::step::{ConnectionFact, Effect, FailedLogin, Input};
 use crate::types::{ConnId, Millis, NodeId};
 
 /// Defines `Broker::deadline` and `Broker::tick` from one table, as straight-line code.
@@ -164,13 +164,19 @@ impl Broker {
             Input::Ensemble(event) => metadata.on_zookeeper_event(cx, event),
             Input::Stop => cluster.lifecycle.begin_shutdown(cx, NodeView { replicas, metadata }),
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
-            Input::PeerLost { node, lane: channel, loss } => self.on_peer_lost(node, channel, loss, out),
+            Input::PeerLost { node, channel, loss } => self.on_peer_lost(node, channel, loss, out),
             Input::Remote(result) => self.remote.on_result(cx, result),
             Input::Reload(file) => self.reload_settings(&file, out),
             Input::LoginFailed(&FailedLogin { user, host, port, scheme, reason }) => {
                 self.state.audit.get_mut().record_failed_login(self.state.now, user, host, port, scheme, reason);
             }
-            Input::Start | Input::WallClock(_) | Input::Accepted { .. } | Input::Connection { .. } | Input::Frame { .. } | Input::PeerReply { .. } | Input::Source { .. } => unreachable!("the engine handles this input"),
+            Input::Start
+            | Input::WallClock(_)
+            | Input::Accepted { .. }
+            | Input::Connection { .. }
+            | Input::Frame { .. }
+            | Input::PeerReply { .. }
+            | Input::Source { .. } => unreachable!("the engine handles this input"),
             Input::Tick => {}
         }
     }
@@ -179,7 +185,9 @@ impl Broker {
         let security = &mut self.security;
         match fact {
             ConnectionFact::Port(port) => self.telemetry.set_port(&self.state, conn, port),
-            ConnectionFact::CertificateUser(name) => security.sessions.set_certificate_principal(conn, Principal::user(name)),
+            ConnectionFact::CertificateUser(name) => {
+                security.sessions.set_certificate_principal(conn, Principal::user(name))
+            }
             ConnectionFact::Trusted => security.sessions.trust(conn),
             ConnectionFact::RequestMicros(micros) => security.quotas.record_request_time(conn, micros),
         }

@@ -10,7 +10,6 @@ mod connection;
 mod context;
 mod continuation;
 mod coordinator;
-mod deprecated;
 mod events;
 mod fetch;
 mod inputs;
@@ -30,31 +29,33 @@ mod topic_creation;
 mod txn;
 
 pub use crate::compat::group::GroupResult;
+pub use crate::compat::renamed::broker::*;
+pub use crate::step::{RemoteJob, RemoteResult};
 pub use crate::types::META_LOG;
 pub use cluster::{AfterRestart, BeforeRestart, LiveBroker, PartitionMetadata, PartitionSample};
 pub use connection::{DeferredRequest, OrderingClass};
-pub use deprecated::*;
 pub use fetch::{
     FetchPosition, Session, SessionKey, SessionPart, Sessions, diverging_epoch, is_prefix_of_leader, next_epoch,
 };
 pub use metadata_log::VoterChange;
 pub use metrics::MetricsCursor;
 pub use purgatory::{PARKED_REQUESTS_MAX, PartitionStatus, Token, WAIT_MS_MAX, WakeReason};
-pub use crate::step::{RemoteJob, RemoteResult};
 pub use replica_manager::{HostedPartition, Reader, RejectedSequences, SequenceRange, State, TopicRef};
 
-pub(crate) use cluster::{ControllerChannel, ControllerRequest, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch};
+pub(crate) use crate::step::Pool;
+pub(crate) use cluster::{
+    ControllerChannel, ControllerRequest, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch,
+};
 pub(crate) use context::{Cx, NodeState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds};
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
+pub(crate) use metadata_log::MetadataLog;
 pub(crate) use metrics::request_failure_note;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
 pub(crate) use peer_queue::PeerQueue;
 pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, wait_ms};
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
-pub(crate) use crate::step::Pool;
-pub(crate) use metadata_log::MetadataLog;
 pub(crate) use replica_manager::{
     AppendInfo, BatchRejection, ReplicaManager, TxnProducer, VerificationGuard, WaitFor, validation_rules,
 };
@@ -69,9 +70,10 @@ pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level};
+use crate::event::Level;
 use crate::meta::{Image, splitmix};
 use crate::metrics::Sink;
+use crate::step::Effect;
 use crate::types::{ConnId, Millis, Uuid};
 use crate::wire::{Chunk, Message, Writer, header};
 use cluster::Cluster;
@@ -107,7 +109,7 @@ impl ReplyTo {
         out.push(Effect::Reply { conn: self.conn, slot: self.slot, chunks: writer.into_chunks(), throttle_ms: 0 });
         for (code, count) in errors {
             let (api, code) = (M::NAME.trim_end_matches("Response"), ErrorCode::from_code(code));
-out.push(Effect::RequestFailed { api, code, count });
+            out.push(Effect::RequestFailed { api, code, count });
         }
     }
 

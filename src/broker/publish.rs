@@ -5,11 +5,12 @@ use super::metadata_changes::BatchChanges;
 use super::metadata_log::{Committed, SESSION_TIMEOUT_DIVISOR};
 use super::purgatory::Token;
 use super::{Broker, WaitFor, cx};
-use crate::config::{BrokerSettings, Reload};
-use crate::event::{Effect, Level};
+use crate::config::BrokerSettings;
+use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::record::Record;
 use crate::meta::{Image, Reply, ResourceType};
+use crate::step::Effect;
 use crate::types::{LogId, TopicId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -216,13 +217,12 @@ impl Broker {
     }
 
     /// Replaces the static settings that can change without a restart, and reapplies the configs that inherit them.
-    pub(crate) fn reload_settings(&mut self, file: &BrokerSettings, out: &mut Vec<Effect<'_>>) -> Reload {
+    pub(crate) fn reload_settings(&mut self, file: &BrokerSettings, out: &mut Vec<Effect<'_>>) {
         let (settings, reload) = self.state.file_settings.reloaded(file);
         if !reload.applied.is_empty() {
             self.state.file_settings = Arc::new(settings);
             self.apply_all_configs(out);
         }
-        reload
     }
 
     fn apply_all_configs(&mut self, out: &mut Vec<Effect<'_>>) {

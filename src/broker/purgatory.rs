@@ -3,10 +3,11 @@
 use super::Broker;
 use super::txn::TxnResult;
 use crate::error::ErrorCode;
-use crate::event::{Effect, QueryResult};
+use crate::event::QueryResult;
 use crate::group::GroupReply;
 use crate::meta;
 use crate::share::StateResult;
+use crate::step::Effect;
 use crate::types::{LogId, Millis};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;

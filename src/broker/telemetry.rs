@@ -18,7 +18,6 @@ const ALL_METRICS: &str = "*";
 /// A client's software name and version are cut to this length, because they are kept before it has logged in.
 const SOFTWARE_CHARS_MAX: usize = 256;
 
-
 /// The sender of a telemetry request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TelemetryClient<'a> {

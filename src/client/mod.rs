@@ -6,13 +6,12 @@
 
 mod cluster;
 mod connection;
-mod deprecated;
 mod login;
 mod retry;
 
+pub use crate::compat::renamed::client::*;
 pub use cluster::{Broker, Cluster, Partition, Topic};
 pub use connection::{Connection, Handshake, Response, Version};
-pub use deprecated::*;
 pub use login::{Login, LoginError, LoginStep};
 pub use retry::{Retry, Verdict, verdict};
 

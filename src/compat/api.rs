@@ -24,7 +24,14 @@ pub fn pump_quorum(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
 }
 
 /// Handles the next response on a channel.
-pub fn reply<'a>(broker: &mut Broker, now: Millis, node: NodeId, channel: PeerChannel, bytes: &'a [u8], out: &mut Vec<Effect<'a>>) {
+pub fn reply<'a>(
+    broker: &mut Broker,
+    now: Millis,
+    node: NodeId,
+    channel: PeerChannel,
+    bytes: &'a [u8],
+    out: &mut Vec<Effect<'a>>,
+) {
     with_effects(out, |out| api::peer::on_response(broker, now, node, channel, bytes, None, out));
 }
 

@@ -1,7 +1,7 @@
 //! The released [`Input`] and [`Effect`].
 
-use crate::event::{CloseKind, DisconnectReason, Level, LogName, Opened, Peer, PeerChannel, QueryResult};
 use crate::event::{Appended, StorageError, StorageQuery, Tombstones, ZkEvent, ZkRequest};
+use crate::event::{CloseKind, DisconnectReason, Level, LogName, Opened, Peer, PeerChannel, QueryResult};
 use crate::types::{ConnId, Epoch, LogId, NodeId, Offset};
 use crate::wire::Chunk;
 use std::borrow::Cow;

@@ -54,9 +54,9 @@ pub struct Node {
 impl Node {
     /// A node that has not been started.
     pub fn new(config: NodeConfig) -> Self {
-let config = EngineConfig::new(config.settings, config.cluster_id, config.endpoints, config.seed);
-let (restarts, remote_jobs, source_requests, pushes) = Default::default();
-Node { engine: Engine::new(config), restarts, remote_jobs, source_requests, pushes }
+        let config = EngineConfig::new(config.settings, config.cluster_id, config.endpoints, config.seed);
+        let (restarts, remote_jobs, source_requests, pushes) = Default::default();
+        Node { engine: Engine::new(config), restarts, remote_jobs, source_requests, pushes }
     }
 
     /// Marks the cluster id as the placeholder of [`ClusterSettings::new_cluster_id`], which the id in the metadata log
@@ -69,7 +69,7 @@ Node { engine: Engine::new(config), restarts, remote_jobs, source_requests, push
 
     /// The cluster id; `None` while it is a placeholder.
     pub fn cluster_id(&self) -> Option<&str> {
-self.engine.status().cluster_id()
+        self.engine.status().cluster_id()
     }
 
     /// Sets the text that clients see as the cluster id. Kafka allows any text, from which the caller derives the id.
@@ -96,7 +96,7 @@ self.engine.status().cluster_id()
 
     /// The lowest level that is to be logged. Clients change it through the broker's `root` logger.
     pub fn log_level(&self) -> Level {
-self.engine.status().log_level()
+        self.engine.status().log_level()
     }
 
     /// Sets the initial log level.
@@ -150,17 +150,17 @@ self.engine.status().log_level()
 
     /// Sets the user that a connection's client certificate maps to. Call before the connection's first frame.
     pub fn set_certificate_principal(&mut self, conn: ConnId, name: &str) {
-self.engine.broker.on_connection_fact(conn, ConnectionFact::CertificateUser(name));
+        self.engine.broker.on_connection_fact(conn, ConnectionFact::CertificateUser(name));
     }
 
     /// Sets a connection's source port, which client metrics subscriptions can match. Call before its first frame.
     pub fn set_client_port(&mut self, conn: ConnId, port: u16) {
-self.engine.broker.on_connection_fact(conn, ConnectionFact::Port(port));
+        self.engine.broker.on_connection_fact(conn, ConnectionFact::Port(port));
     }
 
     /// Whether a connection has logged in with SASL.
     pub fn is_authenticated(&self, conn: ConnId) -> bool {
-self.engine.status().is_authenticated(conn)
+        self.engine.status().is_authenticated(conn)
     }
 
     /// Records a new connection. Returns a delay if it exceeds a connection rate quota.
@@ -172,32 +172,32 @@ self.engine.status().is_authenticated(conn)
 
     /// Whether a request time quota is configured, which needs [`Node::record_request_time`].
     pub fn measures_request_time(&self) -> bool {
-self.engine.status().measures_request_time()
+        self.engine.status().measures_request_time()
     }
 
     /// Records how long the step for a connection's frame took, in microseconds.
     pub fn record_request_time(&mut self, conn: ConnId, micros: u64) {
-self.engine.broker.on_connection_fact(conn, ConnectionFact::RequestMicros(micros));
+        self.engine.broker.on_connection_fact(conn, ConnectionFact::RequestMicros(micros));
     }
 
     /// Starts opening the logs. The node serves clients once all are open: see [`Node::is_ready`].
     pub fn start(&mut self, out: &mut Vec<Effect<'_>>) {
-self.run(self.engine.broker.state.now, step::Input::Start, out);
+        self.run(self.engine.broker.state.now, step::Input::Start, out);
     }
 
     /// Whether the node accepts clients.
     pub fn is_ready(&self) -> bool {
-self.engine.status().is_ready()
+        self.engine.status().is_ready()
     }
 
     /// Whether all logs are open. The broker may still be fenced.
     pub fn logs_loaded(&self) -> bool {
-self.engine.status().logs_loaded()
+        self.engine.status().logs_loaded()
     }
 
     /// When [`Input::Tick`] is due, unless another input arrives first.
     pub fn deadline(&self) -> Option<Millis> {
-self.engine.deadline()
+        self.engine.deadline()
     }
 
     /// Sets the wall-clock time. The `now` passed to each step follows a forward jump of the wall clock only slowly.
@@ -208,90 +208,90 @@ self.engine.deadline()
     /// Collects one slice of a scrape, which takes a bounded time. Returns when to call again, or `None` once the
     /// scrape is complete. The call may move [`Node::deadline`], because group lag needs offsets from other brokers.
     pub fn collect_metrics(&mut self, now: Millis, cursor: &mut MetricsCursor, sink: &mut dyn Sink) -> Option<Millis> {
-self.engine.collect_metrics(now, cursor, sink)
+        self.engine.collect_metrics(now, cursor, sink)
     }
 
     /// Number of delayed requests, for metrics.
     pub fn parked(&self) -> usize {
-self.engine.status().parked()
+        self.engine.status().parked()
     }
 
     /// Number of unclean leader elections by this node as the controller, for metrics.
     pub fn unclean_elections(&self) -> u64 {
-self.engine.status().unclean_elections()
+        self.engine.status().unclean_elections()
     }
 
     /// Whether `transaction.version` is recorded in this node's metadata, for metrics.
     pub fn transactions_enabled(&self) -> bool {
-self.engine.status().transactions_enabled()
+        self.engine.status().transactions_enabled()
     }
 
     /// Whether the cluster may have stored share groups, for metrics. Disabling the feature does not delete them.
     pub fn share_groups_enabled(&self) -> bool {
-self.engine.status().share_groups_enabled()
+        self.engine.status().share_groups_enabled()
     }
 
     /// Number of ACLs, quotas and SCRAM entries in this node's metadata, for metrics.
     pub fn security_entries(&self) -> usize {
-self.engine.status().security_entries()
+        self.engine.status().security_entries()
     }
 
     /// The leader epoch and the log generation of a partition, if this node leads it.
     pub fn leadership(&self, topic: TopicId, partition: Partition) -> Option<(Epoch, u32)> {
-self.engine.status().leadership(topic, partition)
+        self.engine.status().leadership(topic, partition)
     }
 
     /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.
     pub fn deferred_request_bytes(&self) -> usize {
-self.engine.status().deferred_request_bytes()
+        self.engine.status().deferred_request_bytes()
     }
 
     /// The bytes decompressed to validate a connection's last Produce request, or 0 if a summary would not have helped.
     /// The daemon uses it to choose the connections for [`Node::step_summarized`].
     pub fn decompressed_bytes(&self, conn: ConnId) -> usize {
-self.engine.status().decompressed_bytes(conn)
+        self.engine.status().decompressed_bytes(conn)
     }
 
     /// The impact of stopping this broker, according to its metadata.
     pub fn before_restart(&self) -> BeforeRestart {
-self.engine.status().before_restart()
+        self.engine.status().before_restart()
     }
 
     /// This broker's progress in catching up after a restart.
     pub fn after_restart(&self) -> AfterRestart {
-self.engine.status().after_restart()
+        self.engine.status().after_restart()
     }
 
     /// Why the topic of the group, transaction or share coordinator is missing and cannot be created, if it is so.
     pub fn internal_topic_problem(&self) -> Option<String> {
-self.engine.status().internal_topic_problem()
+        self.engine.status().internal_topic_problem()
     }
 
     /// Drops the `topics` that exist, and asks the controller to create the rest. Refusals are logged. Call it only
     /// after the node has become ready.
     pub fn create_missing_topics(&mut self, now: Millis, topics: &mut Vec<NewTopic>, out: &mut Vec<Effect<'_>>) {
-let broker = &mut self.engine.broker;
-broker.state.now = now;
-with_effects(out, |out| create_missing_topics(cx!(broker, out), topics));
-self.run(now, step::Input::Tick, out);
+        let broker = &mut self.engine.broker;
+        broker.state.now = now;
+        with_effects(out, |out| create_missing_topics(cx!(broker, out), topics));
+        self.run(now, step::Input::Tick, out);
     }
 
     /// Statistics of the group coordinator.
     pub fn coordinator_stats(&self) -> CoordinatorStats {
-self.engine.status().coordinator_stats()
+        self.engine.status().coordinator_stats()
     }
 
     /// Takes from `file` the static settings that can change without a restart. Dynamic configs keep their precedence.
     /// Call it only after the node has become ready.
     pub fn reload_settings(&mut self, now: Millis, file: &BrokerSettings, out: &mut Vec<Effect<'_>>) -> Reload {
-let reload = self.engine.status().preview_reload(file);
-self.run(now, step::Input::Reload(Arc::new(file.clone())), out);
-reload
+        let reload = self.engine.status().preview_reload(file);
+        self.run(now, step::Input::Reload(Arc::new(file.clone())), out);
+        reload
     }
 
     /// Processes one input and appends the resulting effects to `out`, in order.
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
-self.run(now, input.into_internal(), out);
+        self.run(now, input.into_internal(), out);
     }
 
     /// Like [`Node::step`] for a frame, with the result of [`api::produce::summarize`] for the same bytes. The effects
@@ -303,8 +303,8 @@ self.run(now, input.into_internal(), out);
         summary: ValidationSummary,
         out: &mut Vec<Effect<'a>>,
     ) {
-let api::Frame { conn, slot, peer, bytes } = frame;
-self.run(now, step::Input::Frame { conn, slot, peer, bytes, summary: Some(summary) }, out);
+        let api::Frame { conn, slot, peer, bytes } = frame;
+        self.run(now, step::Input::Frame { conn, slot, peer, bytes, summary: Some(summary) }, out);
     }
 
     /// Like [`Node::step`] for a response from `node` on the fetch channel, with the result of
@@ -317,55 +317,62 @@ self.run(now, step::Input::Frame { conn, slot, peer, bytes, summary: Some(summar
         verified: api::VerifiedFetch,
         out: &mut Vec<Effect<'a>>,
     ) {
-self.run(now, step::Input::PeerReply { node, channel: PeerChannel::Fetch, bytes, verified: Some(verified) }, out);
+        self.run(
+            now,
+            step::Input::PeerReply { node, channel: PeerChannel::Fetch, bytes, verified: Some(verified) },
+            out,
+        );
     }
 
     /// Takes the metrics that clients have pushed. Call it after every step if `telemetry.otlp.endpoint` is set.
     #[inline]
     pub fn take_telemetry(&mut self) -> Vec<TelemetryPush> {
-std::mem::take(&mut self.pushes)
+        std::mem::take(&mut self.pushes)
     }
 
     /// Takes what the mirrors need done with their sources. Call it after every step.
     #[inline]
     pub fn take_source_requests(&mut self) -> Vec<SourceRequest> {
-std::mem::take(&mut self.source_requests)
+        std::mem::take(&mut self.source_requests)
     }
 
     /// Like [`Node::step`], for an event of a connection to a mirror's source.
     pub fn step_source<'a>(&mut self, now: Millis, id: SourceId, event: SourceEvent<'a>, out: &mut Vec<Effect<'a>>) {
-self.run(now, step::Input::Source { id, event }, out);
+        self.run(now, step::Input::Source { id, event }, out);
     }
 
     /// Takes the work on the remote store that may start now. The driver runs each job at once, and passes its result
     /// to [`Node::step_remote`]. Call this after every step, once its effects are submitted to `storage` and the pass
     /// has ended. It may add to the output of `storage`.
     pub fn take_remote_jobs<D: Disk>(&mut self, now: Millis, storage: &mut LogManager<D>) -> Vec<RemoteJob> {
-let (storage, mut pass, mut jobs) = (storage.inner_mut(), Pass::default(), Vec::new());
-for effect in self.restarts.drain(..).chain(self.remote_jobs.drain(..)) {
-if let Some(step::Effect::Remote(job)) = storage.submit(now, effect, &mut pass) { jobs.push(*job); } }
-storage.end_pass(now, &mut pass);
-jobs
+        let (storage, mut pass, mut jobs) = (storage.inner_mut(), Pass::default(), Vec::new());
+        for effect in self.restarts.drain(..).chain(self.remote_jobs.drain(..)) {
+            if let Some(step::Effect::Remote(job)) = storage.submit(now, effect, &mut pass) {
+                jobs.push(*job);
+            }
+        }
+        storage.end_pass(now, &mut pass);
+        jobs
     }
 
     /// Like [`Node::step`], for the result of a [`RemoteJob`].
     pub fn step_remote(&mut self, now: Millis, result: RemoteResult, out: &mut Vec<Effect<'_>>) {
-self.run(now, step::Input::Remote(result), out);
+        self.run(now, step::Input::Remote(result), out);
     }
 
     /// What is wrong with the remote store or with a partition's objects. `None` if all is well, or there is no store.
     pub fn remote_error(&self) -> Option<String> {
-self.engine.status().remote_error()
+        self.engine.status().remote_error()
     }
 
     /// Marks a connection of a standalone node as the daemon's own. It needs no login, and has every right.
     pub fn trust_connection(&mut self, conn: ConnId) {
-self.engine.broker.on_connection_fact(conn, ConnectionFact::Trusted);
+        self.engine.broker.on_connection_fact(conn, ConnectionFact::Trusted);
     }
 
     /// The stored credential of a SCRAM user.
     pub fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
-self.engine.status().scram_credential(user, mechanism)
+        self.engine.status().scram_credential(user, mechanism)
     }
 
     /// Adds a failed login on an HTTP port to the audit log.
@@ -382,8 +389,8 @@ self.engine.status().scram_credential(user, mechanism)
         (operation, kind, name): (Operation, ResourceKind, &str),
         audit_as: Option<&'static str>,
     ) -> Option<bool> {
-self.engine.broker.state.now = now;
-self.engine.status().authorize((principal, host), (operation, kind, name), audit_as)
+        self.engine.broker.state.now = now;
+        self.engine.status().authorize((principal, host), (operation, kind, name), audit_as)
     }
 
     /// The replication factor with which a service creates its missing topic.
@@ -391,13 +398,13 @@ self.engine.status().authorize((principal, host), (operation, kind, name), audit
     /// # Errors
     /// Says why it must not: a mirror or a restore can still bring the topic, and would find its name taken.
     pub fn plan_service_topic(&self, name: &str) -> Result<i16, String> {
-self.engine.status().plan_service_topic(name)
+        self.engine.status().plan_service_topic(name)
     }
 
     /// The offset at which a restore or a mirror's failover has left the topic's first partition. The original may have
     /// had more records.
     pub fn end_of_partial_copy(&self, name: &str) -> Option<Offset> {
-self.engine.status().end_of_partial_copy(name)
+        self.engine.status().end_of_partial_copy(name)
     }
 
     #[deprecated(note = "renamed to `mark_log_dirs_incomplete`")]

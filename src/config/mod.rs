@@ -10,7 +10,6 @@ pub mod client;
 pub(crate) mod client_metrics;
 pub mod cluster;
 pub mod cordon;
-mod deprecated;
 pub mod describe;
 pub mod duration;
 mod error;

@@ -59,9 +59,21 @@ impl EngineConfig {
     /// The parameters that have no default.
     pub fn new(settings: Arc<BrokerSettings>, cluster_id: Uuid, endpoints: Vec<Endpoint>, seed: [u64; 2]) -> Self {
         EngineConfig {
-            settings, cluster_id, endpoints, seed, entropy: None, is_cluster_id_placeholder: false, cluster_name: None,
-            log_dirs: LogDirFacts::default(), accepts_lost_logs: false, accepts_damaged_metadata: false, log_level: Level::Info,
-            gss_acceptor: None, token_validator: None, initial_credentials: Vec::new(), initial_features: InitialFeatures::default(),
+            settings,
+            cluster_id,
+            endpoints,
+            seed,
+            entropy: None,
+            is_cluster_id_placeholder: false,
+            cluster_name: None,
+            log_dirs: LogDirFacts::default(),
+            accepts_lost_logs: false,
+            accepts_damaged_metadata: false,
+            log_level: Level::Info,
+            gss_acceptor: None,
+            token_validator: None,
+            initial_credentials: Vec::new(),
+            initial_features: InitialFeatures::default(),
             startup_topics: Vec::new(),
         }
     }

@@ -34,7 +34,12 @@ impl Engine {
     /// A node that waits for [`Input::Start`].
     pub fn new(mut config: EngineConfig) -> Self {
         let startup_topics = StartupTopics::new(std::mem::take(&mut config.startup_topics));
-        Engine { broker: config.into_broker(), mirrors: Mirrors::default(), startup_topics, stop: ShutdownPhase::Running }
+        Engine {
+            broker: config.into_broker(),
+            mirrors: Mirrors::default(),
+            startup_topics,
+            stop: ShutdownPhase::Running,
+        }
     }
 
     /// Processes one input and appends the resulting effects to `out`, in order.
@@ -68,7 +73,9 @@ impl Engine {
                 }
                 return;
             }
-            Input::PeerReply { node, channel, bytes, verified } => api::peer::on_response(broker, now, node, channel, bytes, verified, out),
+            Input::PeerReply { node, channel, bytes, verified } => {
+                api::peer::on_response(broker, now, node, channel, bytes, verified, out)
+            }
             Input::Source { id, event } => self.mirrors.on_event(&mut mirror_context(broker, out), id, event),
             Input::Stop if self.stop != ShutdownPhase::Running => {}
             Input::Stop => {
@@ -86,7 +93,10 @@ impl Engine {
             ShutdownPhase::Draining { until } => until,
             _ => None,
         };
-        [self.broker.deadline(), self.broker.mirror_inbox.deadline(), self.startup_topics.deadline(), drained].into_iter().flatten().min()
+        [self.broker.deadline(), self.broker.mirror_inbox.deadline(), self.startup_topics.deadline(), drained]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     #[inline]
@@ -109,7 +119,7 @@ impl Engine {
     pub fn check_invariants(&self) {
         let broker = &self.broker;
         self.mirrors.check_invariants(&broker.replicas);
-        broker.remote.check_invariants();
+        broker.remote.check_invariants(&broker.replicas);
         broker.backups.check_invariants();
         broker.groups.check_invariants();
     }
@@ -152,5 +162,14 @@ fn mirror_context<'s, 'a>(broker: &'s mut Broker, out: &'s mut Vec<Effect<'a>>) 
     let status = broker.status();
     let Broker { state, purgatory, events, replicas, remote, groups, metadata, cluster, mirror_inbox, .. } = broker;
     let base = Cx::new(status, state, purgatory, events, out);
-    mirror::Cx { now: base.now, base, replicas, remote, groups, metadata, channel: &mut cluster.channel, inbox: mirror_inbox }
+    mirror::Cx {
+        now: base.now,
+        base,
+        replicas,
+        remote,
+        groups,
+        metadata,
+        channel: &mut cluster.channel,
+        inbox: mirror_inbox,
+    }
 }

@@ -10,12 +10,10 @@ use crate::security::sasl::scram::ScramCredential;
 use crate::types::Offset;
 
 impl Status<'_> {
-
     /// The stored credential of a SCRAM user.
     pub fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
         self.broker.state.image.scram_credential(user, mechanism)
     }
-
 
     /// Whether a principal at a host may perform an operation on a resource, or `None` until the ACLs are loaded.
     /// With `audit_as`, which names the API, a denial is added to the audit log.

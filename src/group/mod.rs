@@ -35,7 +35,6 @@ pub mod classic;
 pub mod command;
 pub mod consumer;
 mod counts;
-mod deprecated;
 mod load;
 pub mod offsets;
 mod operation;
@@ -47,9 +46,9 @@ pub(crate) mod share;
 pub(crate) mod streams;
 
 pub use crate::compat::group::{Command, Outcome, Record, Reply};
-pub use command::Token;
 #[allow(deprecated, reason = "the released paths")]
-pub use deprecated::{Kept, NO_OWN, OwnSettings};
+pub use crate::compat::renamed::group::{Kept, NO_OWN, OwnSettings};
+pub use command::Token;
 pub use load::{Loaded, replay_batches};
 #[doc(hidden)]
 pub use record::GroupRecord;

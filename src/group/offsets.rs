@@ -272,4 +272,4 @@ pub(crate) fn offset_tombstone(group: &str, topic: &str, partition: Partition) -
     GroupRecord::Offset(key, None)
 }
 
-pub use super::deprecated::gone;
+pub use crate::compat::renamed::group::gone;

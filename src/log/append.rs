@@ -8,7 +8,7 @@ use super::scanner::{BatchSummary, HEADER_BYTES};
 use super::segment::Pending;
 use super::side_writes::IndexFile;
 use crate::event::Appended;
-use crate::flaw::Flaw;
+use crate::planted::Flaw;
 use crate::record::BatchHeader;
 use crate::types::{Epoch, Millis, Offset};
 

@@ -7,7 +7,7 @@
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{EPOCHS_FILE, LOG, METADATA_FILE, SNAPSHOT, future_dir_name, is_txn_file, parse_file_name};
 use crate::event::LogName;
-use crate::flaw::Flaw;
+use crate::planted::Flaw;
 use crate::types::Offset;
 use std::collections::BTreeMap;
 

@@ -1,6 +1,8 @@
 //! What a call to the mirrors borrows from the broker.
 
-use crate::broker::{self, ControllerChannel, GroupCoordinator, MetadataLog, MirrorInbox, RemoteLogManager, ReplicaManager};
+use crate::broker::{
+    self, ControllerChannel, GroupCoordinator, MetadataLog, MirrorInbox, RemoteLogManager, ReplicaManager,
+};
 use crate::meta::Image;
 use crate::step::{Effect, SourceRequest};
 use crate::types::Millis;

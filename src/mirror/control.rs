@@ -1,9 +1,9 @@
 //! The active controller's part of a mirror. All of it is in memory, and a new controller starts from nothing.
 
-mod reports;
 mod describe;
 mod ends;
 mod promotion;
+mod reports;
 mod stop;
 mod topics;
 
@@ -17,8 +17,8 @@ use crate::log_message::LogMessage;
 use crate::meta::record::Record;
 use crate::meta::{Controller, Reply};
 use crate::types::{Millis, NodeId};
-use reports::Reports;
 use promotion::Promoter;
+use reports::Reports;
 use topics::TopicSync;
 
 #[derive(Debug, Default)]

@@ -5,8 +5,8 @@ mod report;
 
 use super::Cx;
 use super::fetcher::{Fetcher, RESPONSE_BYTES_MAX, VERSION_WITH_IDS};
-use super::response::decode;
 use super::partition::{Copy, LastBatch};
+use super::response::decode;
 use super::source::{Fetched, Purpose, Source};
 use super::task::Plan;
 use crate::api::fetch::{Fetch, FetchResponse};
@@ -165,10 +165,7 @@ impl Copier {
     /// The number of bytes that a fetch may ask for, or `None` if fetching must wait.
     fn allowance(&mut self, cx: &mut Cx<'_, '_>, cluster_rate: i64) -> Option<i64> {
         let is_written = |(log, end, _): &mut (LogId, Offset, usize)| {
-            cx.replicas
-                .leader_at(*log, -1)
-                .ok()
-                .is_none_or(|leader| leader.appended() >= (*end).min(leader.end()))
+            cx.replicas.leader_at(*log, -1).ok().is_none_or(|leader| leader.appended() >= (*end).min(leader.end()))
         };
         while let Some((.., bytes)) = self.unwritten.pop_front_if(is_written) {
             self.unwritten_bytes -= bytes;
@@ -225,8 +222,7 @@ impl Copier {
             for data in &answered.partitions {
                 let Some(log) = cx.replicas.find(topic.id, data.partition_index) else { continue };
                 fetcher.mark_changed(log);
-                let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.replicas.leader_at(log, -1))
-                else {
+                let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.replicas.leader_at(log, -1)) else {
                     continue;
                 };
                 let asked_of_this = copy.source_leader.filter(|(id, _)| *id == node).map(|(_, epoch)| epoch);
@@ -289,14 +285,17 @@ impl Copier {
             assert!(!(copy.needs_start && copy.is_verified), "a copy whose offset was refused is compared again");
             // The copies follow a change of the leader after a pause.
             let leader = replicas.leader_at(*log, -1).ok();
-            let Some(leader) = leader.filter(|leader| (leader.epoch, leader.generation) == (copy.term.0, copy.term.1)) else {
+            let Some(leader) = leader.filter(|leader| (leader.epoch, leader.generation) == (copy.term.0, copy.term.1))
+            else {
                 continue;
             };
             assert!(leader.epoch < PROMOTED_EPOCH, "nothing is copied into a partition that accepts writes");
             assert!(copy.window <= leader.end(), "a fetch waits only for records that were appended");
             match copy.last_batch {
                 LastBatch::Reading(token) => assert!(self.reads.contains(&token), "the read is in flight"),
-                LastBatch::Known(Some(header)) => assert!(header.next_offset() <= leader.end(), "the log has the batch"),
+                LastBatch::Known(Some(header)) => {
+                    assert!(header.next_offset() <= leader.end(), "the log has the batch")
+                }
                 LastBatch::Known(None) | LastBatch::Unknown => {}
             }
         }

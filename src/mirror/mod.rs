@@ -9,14 +9,14 @@
 //! The metadata log and the partitions' logs are the only stored state. Everything here is rebuilt from them, so any
 //! node may crash at any step. Each part is polled: it looks at the metadata and its connections, and does what is due.
 
+mod context;
 mod control;
 mod copier;
 mod fetcher;
 mod groups;
-mod context;
-mod response;
 mod offsets;
 mod partition;
+mod response;
 mod settings;
 mod source;
 mod task;
@@ -128,13 +128,13 @@ impl Mirrors {
             MirrorInput::Describe { to, names } => {
                 let named = self.tasks.iter().filter(|(name, _)| names.is_empty() || names.contains(name));
                 let mirrors = named.map(|(_, task)| task.describe(cx)).collect();
-                to.send(&DescribeMirrorsResponse { mirrors, ..Default::default() }, cx.base.out);
+                to.reply(&DescribeMirrorsResponse { mirrors, ..Default::default() }, cx.base.out);
             }
             MirrorInput::Report { to, body } => {
                 let request =
                     ReportMirrorsRequest::read(&body, to.version).expect("the broker has encoded the request");
                 let response = self.on_report(cx, &request);
-to.send(&response, cx.base.out);
+                to.reply(&response, cx.base.out);
             }
             MirrorInput::ReportResponse(frame) => {
                 if let Ok(response) = response::decode(&frame, 0) {

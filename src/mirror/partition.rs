@@ -7,7 +7,7 @@ use super::Cx;
 use super::response::records_of;
 use crate::api::fetch::PartitionData;
 use crate::error::ErrorCode;
-use crate::flaw::MirrorFlaw;
+use crate::planted::Flaw;
 use crate::record::{BatchHeader, RecordError, batch};
 use crate::replica::Leader;
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition};
@@ -100,7 +100,7 @@ impl Copy {
 
     /// The batch that the source must still have.
     fn batch_to_verify(&self, end: Offset) -> Option<BatchHeader> {
-        let is_needed = !self.is_verified && self.skip_to <= end && !MirrorFlaw::CopyNotVerified.is_planted();
+        let is_needed = !self.is_verified && self.skip_to <= end && !Flaw::CopyNotVerified.is_planted();
         match self.last_batch {
             LastBatch::Known(header) if is_needed => header,
             _ => None,

@@ -1,8 +1,8 @@
 //! Decodes and checks a source's responses.
 
 use crate::api::fetch::{FetchResponse, PartitionData};
-use crate::step::ResponseCheck;
 use crate::record::batch;
+use crate::step::ResponseCheck;
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Bytes, Message, Reader, Records, WireError};
 

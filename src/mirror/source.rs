@@ -197,7 +197,9 @@ impl Source {
         version_max: i16,
         build: impl FnOnce(&Cx<'_, '_>, i16) -> Option<A::Request<'r>>,
     ) -> Polled<Reply<A>> {
-        let Some(link) = self.links.get_mut(&(purpose, node)) else { return self.connect(cx, purpose, node).err().map(Err) };
+        let Some(link) = self.links.get_mut(&(purpose, node)) else {
+            return self.connect(cx, purpose, node).err().map(Err);
+        };
         match std::mem::replace(&mut link.phase, Phase::Idle) {
             Phase::Answered { frame, version } => return Some(Ok(Reply { frame, version, api: PhantomData })),
             Phase::Failed(why) => {

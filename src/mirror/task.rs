@@ -193,7 +193,8 @@ impl Task {
 
     pub fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, sink: &mut dyn Sink) {
         let labels = [("mirror", self.plan.name.as_str())];
-        self.copier.collect_metrics(state, replicas, &self.plan, &mut |metric, value| sink.sample(metric, &labels, value));
+        self.copier
+            .collect_metrics(state, replicas, &self.plan, &mut |metric, value| sink.sample(metric, &labels, value));
         let problems = self.control.as_ref().map_or(0, |control| control.problems(state.now, &self.plan).len());
         sink.sample(&metrics::MIRROR_PROBLEMS, &labels, (problems + usize::from(self.source.is_err())) as f64);
     }

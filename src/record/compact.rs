@@ -3,9 +3,9 @@
 use super::batch::{BatchHeader, HEADER_BYTES, TimestampType};
 use super::builder::{Builder, Fields};
 use super::compress::Codec;
-pub use super::deprecated::compact::*;
 use super::error::RecordError;
 use super::records::{Decoded, Record, decode};
+pub use crate::compat::renamed::record::compact::*;
 use crate::types::{Epoch, Millis, Offset};
 
 /// The result of filtering a batch.

@@ -5,10 +5,10 @@
 
 use super::batch::{self, BatchHeader, NO_TIMESTAMP, TimestampType, UNPACKED_BYTES_MAX};
 use super::compress::Codec;
-pub use super::deprecated::inspect::*;
 use super::error::RecordError;
 use super::records::{self, KEYLESS_MAX};
 use super::scan::scan;
+pub use crate::compat::renamed::record::inspect::*;
 use crate::types::Millis;
 
 /// Decompression budget shared by all batches of one [`LogValidator`].

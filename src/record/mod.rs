@@ -17,7 +17,6 @@ pub mod builder;
 pub mod compact;
 pub mod compress;
 pub mod crc;
-mod deprecated;
 mod error;
 pub mod inspect;
 mod marker;

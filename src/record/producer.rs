@@ -9,10 +9,10 @@ mod snapshot;
 mod transactional;
 
 use super::batch::{BatchHeader, NO_SEQUENCE, sub_sequence};
-pub use super::deprecated::producer::*;
 use super::transactions::Transactions;
+pub use crate::compat::renamed::record::producer::*;
 use crate::error::ErrorCode;
-use crate::flaw::MirrorFlaw;
+use crate::planted::Flaw;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -332,7 +332,7 @@ impl Producers {
     /// Forgets the producers of a mirror's source, so that a local producer with the same id is not taken for one of
     /// them. An open transaction stays until it is aborted, with no epoch or sequence. Returns whether there were any.
     pub(crate) fn forget_mirrored(&mut self) -> bool {
-        if MirrorFlaw::SourceProducersKept.is_planted() {
+        if Flaw::SourceProducersKept.is_planted() {
             return false;
         }
         let has_any = self.by_id.values().any(|producer| !producer.is_only_expected());

@@ -5,8 +5,8 @@ use super::format::damaged;
 use super::manifest::{Manifest, TopicInfo, cluster_of, epoch_at, manifest_key, partition_prefix};
 use super::read::RemoteLog;
 use super::store::{ObjectVersion, PutMode, Store, StoreError, StoreErrorKind, StoreResult};
-use crate::flaw::RemoteFlaw;
 use crate::log::LogSeed;
+use crate::planted::Flaw;
 use crate::record::producer::Producers;
 use crate::record::transactions::{AbortedTxn, Cut};
 use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
@@ -74,7 +74,7 @@ impl Claim {
 
     /// Replaces the manifest with `next`.
     pub(super) async fn commit(self, store: &Store, next: Manifest) -> StoreResult<Claim> {
-        let is_unconditional = RemoteFlaw::ManifestOverwritten.is_planted();
+        let is_unconditional = Flaw::ManifestOverwritten.is_planted();
         write(store, next, if is_unconditional { PutMode::Overwrite } else { PutMode::Update(self.version) }).await
     }
 }

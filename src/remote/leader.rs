@@ -11,8 +11,8 @@ use super::segment::{SegmentUploader, local_error};
 use super::store::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use crate::config::remote::TopicRemoteSettings;
 use crate::config::{RemoteSettings, TopicSettings};
-use crate::flaw::RemoteFlaw;
 use crate::log::LocalLog;
+use crate::planted::Flaw;
 use crate::record::producer::Producers;
 use crate::record::transactions::AbortedTxn;
 use crate::types::{Millis, Offset};
@@ -150,7 +150,7 @@ impl LeaderTask {
         }
         let local_retention =
             Retention { ms: self.remote.local_retention_ms, bytes: self.remote.local_retention_bytes };
-        if RemoteFlaw::LocalDeletedBeforeUpload.is_planted() && self.mode == Mode::Tiered {
+        if Flaw::LocalDeletedBeforeUpload.is_planted() && self.mode == Mode::Tiered {
             progress.local_start = local_retention.local_breach(local, self.now, (0, self.stable), true)?;
         }
         let (mut next, dropped) = match self.drop_segments(&remote, &stored, local, replaces).await {

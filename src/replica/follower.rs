@@ -12,7 +12,7 @@ use super::leader::{Durability, Leader, Moved};
 use super::local::Local;
 use crate::error::ErrorCode;
 use crate::event::Opened;
-use crate::flaw::Flaw;
+use crate::planted::Flaw;
 use crate::record::batch;
 use crate::record::compact::filler;
 use crate::record::producer::Producers;

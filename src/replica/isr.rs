@@ -8,7 +8,7 @@
 //! - A response applies only to the pending proposal.
 
 use crate::error::ErrorCode;
-use crate::flaw::Flaw;
+use crate::planted::Flaw;
 use crate::types::{Epoch, Millis, NodeId, Offset};
 
 /// A follower that fetches less often than this is not considered nearly caught up.

@@ -1,6 +1,5 @@
 //! The replication state machine of one partition.
 
-mod deprecated;
 mod epochs;
 mod follower;
 mod isr;
@@ -12,7 +11,7 @@ mod throttle;
 mod tiered;
 mod view;
 
-pub use deprecated::*;
+pub use crate::compat::renamed::replica::*;
 pub use epochs::Epochs;
 pub use follower::{
     FOLLOW_BACKOFF_MS, FOLLOW_RETRY_MS, FetchPartitionResponse, Follower, Position, ReplicatedBatch, Step,

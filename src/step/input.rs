@@ -154,4 +154,3 @@ pub struct VerifiedFetch {
     pub(crate) correlation_id: i32,
     pub(crate) frame_bytes: usize,
 }
-

@@ -65,4 +65,3 @@ impl fmt::Debug for RemoteJob {
         write!(f, "RemoteJob({})", self.name)
     }
 }
-

@@ -42,4 +42,3 @@ pub enum SourceEvent<'a> {
 pub struct ResponseCheck {
     pub(crate) is_intact: bool,
 }
-

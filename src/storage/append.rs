@@ -3,9 +3,10 @@
 use super::batch::{Buffers, PendingAppend, SharedBytes};
 use super::flush::Task;
 use super::hold::Held;
-use super::{LogManager, storage_error};
-use crate::event::{Appended, Input, StorageError};
+use super::{StorageManager, storage_error};
+use crate::event::{Appended, StorageError};
 use crate::log::{AppendBatch, Disk, DiskError, DiskErrorKind, Log};
+use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 
 /// The appends and syncs of one pass of the event loop. Record bytes may be borrowed from the requests of that pass.
@@ -18,7 +19,7 @@ pub struct Pass<'a> {
 
 impl<'a> Pass<'a> {
     /// Declares that borrowed batches of this pass may lie in `buffer`. Those that must outlive the pass then keep a
-    /// reference to it until they are written, instead of being copied. Call it before [`LogManager::submit`].
+    /// reference to it until they are written, instead of being copied. Call it before [`StorageManager::submit`].
     pub fn share(&mut self, buffer: &'a SharedBytes) {
         self.buffers.add(buffer);
     }
@@ -31,7 +32,7 @@ impl<'a> Pass<'a> {
     }
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// Writes the appends of a pass or starts their jobs, and starts a flush job for each directory that has work.
     pub fn end_pass(&mut self, now: Millis, pass: &mut Pass<'_>) {
         self.holds.last_pass = now;

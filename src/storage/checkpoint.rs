@@ -4,18 +4,18 @@ use super::delete::Removal;
 use super::flush::{FlushJob, FlushResult, Task};
 use super::hold::Held;
 use super::job::{Work, Worker};
-use super::{Entry, LogManager, checkpoint_key, storage_error};
-use crate::event::Input;
-use crate::flaw::Flaw;
+use super::{Entry, StorageManager, checkpoint_key, storage_error};
 use crate::log::checkpoint::{CLEANED, HIGH_WATERMARKS, Offsets, RECOVERY_POINTS};
 use crate::log::{Disk, DiskErrorKind, Log, parse_dir_name};
+use crate::planted::Flaw;
+use crate::step::Input;
 use crate::types::{LogId, Millis, Offset};
 use std::sync::Arc;
 
 /// Delay before checkpoints that failed on a full disk are written again.
 const RETRY_MS: Millis = 1_000;
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// Starts a flush job for each directory that has tasks or due checkpoints.
     pub(super) fn start_flushes(&mut self) {
         (0..self.dirs.len()).for_each(|dir| self.start_due_flush(dir));

@@ -1,13 +1,14 @@
 //! Retention and DeleteRecords, and the periodic check that also queues a log for compaction.
 
-use super::LogManager;
+use super::StorageManager;
 use super::compaction::CleanRequest;
 use crate::change_log::Change;
-use crate::event::{Input, Tombstones};
+use crate::event::Tombstones;
 use crate::log::{Disk, DiskResult};
+use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     pub(super) fn advance_log_start(&mut self, log: LogId, generation: u32, start: Offset) {
         match self.open_log(log, generation) {
             Ok((dir, open)) => {

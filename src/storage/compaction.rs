@@ -9,11 +9,12 @@ use super::flush::Task;
 use super::hold::Held;
 use super::job::{Outcome, Work, Worker};
 use super::lookup::Lookup;
-use super::{LogManager, checkpoint_key};
+use super::{StorageManager, checkpoint_key};
 use crate::config::BrokerSettings;
-use crate::event::{Effect, Input, Level, Tombstones};
+use crate::event::{Level, Tombstones};
 use crate::log::compact::{PendingSwap, Round};
 use crate::log::{Compacted, Disk, DiskErrorKind, DiskResult};
+use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -223,8 +224,8 @@ impl<D: Disk> CompactJob<D> {
     }
 }
 
-impl<D: Disk> LogManager<D> {
-    /// Queues a log for compaction if it has work. [`LogManager::run_cleaner`] starts the round.
+impl<D: Disk> StorageManager<D> {
+    /// Queues a log for compaction if it has work. [`StorageManager::run_cleaner`] starts the round.
     pub(super) fn queue_compaction(&mut self, now: Millis, log: LogId, request: CleanRequest) -> DiskResult<()> {
         if self.is_busy(log) || self.resume_swap(log, request.generation) || !self.cleaner.is_enabled() {
             return Ok(());

@@ -8,7 +8,7 @@
 use super::flush::Task;
 use super::job::{Outcome, Work, Worker};
 use super::recover::is_same_topic;
-use super::{LogManager, checkpoint_key};
+use super::{StorageManager, checkpoint_key};
 use crate::event::LogName;
 use crate::log::{Disk, DiskErrorKind, DiskResult, move_away, topic_id_of};
 use crate::types::{LogId, Millis};
@@ -63,7 +63,7 @@ impl<D: Disk> DiscardJob<D> {
     }
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     pub(super) fn delete(&mut self, log: LogId) {
         self.abandon_future_log(log);
         // The log may still be waiting for its name.

@@ -5,15 +5,15 @@
 //! Without writers the event loop does I/O anyway. It then waits for the job instead of holding an operation that takes
 //! the log away.
 
-use super::LogManager;
+use super::StorageManager;
 use super::batch::{Buffers, PendingAppend};
 use super::compaction::CleanRequest;
 use super::flush::Task;
 use super::job::SharedJob;
 use super::write::WriteJob;
-use crate::event::Effect;
-use crate::flaw::Flaw;
 use crate::log::{Compacted, Disk, DiskError, DiskResult};
+use crate::planted::Flaw;
+use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -132,7 +132,7 @@ impl<D: Disk> Holds<D> {
     }
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// The size of the batches that wait for a write and lie in no [shared](super::Pass::share) buffer, such as those
     /// that the broker has recompressed. A driver with writers must limit it, by reading no more requests.
     pub fn unshared_bytes(&self) -> usize {
@@ -208,7 +208,7 @@ impl<D: Disk> LogManager<D> {
         }
     }
 
-    /// Like [`LogManager::run_or_hold`], for an operation that needs no holding unless there are writers.
+    /// Like [`StorageManager::run_or_hold`], for an operation that needs no holding unless there are writers.
     pub(super) fn after_writes(&mut self, now: Millis, log: LogId, operation: Held) {
         if self.uses_writers { self.run_or_hold(now, log, operation) } else { self.run(now, log, operation) }
     }

@@ -40,7 +40,7 @@ pub enum Worker {
 }
 
 impl Worker {
-    /// Whether this worker's jobs must have run before [`LogManager::close`](super::LogManager::close).
+    /// Whether this worker's jobs must have run before [`StorageManager::close`](super::StorageManager::close).
     pub fn blocks_shutdown(self) -> bool {
         matches!(self, Worker::Flusher(_) | Worker::Recovery(_))
     }
@@ -132,7 +132,7 @@ pub(super) enum Work<D: Disk> {
     Validate { token: u64, inspection: LogValidator },
 }
 
-/// The result of a job, for [`LogManager::complete`](super::LogManager::complete).
+/// The result of a job, for [`StorageManager::complete`](super::StorageManager::complete).
 pub struct JobResult<D: Disk>(pub(super) Outcome<D>);
 
 pub(super) enum Outcome<D: Disk> {
@@ -174,7 +174,7 @@ impl<D: Disk> Job<D> {
     }
 
     /// Describes the job if it is a write. These exist only after
-    /// [`LogManager::use_writers`](super::LogManager::use_writers), and may run in any order, because a log has one at
+    /// [`StorageManager::use_writers`](super::StorageManager::use_writers), and may run in any order, because a log has one at
     /// a time. A write names the [`Worker::Roller`] of its directory, but should get a thread that does nothing else.
     pub fn as_write(&self) -> Option<WriteInfo> {
         match &self.work {

@@ -3,9 +3,10 @@
 
 use super::job::{Outcome, Work, Worker};
 use super::query::LocateQuery;
-use super::{LogManager, storage_error};
-use crate::event::{DirUse, Effect, QueryResult, Read, StorageError, StorageQuery, Tombstones};
+use super::{StorageManager, storage_error};
+use crate::event::{DirUse, QueryResult, Read, StorageError, StorageQuery, Tombstones};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log};
+use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -96,7 +97,7 @@ fn search<D: Disk>(log: &mut Log<D>, query: TimeQuery) -> DiskResult<Option<(Off
     })
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// A snapshot of an open log, from the segment of offset `from` on.
     pub(super) fn read_snapshot(&mut self, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
         let (generation, promotions) = self.entry(id).map_or((0, 0), |entry| (entry.generation, entry.promotions));

@@ -1,14 +1,14 @@
-//! [`LogManager`]: all partition logs of a node, across its log directories.
+//! [`StorageManager`]: all partition logs of a node, across its log directories.
 //!
 //! The manager carries out the node's storage effects. Lookups that only touch the page cache are done at once, and so
-//! are appends unless the driver calls [`LogManager::use_writers`]. Work that may block is returned as a [`Job`]: the
+//! are appends unless the driver calls [`StorageManager::use_writers`]. Work that may block is returned as a [`Job`]: the
 //! daemon runs jobs on threads, and the simulator runs them after seeded delays and may crash between any two.
 //!
 //! A driver repeats these steps:
 //!
-//! 1. [`LogManager::submit`] each effect, then [`LogManager::end_pass`].
-//! 2. Drain [`LogManager::output`]: start the jobs, step the node with the inputs, and write the log events.
-//! 3. Pass each job's result to [`LogManager::complete`], and call [`LogManager::tick`] at [`LogManager::deadline`].
+//! 1. [`StorageManager::submit`] each effect, then [`StorageManager::end_pass`].
+//! 2. Drain [`StorageManager::output`]: start the jobs, step the node with the inputs, and write the log events.
+//! 3. Pass each job's result to [`StorageManager::complete`], and call [`StorageManager::tick`] at [`StorageManager::deadline`].
 
 mod append;
 mod batch;
@@ -45,8 +45,9 @@ pub use monitoring::MetricsCursor;
 
 use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
-use crate::event::{Effect, Input, Level, LogName, Opened, QueryResult, StorageError};
+use crate::event::{Level, LogName, Opened, QueryResult, StorageError};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
+use crate::step::{Effect, Input};
 use crate::types::{FileRange, LogId, Millis, Offset, Partition};
 use job::{Outcome, Work};
 use open::OpenRequest;
@@ -75,7 +76,7 @@ pub struct StorageCounters {
 
 /// See the [module documentation](self).
 #[doc(hidden)]
-pub struct LogManager<D: Disk> {
+pub struct StorageManager<D: Disk> {
     dirs: Vec<LogDir<D>>,
     /// Configured directories that could not be used at startup.
     unusable_dirs: Vec<PathBuf>,
@@ -155,7 +156,7 @@ impl<D: Disk> Entry<D> {
     }
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// `real_paths` has the canonical path of each entry of `log.dirs`; `unusable_dirs` are those that did not load.
     pub fn new(
         dirs: Vec<LogDir<D>>,
@@ -163,7 +164,7 @@ impl<D: Disk> LogManager<D> {
         real_paths: Vec<PathBuf>,
         settings: &BrokerSettings,
     ) -> Self {
-        let mut manager = LogManager {
+        let mut manager = StorageManager {
             dirs,
             unusable_dirs,
             real_paths,
@@ -245,7 +246,10 @@ impl<D: Disk> LogManager<D> {
                 }
                 return Some(Effect::Remote(job));
             }
-            Effect::Reply { .. } | Effect::Source(_) | Effect::Telemetry(_) | Effect::Admit { .. }
+            Effect::Reply { .. }
+            | Effect::Source(_)
+            | Effect::Telemetry(_)
+            | Effect::Admit { .. }
             | Effect::Close { .. }
             | Effect::Again { .. }
             | Effect::Peer { .. }
@@ -293,7 +297,9 @@ impl<D: Disk> LogManager<D> {
                 }
             }
             Effect::Truncate { log, generation, to } => self.truncate(now, log, generation, Truncation::From(to), None),
-            Effect::Restart { log, generation, start, seed } => self.truncate(now, log, generation, Truncation::All(start), seed.map(|seed| *seed)),
+            Effect::Restart { log, generation, start, seed } => {
+                self.truncate(now, log, generation, Truncation::All(start), seed.map(|seed| *seed))
+            }
             Effect::SaveHighWatermarks { offsets } => self.save_high_watermarks(&offsets),
             other => return Some(other),
         }
@@ -331,7 +337,7 @@ impl<D: Disk> LogManager<D> {
         self.start_flushes();
     }
 
-    /// When [`LogManager::tick`] is due.
+    /// When [`StorageManager::tick`] is due.
     pub fn deadline(&self) -> Option<Millis> {
         [self.timers.checkpoint_at, self.timers.sweep_at, self.timers.retry_at, self.changes.deadline()]
             .into_iter()
@@ -384,7 +390,7 @@ impl<D: Disk> LogManager<D> {
         self.logs_from(LogId(0))
     }
 
-    /// As [`LogManager::logs`], from `first` on.
+    /// As [`StorageManager::logs`], from `first` on.
     pub fn logs_from(&self, first: LogId) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
         (first.0..).zip(self.entries.get(first.0 as usize..).unwrap_or_default()).filter_map(|(id, entry)| {
             let entry = entry.as_ref()?;

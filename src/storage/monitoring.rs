@@ -1,6 +1,6 @@
 //! The cleaner's metrics, collected in slices of bounded size.
 
-use super::LogManager;
+use super::StorageManager;
 use crate::log::{Disk, Log};
 use crate::metrics::{self, Sink};
 use crate::types::{LogId, Millis};
@@ -15,7 +15,7 @@ pub struct MetricsCursor {
     dirty_bytes: u64,
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// Collects one slice of the metrics. Returns whether they are complete.
     pub fn collect_metrics(&self, now: Millis, cursor: &mut MetricsCursor, sink: &mut dyn Sink) -> bool {
         for (visited, (id, _, log)) in self.logs_from(LogId(cursor.next_log)).enumerate() {

@@ -2,9 +2,10 @@
 //! [promotion](super::promotion) then completes the move.
 
 use super::job::{Work, Worker};
-use super::{LogManager, checkpoint_key};
-use crate::event::{Input, Level, LogName};
+use super::{StorageManager, checkpoint_key};
+use crate::event::{Level, LogName};
 use crate::log::{Disk, DiskResult, Log, Transfer};
+use crate::step::Input;
 use crate::types::{LogId, Offset};
 
 /// A future log has caught up once a round copies no more than this.
@@ -57,7 +58,7 @@ fn catch_up<D: Disk>(mut copy: Transfer<D>) -> DiskResult<Transfer<D>> {
     Ok(copy)
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// Starts to move a log to `dir`. If it is there already, this cancels a move in progress.
     pub(super) fn start_move(&mut self, log: LogId, generation: u32, dir: usize) {
         self.abandon_future_log(log);

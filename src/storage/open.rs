@@ -4,17 +4,18 @@ use super::delete::Removal;
 use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenJob, OpenMode, OpenResult};
-use super::{Entry, LogManager, checkpoint_key, storage_error};
-use crate::event::{Input, Level, LogName, Opened, StorageError};
+use super::{Entry, StorageManager, checkpoint_key, storage_error};
+use crate::event::{Level, LogName, Opened, StorageError};
 use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, Log, LogConfig, Opening, aside_dir_name};
+use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::sync::Arc;
 
 /// The number of recovered logs whose files stay open until their first sync. Beyond it, everything is synced at once.
 const AWAITING_SYNC_MAX: usize = 1024;
 
-/// The fields of [`Effect::Open`](crate::event::Effect::Open).
+/// The fields of [`Effect::Open`](crate::step::Effect::Open).
 #[derive(Clone)]
 pub(super) struct OpenRequest {
     pub log: LogId,
@@ -28,7 +29,7 @@ pub(super) struct OpenRequest {
     pub searched: Vec<usize>,
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     pub(super) fn open(&mut self, now: Millis, request: OpenRequest) {
         if let Some(waiting) = self.deleting.get_mut(&request.name.dir_name()) {
             return waiting.push(request);

@@ -4,15 +4,16 @@
 //! rest and opens the copy. The log's operations are [held](super::hold) meanwhile, and so are its queries. The node
 //! keeps its generation and its state, and only sees the results later.
 
-use super::LogManager;
+use super::StorageManager;
 use super::flush::{Flusher, Task};
 use super::hold::Awaited;
 use super::job::{Blocking, SharedJob, Work, Worker};
 use super::moves::FutureLog;
 use super::open::OpenRequest;
 use super::recover::{OpenResult, describe};
-use crate::event::{Input, Opened, StorageError, StorageQuery};
+use crate::event::{Opened, StorageError, StorageQuery};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
+use crate::step::Input;
 use crate::types::{LogId, Millis};
 use std::sync::{Arc, Mutex};
 
@@ -104,8 +105,8 @@ fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult
     Ok((log, Opened { epochs, damaged: found.damaged, ..describe(dir, found) }))
 }
 
-impl<D: Disk> LogManager<D> {
-    /// Carries out an [`Effect::Settle`](crate::event::Effect::Settle).
+impl<D: Disk> StorageManager<D> {
+    /// Carries out an [`Effect::Settle`](crate::step::Effect::Settle).
     pub(super) fn promote_future_log(&mut self, log: LogId, generation: u32) {
         let Some(entry) = self.entry(log) else { return };
         let (previous, name) = (std::mem::replace(&mut entry.generation, generation), entry.name.dir_name());

@@ -2,11 +2,12 @@
 
 use super::job::{Outcome, Work, Worker};
 use super::lookup::{Lookup, TimeQuery};
-use super::{LogManager, storage_error};
-use crate::event::{DirUse, Input, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
+use super::{StorageManager, storage_error};
+use crate::event::{DirUse, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
 use crate::log::{Disk, DiskFile, DiskResult, Log};
 use crate::record::RecordError;
 use crate::record::inspect::LogValidator;
+use crate::step::Input;
 use crate::types::{FileRange, LogId, Millis};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -61,7 +62,7 @@ pub(super) fn validate(inspection: LogValidator) -> QueryResult {
     QueryResult::Inspected(std::panic::catch_unwind(|| inspection.run()).unwrap_or(failed))
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     pub(super) fn query(&mut self, now: Millis, token: u64, query: StorageQuery) {
         let promoted = match &query {
             StorageQuery::Locate { reads, .. } => self.first_promoted(reads),

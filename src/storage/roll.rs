@@ -3,13 +3,14 @@
 
 use super::hold::{Awaited, Held};
 use super::job::{Work, Worker};
-use super::{LogManager, storage_error};
-use crate::event::{Appended, Input};
+use super::{StorageManager, storage_error};
+use crate::event::Appended;
 use crate::log::{Disk, DiskErrorKind};
+use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::collections::VecDeque;
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// Starts the roll that retention or compaction would otherwise do on the event loop.
     pub(super) fn roll_before_cleaning(&mut self, now: Millis, log: LogId, generation: u32, upto: Offset) {
         if self.holds.contains(log) || self.cleaner.is_swapping(log, 0) {

@@ -2,7 +2,7 @@
 
 use super::dir::sync_everything;
 use super::flush::Flusher;
-use super::{LogManager, checkpoint_key};
+use super::{StorageManager, checkpoint_key};
 use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown, write_offsets};
 use crate::log::{Disk, DiskErrorKind, DiskResult};
 use crate::types::META_LOG;
@@ -10,8 +10,8 @@ use crate::types::META_LOG;
 /// The number of logs from which a directory is synced as a whole.
 const SYNC_TOGETHER_LOGS: usize = 64;
 
-impl<D: Disk> LogManager<D> {
-    /// Whether [`LogManager::close`] may be called. A node that never became ready after a crash or a data loss must
+impl<D: Disk> StorageManager<D> {
+    /// Whether [`StorageManager::close`] may be called. A node that never became ready after a crash or a data loss must
     /// not leave a clean-shutdown file, which would hide that from the controller.
     pub fn may_close_cleanly(&self, logs_loaded: bool) -> bool {
         let is_intact = || self.entries.iter().flatten().all(|entry| entry.missing_range.is_none());

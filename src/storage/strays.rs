@@ -2,7 +2,7 @@
 
 use super::dir::LogDir;
 use super::job::{Work, Worker};
-use super::{LogManager, checkpoint_key};
+use super::{StorageManager, checkpoint_key};
 use crate::event::{Level, LogName};
 use crate::log::{
     Disk, DiskResult, aside_dir_name, is_aside_dir, is_stray_dir, parse_dir_name, quarantine, stray_dir_name,
@@ -43,7 +43,7 @@ impl<D: Disk> StrayScan<D> {
     }
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// Call once, when the node becomes ready: its metadata is now at least as new as its logs.
     pub fn metadata_caught_up(&mut self) {
         self.metadata_is_current = true;

@@ -1,7 +1,7 @@
 //! Has the flusher remove the files of deleted segments once `file.delete.delay.ms` has passed.
 
 use super::flush::Task;
-use super::{Entry, LogManager};
+use super::{Entry, StorageManager};
 use crate::log::Disk;
 use crate::types::Millis;
 
@@ -10,7 +10,7 @@ const SWEEP_LOGS_MAX: usize = 16;
 /// The pause before the next logs are swept.
 const SWEEP_PAUSE_MS: Millis = 10;
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// Removes the files of deleted segments whose delay ends by `due`, in one directory or in all.
     pub(super) fn sweep(&mut self, now: Millis, due: Millis, only_dir: Option<usize>) {
         if only_dir.is_none() {

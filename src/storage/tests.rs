@@ -1,12 +1,13 @@
 //! The log manager with one stalled log directory, whose jobs run only when a test lets them.
 
-use super::{Job, LogDir, LogManager, Pass, Worker};
+use super::{Job, LogDir, Pass, StorageManager, Worker};
 use crate::config::BrokerSettings;
-use crate::event::{Effect, Input, LogName, Tombstones};
+use crate::event::{LogName, Tombstones};
 use crate::log::memory::MemoryDisk;
 use crate::log::{DiskErrorKind, LogConfig};
 use crate::record::builder::Builder;
 use crate::record::compress::Codec;
+use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -17,7 +18,7 @@ const SLOW: LogId = LogId(1);
 const FAST: LogId = LogId(2);
 
 struct Harness {
-    manager: LogManager<MemoryDisk>,
+    manager: StorageManager<MemoryDisk>,
     slow_disk: MemoryDisk,
     stalled: VecDeque<Job<MemoryDisk>>,
     inputs: Vec<Input<'static>>,
@@ -28,7 +29,7 @@ impl Harness {
     fn new() -> Harness {
         let disks = [MemoryDisk::new(), MemoryDisk::new()];
         let load = |dir: usize| LogDir::load(format!("/disk{dir}").into(), disks[dir].clone(), None).unwrap();
-        let manager = LogManager::new(vec![load(0), load(1)], Vec::new(), Vec::new(), &BrokerSettings::default());
+        let manager = StorageManager::new(vec![load(0), load(1)], Vec::new(), Vec::new(), &BrokerSettings::default());
         let mut harness =
             Harness { manager, slow_disk: disks[0].clone(), stalled: VecDeque::new(), inputs: Vec::new() };
         for (dir, log, topic, segment_bytes) in [(0, SLOW, "slow", 100), (1, FAST, "fast", 1 << 20)] {
@@ -42,7 +43,7 @@ impl Harness {
     }
 
     /// Does work of the event loop, which must neither sync the slow disk nor create, rename or remove a file on it.
-    fn on_loop(&mut self, work: impl FnOnce(&mut LogManager<MemoryDisk>)) {
+    fn on_loop(&mut self, work: impl FnOnce(&mut StorageManager<MemoryDisk>)) {
         let before = (self.slow_disk.syncs(), self.slow_files());
         work(&mut self.manager);
         assert_eq!((self.slow_disk.syncs(), self.slow_files()), before);

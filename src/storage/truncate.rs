@@ -6,9 +6,10 @@
 use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
-use super::{LogManager, checkpoint_key, storage_error};
-use crate::event::{Input, StorageError};
+use super::{StorageManager, checkpoint_key, storage_error};
+use crate::event::StorageError;
 use crate::log::{Disk, DiskResult, Log, LogSeed, Truncation};
+use crate::step::Input;
 use crate::types::{LogId, Millis};
 
 /// A log on its way through truncation.
@@ -37,8 +38,15 @@ impl<D: Disk> TruncatedLog<D> {
     }
 }
 
-impl<D: Disk> LogManager<D> {
-    pub(super) fn truncate(&mut self, now: Millis, log: LogId, generation: u32, truncation: Truncation, seed: Option<LogSeed>) {
+impl<D: Disk> StorageManager<D> {
+    pub(super) fn truncate(
+        &mut self,
+        now: Millis,
+        log: LogId,
+        generation: u32,
+        truncation: Truncation,
+        seed: Option<LogSeed>,
+    ) {
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         (entry.generation, entry.in_job) = (generation, false);
         let dir = entry.dir;

@@ -1,4 +1,4 @@
-//! Writes as jobs, for a driver that [uses writers](LogManager::use_writers).
+//! Writes as jobs, for a driver that [uses writers](StorageManager::use_writers).
 //!
 //! A log has one write in flight, and its later operations are [held](super::hold). The appends that accumulate
 //! meanwhile form its next write. Readers, syncs and checkpoints see the log as it was before, until the completion
@@ -7,9 +7,9 @@
 use super::batch::PendingAppend;
 use super::hold::{Awaited, Held};
 use super::job::{Blocking, SharedJob, Work, Worker, WriteInfo};
-use super::{Entry, LogManager};
-use crate::event::Input;
+use super::{Entry, StorageManager};
 use crate::log::{AppendBatch, Disk, DiskResult, Log, SegmentWrite, SideResult, SideWrites, WrittenBatches};
+use crate::step::Input;
 use crate::types::{LogId, Millis};
 use std::collections::VecDeque;
 
@@ -42,12 +42,12 @@ impl<D: Disk> Blocking for WriteJob<D> {
     }
 }
 
-impl<D: Disk> LogManager<D> {
+impl<D: Disk> StorageManager<D> {
     /// Returns appends and index writes as jobs from now on, instead of doing them at once. The driver must start a job
     /// that has [`Job::as_write`](super::Job::as_write) on a thread for writes, whatever its worker.
     ///
     /// Appends then wait in memory for as long as their disk stalls. The driver must limit the memory of the buffers
-    /// that it [shares](super::Pass::share), and [`LogManager::unshared_bytes`].
+    /// that it [shares](super::Pass::share), and [`StorageManager::unshared_bytes`].
     pub fn use_writers(&mut self) {
         self.uses_writers = true;
     }

@@ -1,12 +1,12 @@
-//! `Node::step` for one Produce request, from frame to reply, including the append.
+//! `Engine::step` for one Produce request, from frame to reply, including the append.
 
 use crate::build_batch;
 use crate::test_node::{node_config, parse_settings};
 use divan::{Bencher, black_box};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use kq::event::{Appended, Effect, Input, Opened, Peer};
-use kq::node::Node;
+use kq::engine::{Effect, Engine, Input};
+use kq::event::{Appended, Opened, Peer};
 use kq::record::batch::BatchHeader;
 use kq::types::{ConnId, LogId, Millis, Offset, Uuid};
 use kq::wire::header::RequestHeader;
@@ -19,7 +19,7 @@ const PRODUCE_VERSION: i16 = 12;
 
 /// A node whose storage effects complete immediately.
 struct Bench {
-    node: Node,
+    node: Engine,
     peer: Peer,
     slot: u64,
     ends: BTreeMap<LogId, Offset>,
@@ -52,14 +52,14 @@ impl Bench {
             ..Default::default()
         };
         bench.frame(&frame(&CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 5));
-        assert!(bench.node.is_ready() && bench.replies == 1, "the topic was not created");
+        assert!(bench.node.status().is_ready() && bench.replies == 1, "the topic was not created");
         bench
     }
 
     fn frame(&mut self, bytes: &[u8]) {
         let mut effects = Vec::new();
         let peer = self.peer.clone();
-        let input = Input::Frame { conn: CONN, slot: self.slot, peer: &peer, bytes };
+        let input = Input::Frame { conn: CONN, slot: self.slot, peer: &peer, bytes, summary: None };
         self.slot += 1;
         self.node.step(NOW, input, &mut effects);
         self.perform(effects);

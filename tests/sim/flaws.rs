@@ -131,30 +131,30 @@ fn flaw_unstored_offsets_skipped() {
 
 #[test]
 fn flaw_task_assigned_before_release() {
-    assert_detected(StreamsFlaw::TaskAssignedBeforeRelease, STREAMS, 11);
+    assert_detected(Flaw::TaskAssignedBeforeRelease, STREAMS, 11);
 }
 
 #[test]
 fn flaw_source_producers_kept() {
-    assert_detected(MirrorFlaw::SourceProducersKept, MIRRORS, 1);
+    assert_detected(Flaw::SourceProducersKept, MIRRORS, 1);
 }
 
 #[test]
 fn flaw_open_transactions_kept() {
-    assert_detected(MirrorFlaw::OpenTransactionsKept, MIRRORS, 1);
+    assert_detected(Flaw::OpenTransactionsKept, MIRRORS, 1);
 }
 
 #[test]
 fn flaw_manifest_overwritten() {
-    assert_detected(RemoteFlaw::ManifestOverwritten, TIERED, 22);
+    assert_detected(Flaw::ManifestOverwritten, TIERED, 22);
 }
 
 #[test]
 fn flaw_local_deleted_before_upload() {
-    assert_detected(RemoteFlaw::LocalDeletedBeforeUpload, TIERED, 3);
+    assert_detected(Flaw::LocalDeletedBeforeUpload, TIERED, 3);
 }
 
 #[test]
 fn flaw_bucket_ignored_by_unclean_leader() {
-    assert_detected(RemoteFlaw::BucketIgnoredByUncleanLeader, TIERED_SCENARIOS, 0);
+    assert_detected(Flaw::BucketIgnoredByUncleanLeader, TIERED_SCENARIOS, 0);
 }

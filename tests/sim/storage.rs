@@ -1,4 +1,4 @@
-//! Drives the production [`LogManager`] on in-memory disks. Each job runs after a seeded delay, and its result arrives
+//! Drives the production [`StorageManager`] on in-memory disks. Each job runs after a seeded delay, and its result arrives
 //! after another, so a crash can fall between any two jobs or between a job and its completion. With
 //! most seeds, writes are jobs too, and those of different logs run and complete in any order.
 
@@ -6,12 +6,12 @@ use crate::oracle::PartitionId;
 use crate::rng::Rng;
 use kq::api::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
 use kq::config::BrokerSettings;
-use kq::event::{Effect, Input, LogName, QueryResult, StorageError, StorageQuery};
+use kq::engine::{Effect, Input};
+use kq::event::{LogName, QueryResult, StorageError, StorageQuery};
 use kq::log::memory::MemoryDisk;
 use kq::log::{DiskFile, DiskResult, LogConfig};
-use kq::node::{Node, RemoteJob};
 use kq::share::SHARE_STATE_TOPIC;
-use kq::storage::{Job, JobResult, LogDir, LogManager, Pass, Worker};
+use kq::storage::{Job, JobResult, LogDir, Pass, StorageManager, Worker};
 use kq::types::{Epoch, FileRange, LogId, META_LOG, Millis, Offset};
 use kq::wire::header::RequestHeader;
 use kq::wire::{Message, Writer};
@@ -71,7 +71,7 @@ pub struct Content {
 
 /// The storage of one run of a node.
 pub struct Storage {
-    manager: LogManager<MemoryDisk>,
+    manager: StorageManager<MemoryDisk>,
     pass: Pass<'static>,
     queues: BTreeMap<Worker, VecDeque<Job<MemoryDisk>>>,
     finished: Vec<JobResult<MemoryDisk>>,
@@ -104,7 +104,7 @@ impl Storage {
         shape: &Shape,
     ) -> DiskResult<Storage> {
         let dirs = disks.iter().enumerate().map(|(dir, disk)| LogDir::load(path_of(dir), disk.clone(), None));
-        let mut manager = LogManager::new(dirs.collect::<DiskResult<_>>()?, Vec::new(), Vec::new(), settings);
+        let mut manager = StorageManager::new(dirs.collect::<DiskResult<_>>()?, Vec::new(), Vec::new(), settings);
         manager.set_checkpoint_delay(checkpoint_ms);
         if shape.uses_writers {
             manager.use_writers();

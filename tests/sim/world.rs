@@ -17,9 +17,9 @@ use crate::producer::Producer;
 use crate::rng::Rng;
 use crate::storage::{Shape, Storage, StorageEvent};
 use kq::api::produce::ProduceResponse;
-use kq::event::{Effect, Input, Peer};
+use kq::engine::{Effect, Engine, Input};
+use kq::event::Peer;
 use kq::log::memory::MemoryDisk;
-use kq::node::Node;
 use kq::types::{ConnId, Millis, Uuid};
 use kq::wire::Chunk;
 use std::collections::BTreeMap;
@@ -109,7 +109,7 @@ pub struct World {
     rng: Rng,
     shape: Shape,
     now: Millis,
-    node: Node,
+    node: Engine,
     store: Option<Storage>,
     disks: Vec<MemoryDisk>,
     events: BTreeMap<(Millis, u64), Event>,
@@ -308,7 +308,7 @@ impl World {
             Event::Frame { client, conn, slot, bytes } => {
                 if self.clients[client].1.as_ref().is_some_and(|c| c.id == conn) {
                     let peer = Peer { listener: 0, host: "127.0.0.1".to_owned() };
-                    self.step(Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes: &bytes });
+                    self.step(Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes: &bytes, summary: None });
                 }
             }
             Event::Reply { client, conn, bytes } => self.call(client, conn, |client, cx| client.reply(cx, &bytes)),
@@ -324,7 +324,13 @@ impl World {
                 if let Some(bytes) = self.store.as_ref().and_then(|store| store.move_request(&mut self.rng)) {
                     self.next_conn += 1;
                     let peer = Peer { listener: 0, host: "127.0.0.1".to_owned() };
-                    self.step(Input::Frame { conn: ConnId(self.next_conn), slot: 0, peer: &peer, bytes: &bytes });
+                    self.step(Input::Frame {
+                        conn: ConnId(self.next_conn),
+                        slot: 0,
+                        peer: &peer,
+                        bytes: &bytes,
+                        summary: None,
+                    });
                     self.at(self.now + 1, Event::Gone(self.next_conn));
                 }
                 let next = self.now + 1 + self.rng.below(MOVE_PAUSE_MS * self.pace);
@@ -340,7 +346,7 @@ impl World {
     fn step(&mut self, input: Input<'_>) {
         let mut effects = Vec::new();
         self.node.step(self.now, input, &mut effects);
-self.node.check_invariants();
+        self.node.check_invariants();
         self.perform(effects);
         // Vary the number of steps per pass.
         if self.rng.one_in(3) {
@@ -363,13 +369,13 @@ self.node.check_invariants();
                 Some(Effect::Note { message, .. }) => {
                     self.metadata_offline |= message.starts_with("the metadata log is offline");
                 }
-                Some(Effect::Close { conn, reason }) => self.closed(conn.0, &reason),
+                Some(Effect::Close { conn, reason, .. }) => self.closed(conn.0, &reason),
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
                 Some(_) => {}
             }
         }
         for (conn, slot, peer, bytes) in again {
-            self.step(Input::Frame { conn, slot, peer: &peer, bytes: &bytes });
+            self.step(Input::Frame { conn, slot, peer: &peer, bytes: &bytes, summary: None });
         }
     }
 
@@ -377,7 +383,7 @@ self.node.check_invariants();
     fn after_step(&mut self) {
         loop {
             let Some(store) = &mut self.store else { return };
-            store.set_ready(self.node.is_ready());
+            store.set_ready(self.node.status().is_ready());
             store.take_log_events().for_each(|line| self.oracle.trace(|| format!("{} {line}", self.now)));
             let inputs = store.take_inputs();
             for (at, event) in store.schedule(self.now, 0, &mut self.rng) {
@@ -492,7 +498,7 @@ pub fn brief(effect: &Effect<'_>) -> String {
     let mut text = match effect {
         Effect::Append { log, base_offset, .. } => format!("Append {log:?} at {base_offset}"),
         Effect::Reply { conn, slot, .. } => format!("Reply {conn:?} {slot}"),
-        Effect::Send { node, lane, frame } => format!("Send {lane:?} to {node}: key {:?}", &frame[..2]),
+        Effect::Send { node, channel, frame } => format!("Send {channel:?} to {node}: key {:?}", &frame[..2]),
         other => format!("{other:?}"),
     };
     text.truncate(160);

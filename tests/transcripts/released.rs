@@ -76,10 +76,15 @@ impl Program {
     /// Returns the body of the response. The version must not be a flexible one.
     fn call<'m, M: Message<'m>>(&mut self, version: i16, request: &M) -> Vec<u8> {
         let mut frame = Writer::new();
-        RequestHeader { api_key: M::KEY, api_version: version, correlation_id: 7, client_id: None }.encode(&mut frame, false);
+        RequestHeader { api_key: M::KEY, api_version: version, correlation_id: 7, client_id: None }
+            .encode(&mut frame, false);
         request.write(&mut frame, version);
         let (peer, mut effects) = (Peer { listener: 0, host: "h".to_owned() }, Vec::new());
-        self.node.step(NOW, Input::Frame { conn: ConnId(1), slot: self.slot, peer: &peer, bytes: frame.as_bytes() }, &mut effects);
+        self.node.step(
+            NOW,
+            Input::Frame { conn: ConnId(1), slot: self.slot, peer: &peer, bytes: frame.as_bytes() },
+            &mut effects,
+        );
         self.slot += 1;
         self.perform(effects);
         self.response.drain(..).skip(4).collect()

@@ -2,9 +2,9 @@
 
 use crate::node::{node_config, parse_settings};
 use kq::api::{create_topics::*, delete_records::*, delete_topics::*, fetch::*, produce::*};
+use kq::engine::{Effect, Engine, Input};
 use kq::error::ErrorCode;
 use kq::event::*;
-use kq::node::Node;
 use kq::record::builder::Builder;
 use kq::record::compress::Codec;
 use kq::types::*;
@@ -25,7 +25,7 @@ struct ScriptedLog {
 
 /// Runs one script against a node.
 pub struct ScriptRunner {
-    node: Node,
+    node: Engine,
     now: Millis,
     slot: u64,
     asked: BTreeMap<u64, (i16, i16)>,
@@ -62,7 +62,7 @@ impl Default for ScriptRunner {
         teller.node.step(teller.now, Input::Start, &mut effects);
         teller.perform(effects);
         teller.out.clear();
-        assert!(teller.node.is_ready());
+        assert!(teller.node.status().is_ready());
         teller
     }
 }
@@ -118,7 +118,11 @@ impl ScriptRunner {
         self.asked.insert(slot, (M::KEY, version));
         self.slot += 1;
         let mut effects = Vec::new();
-        self.node.step(self.now, Input::Frame { conn: CONN, slot, peer: &peer, bytes: &bytes }, &mut effects);
+        self.node.step(
+            self.now,
+            Input::Frame { conn: CONN, slot, peer: &peer, bytes: &bytes, summary: None },
+            &mut effects,
+        );
         self.perform(effects);
     }
 

@@ -1,7 +1,6 @@
 //! Client telemetry (KIP-714) on in-memory clusters.
 
 use crate::trio::world::{World, call};
-use kq::engine::ConnectionFact;
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::get_telemetry_subscriptions::{
     GetTelemetrySubscriptions, GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
@@ -10,6 +9,7 @@ use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
 };
 use kq::api::push_telemetry::{PushTelemetry, PushTelemetryRequest};
+use kq::engine::ConnectionFact;
 use kq::error::ErrorCode;
 use kq::record::Codec;
 use kq::types::{ConnId, NodeId, Uuid};

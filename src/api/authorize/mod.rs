@@ -22,10 +22,11 @@ use super::sasl_handshake::SaslHandshake;
 use super::{Api, Context, Frame};
 use crate::broker::security::{Amendment, Forwarded, PendingAmendment, Quoted, UNKNOWN_HOST};
 use crate::broker::{Access, Broker, Caller};
-use crate::event::{CloseKind, Effect};
 use crate::error::ErrorCode;
+use crate::event::CloseKind;
 use crate::security::acl::Operation;
 use crate::security::principal::Principal;
+use crate::step::Effect;
 use crate::wire::header::{decode_response, encode_response};
 use crate::wire::{Message, Reader, Writer};
 
@@ -88,14 +89,14 @@ pub(super) fn check<A: Authorize>(
         Verdict::Allow => None,
         Verdict::Amend(amendment) => Some(amendment),
         Verdict::Refuse(response) => {
-            to.send(&response, out);
+            to.reply(&response, out);
             return Ok(false);
         }
         Verdict::FailProduce(code) => {
-out.push(Effect::close(to.conn, CloseKind::FailedProduce, code));
-broker.connections.release(to.conn, to.slot, out);
-return Ok(false);
-}
+            out.push(Effect::close(to.conn, CloseKind::FailedProduce, code));
+            broker.connections.release(to.conn, to.slot, out);
+            return Ok(false);
+        }
     };
     if let Some(describe) = changes::describer(A::KEY) {
         let mut authorized = Writer::new();

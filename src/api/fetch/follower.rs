@@ -7,8 +7,9 @@ use crate::broker::{
     Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, cx, diverging_epoch, is_prefix_of_leader,
 };
 use crate::error::ErrorCode;
-use crate::event::{Effect, QueryResult, Read, StorageQuery};
+use crate::event::{QueryResult, Read, StorageQuery};
 use crate::replica::Leader;
+use crate::step::Effect;
 use crate::types::{LogId, NodeId, Offset};
 use crate::wire::Records;
 
@@ -77,7 +78,7 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
         Ok(session) => session,
         Err(code) => {
             let response = FetchResponse { error_code: code.code(), ..Default::default() };
-            return wanted.to.send(&response, out);
+            return wanted.to.reply(&response, out);
         }
     };
     let mut fetch = DelayedFollowerFetch { request: wanted, session, parts: Vec::new(), refused: Vec::new() };
@@ -329,7 +330,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
             add(&mut response, &open.position, data);
         }
     }
-    fetch.request.to.send(&response, out);
+    fetch.request.to.reply(&response, out);
 }
 
 fn add(response: &mut FetchResponse<'static>, position: &FetchPosition, data: PartitionData<'static>) {

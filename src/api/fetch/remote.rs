@@ -5,9 +5,10 @@
 
 use super::{AbortedTransaction, DelayedFetch, PartitionPlan, attempt};
 use crate::broker::{Broker, Callback, Delayed, ReadFailure, ReadResult, cx, fan_out};
-use crate::event::{Effect, Read};
+use crate::event::Read;
 use crate::remote::RemoteRead;
 use crate::replica::ReplicaView;
+use crate::step::Effect;
 use crate::types::{FileRange, Offset};
 use crate::wire::{Chunk, Records};
 use std::collections::BTreeMap;

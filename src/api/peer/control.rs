@@ -13,11 +13,12 @@ use crate::api::report_mirrors::ReportMirrorsRequest;
 use crate::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use crate::broker::{Broker, ControllerRequest, MirrorInput, NodeState, RequestBody, ResponseMatch, cx};
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level, PeerChannel};
+use crate::event::{Level, PeerChannel};
 use crate::meta::{
     Command, Created, DryRun, FeatureUpdate, Heartbeat, IsrChange, LevelChange, NewTopic, PRODUCER_ID_BLOCK,
     PartitionState, Refusal, Registration, Reply,
 };
+use crate::step::Effect;
 use crate::types::{Millis, NodeId, Partition, TopicId};
 use crate::wire::{Bytes, Chunk};
 use std::collections::BTreeMap;
@@ -65,7 +66,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
                 request::<Envelope>(pending.correlation_id, &envelope::request(&frame, pending.client.as_ref()));
             frame = wrapped;
         }
-        out.push(Effect::Send { node, lane: PeerChannel::Control, frame });
+        out.push(Effect::Send { node, channel: PeerChannel::Control, frame });
     }
 }
 

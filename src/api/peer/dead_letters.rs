@@ -4,8 +4,9 @@ use super::{request, response};
 use crate::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use crate::broker::{Broker, DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch, cx};
 use crate::error::ErrorCode;
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
 use crate::share::ShareError;
+use crate::step::Effect;
 use crate::types::NodeId;
 use crate::wire::{Bytes, Records};
 
@@ -15,7 +16,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         let topic_data = batches.map(topic_data).collect();
         let body = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: DEAD_LETTER_TIMEOUT_MS, topic_data };
         let frame = request::<Produce>(correlation_id, &body);
-        out.push(Effect::Send { node, lane: PeerChannel::DeadLetters, frame });
+        out.push(Effect::Send { node, channel: PeerChannel::DeadLetters, frame });
     }
 }
 

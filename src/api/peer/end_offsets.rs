@@ -6,7 +6,8 @@ use crate::api::offset_for_leader_epoch::{
     OffsetForLeaderEpoch, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use crate::broker::Broker;
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
+use crate::step::Effect;
 use crate::types::NodeId;
 
 /// The markers' correlation ids are not negative, so this one identifies the response.
@@ -32,7 +33,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         }
         let body = OffsetForLeaderEpochRequest { replica_id: broker.state.node, topics };
         let frame = request::<OffsetForLeaderEpoch>(CORRELATION_ID, &body);
-        out.push(Effect::Send { node, lane: PeerChannel::Markers, frame });
+        out.push(Effect::Send { node, channel: PeerChannel::Markers, frame });
     }
 }
 

@@ -7,10 +7,10 @@ use crate::api::fetch::{
 };
 use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, cx};
 use crate::error::ErrorCode;
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
 use crate::record::batch;
 use crate::replica::FetchPartitionResponse;
-use crate::step::VerifiedFetch;
+use crate::step::{Effect, VerifiedFetch};
 use crate::types::{Millis, NodeId};
 use crate::wire::{Reader, Records};
 use std::borrow::Cow;
@@ -32,7 +32,7 @@ pub fn verify_fetch_response(frame: &[u8]) -> Option<VerifiedFetch> {
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((node, frame)) = next(broker, out) {
-        out.push(Effect::Send { node, lane: PeerChannel::Fetch, frame });
+        out.push(Effect::Send { node, channel: PeerChannel::Fetch, frame });
     }
 }
 

@@ -12,10 +12,10 @@ mod txn;
 
 pub use crate::compat::api::{pump, reply};
 
-use crate::step::VerifiedFetch;
 use super::{Api, observe_quorum, quorum_message};
 use crate::broker::Broker;
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
+use crate::step::{Effect, VerifiedFetch};
 use crate::types::{Millis, NodeId};
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Message, Reader, Writer};

@@ -9,8 +9,9 @@ use crate::api::read_share_group_state_summary::{self as summary, ReadShareGroup
 use crate::api::write_share_group_state::{self as write, WriteShareGroupState};
 use crate::broker::{Broker, PeerQueue, StateCall, cx};
 use crate::error::ErrorCode;
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
 use crate::share::{RecordState, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateResult};
+use crate::step::Effect;
 use crate::types::{NodeId, Partition, TopicId};
 use crate::wire::Str;
 
@@ -18,7 +19,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
     while let Some((node, correlation_id, calls)) = broker.persister.peers().next_request(now) {
         let calls: Vec<&StateCall> = calls.collect();
-        out.push(Effect::Send { node, lane: PeerChannel::Share, frame: encode(correlation_id, &calls) });
+        out.push(Effect::Send { node, channel: PeerChannel::Share, frame: encode(correlation_id, &calls) });
     }
 }
 

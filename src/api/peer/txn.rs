@@ -12,7 +12,8 @@ use crate::api::write_txn_markers::{
 };
 use crate::broker::{Broker, Cx, MarkerWrite, PeerQueue, Verification, cx};
 use crate::error::ErrorCode;
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
+use crate::step::Effect;
 use crate::txn::TopicPartition;
 use crate::types::{NodeId, Partition};
 use std::collections::BTreeMap;
@@ -22,12 +23,12 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((node, correlation_id, calls)) = broker.txn_peers.verifications().next_request(now) {
         let body = AddPartitionsToTxnRequest { transactions: calls.map(transaction).collect(), ..Default::default() };
         let frame = request::<AddPartitionsToTxn>(correlation_id, &body);
-        out.push(Effect::Send { node, lane: PeerChannel::Verify, frame });
+        out.push(Effect::Send { node, channel: PeerChannel::Verify, frame });
     }
     while let Some((node, correlation_id, calls)) = broker.txn_peers.markers().next_request(now) {
         let body = WriteTxnMarkersRequest { markers: calls.map(marker).collect() };
         let frame = request::<WriteTxnMarkers>(correlation_id, &body);
-        out.push(Effect::Send { node, lane: PeerChannel::Markers, frame });
+        out.push(Effect::Send { node, channel: PeerChannel::Markers, frame });
     }
 }
 

@@ -6,8 +6,8 @@ use super::{ProduceRequest, Sender};
 use crate::api::txn_errors::verification_error;
 use crate::broker::{Broker, Delayed, OrderingClass, TxnProducer, Verification, VerificationGuard, cx};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::record::BatchHeader;
+use crate::step::Effect;
 use crate::txn::{AddPartitions, Protocol};
 use crate::wire::Records;
 

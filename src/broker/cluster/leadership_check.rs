@@ -6,8 +6,8 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::broker::{Connections, DeferredRequest, MetadataLog, ReplicaManager};
-use crate::event::Effect;
 use crate::meta::{Command, IsrChange, Reply};
+use crate::step::Effect;
 use crate::types::{ConnId, LogId, Millis};
 use std::collections::VecDeque;
 

@@ -9,11 +9,12 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::{MetadataLog, ReplicaManager};
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level};
+use crate::event::Level;
 use crate::meta::controller::cordon::log_dir_features;
 use crate::meta::controller::security::security_features;
 use crate::meta::feature::SUPPORTED;
 use crate::meta::{BrokerImage, Command, Heartbeat, Registration, Reply, static_config_features};
+use crate::step::Effect;
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeSet;
 

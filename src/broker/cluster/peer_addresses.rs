@@ -3,7 +3,8 @@
 use crate::broker::context::{Cx, Event};
 
 use crate::broker::metadata_log::bootstrap_servers;
-use crate::event::{Effect, PeerChannel};
+use crate::event::PeerChannel;
+use crate::step::Effect;
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
@@ -53,8 +54,8 @@ impl PeerAddresses {
     /// Closes a channel, which may reconnect immediately. The daemon reports no disconnect for it.
     pub fn reset_channel(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, channel: PeerChannel) {
         let Some(address) = self.published.get(&(node, channel)).cloned() else { return };
-        cx.out.push(Effect::Peer { node, lane: channel, address: None });
-        cx.out.push(Effect::Peer { node, lane: channel, address: Some(address) });
+        cx.out.push(Effect::Peer { node, channel, address: None });
+        cx.out.push(Effect::Peer { node, channel, address: Some(address) });
     }
 
     /// Refreshes the brokers' addresses if their registrations have changed.
@@ -112,8 +113,8 @@ impl PeerAddresses {
             cx.emit(Event::ChannelClosed(node, channel));
         }
         if moved && address.is_some() {
-            cx.out.push(Effect::Peer { node, lane: channel, address: None });
+            cx.out.push(Effect::Peer { node, channel, address: None });
         }
-        cx.out.push(Effect::Peer { node, lane: channel, address });
+        cx.out.push(Effect::Peer { node, channel, address });
     }
 }

@@ -9,7 +9,7 @@ use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
 use crate::broker::{Cx, ReplicaManager, ReplyTo};
 use crate::event::StorageQuery;
-use crate::flaw::Flaw;
+use crate::planted::Flaw;
 use crate::replica::Leader;
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

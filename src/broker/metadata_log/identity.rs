@@ -6,7 +6,8 @@
 
 use super::MetadataLog;
 use crate::broker::context::Cx;
-use crate::event::{Effect, Level};
+use crate::event::Level;
+use crate::step::Effect;
 use crate::types::Uuid;
 
 /// What a node's log directories say about its cluster.

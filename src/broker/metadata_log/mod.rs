@@ -16,12 +16,13 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
-use crate::event::{DisconnectReason, Effect, Opened, StorageError};
+use crate::event::{DisconnectReason, Opened, StorageError};
 use crate::meta::Controller;
 use crate::meta::quorum::{
     BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, Write, epoch_of,
 };
 use crate::meta::{self, Command, Image, MetaLog, Refusal, Reply, SecurityChange, record::BadRecord, record::Record};
+use crate::step::Effect;
 use crate::types::{ConnId, META_LOG};
 use crate::types::{Millis, NodeId, Offset, Uuid};
 use std::borrow::Cow;

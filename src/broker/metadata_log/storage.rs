@@ -3,10 +3,11 @@
 use super::MetadataLog;
 use crate::broker::context::StartupState;
 use crate::broker::context::{Cx, Event};
-use crate::event::{Appended, Effect, Level, Opened, StorageError, Tombstones};
+use crate::event::{Appended, Level, Opened, StorageError, Tombstones};
 use crate::meta::quorum::{self, Quorum, Restored};
 use crate::meta::record::BadRecord;
 use crate::meta::{MetaLog, local_log};
+use crate::step::Effect;
 use crate::types::META_LOG;
 use crate::types::{Millis, Offset, Uuid};
 use std::borrow::Cow;

@@ -4,9 +4,10 @@ use super::{CommittedItem, MetadataLog, replay};
 use crate::broker::Endpoint;
 use crate::broker::context::StartupState;
 use crate::broker::context::{Cx, Event};
-use crate::event::{Effect, StorageError, ZkEvent};
+use crate::event::{StorageError, ZkEvent};
 use crate::meta::zookeeper::{self, ZkMetadataLog, ZkMetadataLogConfig};
 use crate::meta::{Image, MetaLog};
+use crate::step::Effect;
 
 impl MetadataLog {
     /// Handles an event from ZooKeeper.

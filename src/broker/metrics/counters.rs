@@ -2,9 +2,10 @@
 
 use super::Slice;
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level};
+use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::metrics;
+use crate::step::Effect;
 use crate::types::Millis;
 use std::collections::BTreeMap;
 

@@ -1,7 +1,6 @@
 //! The tasks of a tiered partition's follower: local retention, and a new start if the leader no longer has its fetch
 //! offset on disk.
 
-use super::jobs::{Pool, Snapshot};
 use super::status::Operation;
 use super::{IS_HOSTED, IS_TRACKED, RemoteLogManager, closed_log};
 use crate::broker::context::Cx;
@@ -11,6 +10,7 @@ use crate::config::RemoteSettings;
 use crate::log::LogSeed;
 use crate::remote::{FollowerTask, Store, StoreResult};
 use crate::replica::Follower;
+use crate::step::{Pool, Snapshot};
 use crate::types::{LogId, Offset};
 
 impl RemoteLogManager {

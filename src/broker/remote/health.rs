@@ -1,7 +1,6 @@
 //! Whether the remote store works. A probe notices a store that is down or hangs, also while nothing is uploaded.
 
 use super::RemoteLogManager;
-use super::jobs::Pool;
 use crate::broker::backup::has_metadata;
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
@@ -10,6 +9,7 @@ use crate::config::RemoteSettings;
 use crate::event::{Level, LogName};
 use crate::meta::backup_state::STORED;
 use crate::remote::{Store, StoreError, StoreErrorKind};
+use crate::step::Pool;
 use crate::types::{LogId, Millis};
 use std::collections::BTreeMap;
 

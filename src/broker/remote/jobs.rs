@@ -2,11 +2,11 @@
 
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Completion};
-use crate::step::{Effect, Pool, RemoteJob, RemoteResult, Snapshot};
 use crate::remote::Store;
+use crate::step::{Effect, Pool, RemoteJob, RemoteResult, Snapshot};
 use crate::types::LogId;
-use std::collections::VecDeque;
 use std::any::Any;
+use std::collections::VecDeque;
 
 /// The jobs that wait and the number that run, by pool.
 #[derive(Debug, Default)]
@@ -36,7 +36,12 @@ impl Cx<'_, '_> {
         operation: Callback<T>,
     ) {
         let finish = |result| -> Box<dyn Any + Send> { Box::new(Completion::new(operation, result)) };
-        let job = RemoteJob::new(name, pool, log, Box::new(move |store, snapshot| Box::pin(async move { finish(work(store, snapshot).await) })));
+        let job = RemoteJob::new(
+            name,
+            pool,
+            log,
+            Box::new(move |store, snapshot| Box::pin(async move { finish(work(store, snapshot).await) })),
+        );
         self.emit(Event::RemoteJob(Box::new(job)));
     }
 }

@@ -1,6 +1,5 @@
 //! Starts a leader's tasks, and applies their results to the replica.
 
-use super::jobs::{Pool, Snapshot};
 use super::status::Operation;
 use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, closed_log, interval_ms};
 use crate::broker::context::Cx;
@@ -14,6 +13,7 @@ use crate::remote::{
     Store, StoreError, StoreErrorKind, StoreResult, TopicInfo,
 };
 use crate::replica::{Leader, ReplicaView};
+use crate::step::{Pool, Snapshot};
 use crate::types::{LogId, Millis, Offset};
 use std::ops::Range;
 use std::sync::Arc;

@@ -10,8 +10,6 @@ mod leader;
 mod read;
 mod status;
 
-pub(crate) use jobs::Pool;
-pub use jobs::{RemoteJob, RemoteResult};
 pub(crate) use read::{ReadFailure, ReadResult};
 
 use super::context::{Cx, Event};
@@ -21,9 +19,10 @@ use crate::event::Level;
 use crate::meta::splitmix;
 use crate::remote::{Cache, Mode, StoreError, StoreErrorKind};
 use crate::replica::Throttle;
+use crate::step::{Effect, RemoteJob, RemoteResult};
 use crate::types::{Epoch, LogId, Millis, Offset};
 use health::Health;
-use jobs::{JobQueue, Snapshot};
+use jobs::JobQueue;
 use leader::LeaderState;
 use status::Counters;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -272,10 +271,12 @@ impl RemoteLogManager {
         self.jobs.push(job);
     }
 
-    /// Takes the jobs that may start. `export` takes a snapshot of a log.
-    pub(crate) fn start_jobs(&mut self, export: impl FnMut(LogId, u32) -> Snapshot) -> Vec<RemoteJob> {
-        let Some(settings) = &self.settings else { return Vec::new() };
-        self.jobs.start([settings.readers, settings.copiers, METADATA_JOBS_MAX, 1], export)
+    /// Starts the jobs that the limits allow.
+    #[inline]
+    pub(crate) fn start_jobs(&mut self, out: &mut Vec<Effect<'_>>) {
+        if let Some(settings) = &self.settings {
+            self.jobs.start([settings.readers, settings.copiers, METADATA_JOBS_MAX, 1], out);
+        }
     }
 
     /// Continues the operation that waits for a job.

@@ -1,6 +1,5 @@
 //! Reads and lookups by time in a tiered partition that this broker leads, whether the records are local or remote.
 
-use super::jobs::Pool;
 use super::status::Operation;
 use super::{HAS_STORE, RemoteLogManager};
 use crate::broker::context::Cx;
@@ -8,9 +7,10 @@ use crate::broker::continuation::remote_call;
 use crate::broker::purgatory::{Callback, Waiting, WakeReason, map};
 use crate::broker::replica_manager::ReplicaManager;
 use crate::error::ErrorCode;
-use crate::event::{Effect, QueryResult, Read, StorageError, StorageQuery};
+use crate::event::{QueryResult, Read, StorageError, StorageQuery};
 use crate::remote::{Cache, Manifest, RemoteLog, RemoteRead, Store, StoreErrorKind, StoreResult};
 use crate::replica::Leader;
+use crate::step::Pool;
 use crate::types::{LogId, Millis, Offset};
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -95,7 +95,7 @@ impl RemoteLogManager {
                     false => cx.complete(operation, found),
                 }
             });
-            query_storage(cx, StorageQuery::FindTime { log, timestamp, upto }, operation);
+            cx.query_storage_then(StorageQuery::FindTime { log, timestamp, upto }, operation);
         };
         let is_known = local_start == 0 || replicas.hosted(log).is_some_and(|hosted| hosted.remote.manifest.is_some());
         if is_known && log_start == local_start {
@@ -193,10 +193,5 @@ fn read_local(cx: &mut Cx<'_, '_>, leader: &Leader, read: Read, operation: Callb
         };
         cx.complete(operation, result);
     });
-    query_storage(cx, StorageQuery::Content(read), operation);
-}
-
-fn query_storage(cx: &mut Cx<'_, '_>, question: StorageQuery, operation: Callback<QueryResult>) {
-    let token = cx.purgatory.put(Waiting::Storage(operation), None);
-    cx.out.push(Effect::Ask { token, question });
+    cx.query_storage_then(StorageQuery::Content(read), operation);
 }

@@ -5,12 +5,12 @@ use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
 use crate::config::{CompressionType, TimestampType, TopicSettings};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::meta::mirror::read_only_message;
 use crate::record::batch::{self, BatchHeader};
 use crate::record::inspect::{ValidationError, ValidationResult, ValidationRules};
 use crate::record::{Codec, RecordError, ValidationSummary};
 use crate::replica::{Accepted, Leader};
+use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
 use std::borrow::Cow;
 

@@ -5,8 +5,9 @@
 
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::Cx;
-use crate::event::{Effect, Tombstones};
+use crate::event::Tombstones;
 use crate::meta::backup::RestoredTopic;
+use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::BTreeMap;
 

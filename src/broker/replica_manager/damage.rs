@@ -7,8 +7,8 @@
 use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::event::{Level, Opened};
-use crate::flaw::Flaw;
 use crate::meta::{PartitionImage, directory};
+use crate::planted::Flaw;
 use crate::replica::Durability;
 use crate::types::LogId;
 

@@ -5,8 +5,8 @@ use super::{HostedPartition, ReplicaManager, partition};
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, PartitionStatus, Token, Waiting, WakeReason};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::replica::{Leader, Moved};
+use crate::step::Effect;
 use crate::types::{LogId, Millis, NodeId, Offset};
 
 /// The kind of reader. Replicas see appended records, and consumers only committed ones.

@@ -4,9 +4,10 @@ use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::change_log::Change;
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level};
+use crate::event::Level;
 use crate::log::Truncation;
 use crate::replica::{FetchPartitionResponse, Position, ReplicatedBatch, Step};
+use crate::step::Effect;
 use crate::types::{LogId, ProducerId};
 use std::borrow::Cow;
 

@@ -6,9 +6,10 @@ use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::PartitionStatus;
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
-use crate::event::{Appended, Effect, Level, Opened, StorageError};
+use crate::event::{Appended, Level, Opened, StorageError};
 use crate::record::producer::Producers;
 use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
+use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset, ProducerId, promotion_offset};
 
 /// Maximum delay between the broker becoming ready and the first retention pass, in milliseconds (as in Kafka).

@@ -7,10 +7,11 @@ use crate::broker::PartitionStatus;
 use crate::broker::context::{Cx, Event};
 use crate::config::TopicSettings;
 use crate::error::ErrorCode;
-use crate::event::{Effect, LogName, Opened};
-use crate::flaw::Flaw;
+use crate::event::{LogName, Opened};
 use crate::meta::{Image, PartitionImage};
+use crate::planted::Flaw;
 use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
+use crate::step::Effect;
 use crate::types::{LogId, NodeId, Partition, TopicId};
 
 /// The effective `min.insync.replicas` of a partition.

@@ -3,11 +3,11 @@
 use super::append::append;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::Cx;
-use crate::event::Effect;
-use crate::flaw::MirrorFlaw;
+use crate::planted::Flaw;
 use crate::record::compact::filler;
 use crate::record::producer::Producer;
 use crate::record::{BatchHeader, Marker};
+use crate::step::Effect;
 use crate::types::{Epoch, LogId, Offset, PROMOTED_EPOCH};
 
 /// The most offsets that one empty batch spans.
@@ -63,7 +63,7 @@ impl ReplicaManager {
     /// Aborts up to `count` of the source's open transactions, whose markers will not be copied.
     pub(crate) fn abort_mirrored_transactions(&mut self, cx: &mut Cx<'_, '_>, log: LogId, count: usize) {
         let Ok(leader) = self.leader_at(log, -1) else { return };
-        if leader.producers().first_open_txn().is_none() || MirrorFlaw::OpenTransactionsKept.is_planted() {
+        if leader.producers().first_open_txn().is_none() || Flaw::OpenTransactionsKept.is_planted() {
             return;
         }
         let abort = |producer: &Producer| Marker {

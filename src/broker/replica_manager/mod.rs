@@ -31,7 +31,6 @@ pub use transactions::{TxnProducer, VerificationGuard};
 
 use super::context::Cx;
 use crate::error::ErrorCode;
-use crate::log::LogSeed;
 use crate::replica::{Leader, ReplicaView};
 use crate::types::{Epoch, LogId, Millis, NodeId, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};

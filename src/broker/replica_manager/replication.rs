@@ -4,9 +4,9 @@
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
-use crate::event::Effect;
 use crate::meta::{Image, LogEnds};
 use crate::replica::Throttle;
+use crate::step::Effect;
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,10 +7,10 @@ use super::damage::Damage;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::config::remote::TopicRemoteSettings;
-use crate::event::Effect;
-use crate::flaw::RemoteFlaw;
 use crate::log::{LogSeed, Truncation};
+use crate::planted::Flaw;
 use crate::remote::Manifest;
+use crate::step::Effect;
 use crate::types::{Epoch, LogId, Offset};
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ impl HostedPartition {
     /// Decides whether a replica that is elected and could lead (`may_lead`) must wait for the remote store.
     pub(super) fn hold_for_remote_store(&mut self, cx: &Cx<'_, '_>, may_lead: bool) -> bool {
         self.remote.is_held = false;
-        if !self.remote.settings.is_tiered || RemoteFlaw::BucketIgnoredByUncleanLeader.is_planted() {
+        if !self.remote.settings.is_tiered || Flaw::BucketIgnoredByUncleanLeader.is_planted() {
             return false;
         }
         let Some(known) = cx.image.partition(self.name.topic_id, self.name.partition) else { return false };

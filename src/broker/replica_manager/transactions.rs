@@ -9,7 +9,7 @@ use crate::broker::TxnCoordinator;
 use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
 use crate::error::ErrorCode;
-use crate::flaw::Flaw;
+use crate::planted::Flaw;
 use crate::record::Marker;
 use crate::record::batch::BatchHeader;
 use crate::record::producer::SequenceCheck;

@@ -2,7 +2,7 @@
 
 use super::{Access, Caller};
 use crate::broker::context::NodeState;
-use crate::event::Effect;
+use crate::step::Effect;
 use crate::types::ConnId;
 use crate::wire::{Chunk, WireError};
 use std::collections::BTreeMap;

@@ -1,8 +1,9 @@
 //! The audit log: failed logins, denials and admin changes, as log messages that start with `audit: `. Each kind has
 //! its own rate limit, so that a client cannot hide one by causing another.
 
-use crate::event::{Effect, Level};
+use crate::event::Level;
 use crate::log_message::shorten;
+use crate::step::Effect;
 use crate::types::Millis;
 use std::collections::BTreeSet;
 use std::fmt;

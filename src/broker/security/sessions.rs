@@ -3,12 +3,13 @@
 use super::token_credentials::{TokenCredentials, valid_token};
 use crate::broker::NodeState;
 use crate::config::security::{Mechanism, SaslSettings};
-use crate::event::{CloseKind, Effect, Peer};
+use crate::event::{CloseKind, Peer};
 use crate::security::principal::Principal;
 use crate::security::sasl::scram::ScramCredential;
 use crate::security::sasl::{
     AcceptedTicket, Entropy, Failure, GssAcceptor, Server, Step, TokenValidator, Users, ValidToken,
 };
+use crate::step::Effect;
 use crate::types::{ConnId, Millis};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use crate::broker::context::Event;
 use crate::broker::purgatory::Callback;
 use crate::error::ErrorCode;
 use crate::event::Level;
-use crate::flaw::Flaw;
+use crate::planted::Flaw;
 use crate::record::Marker;
 use crate::txn::{Markers, TopicPartition};
 use crate::types::{Epoch, Millis, NodeId, Partition};

@@ -17,10 +17,10 @@ mod security;
 mod share;
 pub mod topic;
 
-pub use super::deprecated::table::*;
 use super::error::ConfigError;
 use super::nearest::nearest;
 use super::setting::{Kind, Setting};
+pub use crate::compat::renamed::config::table::*;
 use std::sync::LazyLock;
 
 /// The start of `listener.name.<listener>.[<mechanism>.]<setting>`.

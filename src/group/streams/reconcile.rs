@@ -6,7 +6,7 @@
 use super::record::{Current, MemberState, Record, TaskEpochs};
 use super::task::{ROLES, Role, TaskId, Tasks};
 use super::{MemberId, StreamsGroup};
-use crate::flaw::StreamsFlaw;
+use crate::planted::Flaw;
 use std::sync::Arc;
 
 impl StreamsGroup {
@@ -65,7 +65,7 @@ impl StreamsGroup {
     /// Whether a member may start a task: it must be active only once in the group, and open only once in a process.
     fn is_released(&self, id: &MemberId, role: Role, task: &TaskId) -> bool {
         let process = &self.members[id].metadata.process_id;
-        let is_exclusive = role == Role::Active && !StreamsFlaw::TaskAssignedBeforeRelease.is_planted();
+        let is_exclusive = role == Role::Active && !Flaw::TaskAssignedBeforeRelease.is_planted();
         let mut others = self.holders.get(task).into_iter().flatten().filter(|holder| *holder != id);
         !others.any(|holder| {
             let holder = &self.members[holder];

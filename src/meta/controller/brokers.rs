@@ -16,11 +16,11 @@ use super::elect::PartitionChangeBuilder;
 use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Level};
-use crate::flaw::Flaw;
 use crate::log_message::LogMessage;
 use crate::meta::image::{BrokerImage, PartitionImage};
 use crate::meta::record::Record;
 use crate::meta::{NO_LEADER, directory};
+use crate::planted::Flaw;
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use crate::client::Cluster;
 use crate::config::excerpt;
 use crate::mirror::Cx;
 use crate::mirror::offsets::{Bound, Offsets, OffsetsCall};
-use crate::mirror::source::{Purpose, Polled, Source};
+use crate::mirror::source::{Polled, Purpose, Source};
 use crate::types::{Millis, Offset, Partition};
 use std::collections::{BTreeMap, BTreeSet};
 

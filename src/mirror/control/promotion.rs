@@ -1,8 +1,8 @@
 //! A promotion: waits until the copy has everything that the source has, and refuses if the source is still in use.
 //! Afterwards it watches whether the source grows.
 
-use super::reports::{Reports, indexes};
 use super::ends::{ByPartition, Ends, EndsReader};
+use super::reports::{Reports, indexes};
 use super::topics::{TopicSync, is_wanted};
 use super::{decide, log};
 use crate::event::Level;
@@ -61,7 +61,14 @@ impl Promoter {
         self.attempt.as_ref().map(|attempt| attempt.error.clone().unwrap_or_else(|| attempt.waiting.0.clone()))
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan, reports: &Reports, sync: &mut TopicSync) {
+    pub fn poll(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        source: &mut Source,
+        plan: &Plan,
+        reports: &Reports,
+        sync: &mut TopicSync,
+    ) {
         let running = plan.mirror.promotion.map(|_| plan.mirror.promotions);
         if running != self.attempt.as_ref().map(|attempt| attempt.id) {
             source.close(cx, |purpose| purpose == Purpose::Ends);

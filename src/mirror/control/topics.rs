@@ -135,8 +135,8 @@ impl TopicSync {
                 }
                 Step::Settings(topics) => {
                     let first = topics.len().saturating_sub(TOPICS_PER_REQUEST);
-                    let reply =
-                        source.call_any::<DescribeConfigs>(cx, Purpose::Topics, || describe_configs(&topics[first..]))?;
+                    let reply = source
+                        .call_any::<DescribeConfigs>(cx, Purpose::Topics, || describe_configs(&topics[first..]))?;
                     let topics = topics.split_off(first);
                     let is_read = reply.and_then(|reply| self.on_settings(cx, source, plan, topics, &reply));
                     is_read.map(|is_read| round.is_complete &= is_read)

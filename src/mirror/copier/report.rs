@@ -3,10 +3,10 @@
 use super::Copier;
 use crate::api::report_mirrors::{PartitionReport, TopicReport};
 use crate::broker::{NodeState, ReplicaManager};
-use crate::flaw::MirrorFlaw;
 use crate::meta::mirror::State;
 use crate::metrics::{self, Metric};
 use crate::mirror::task::Plan;
+use crate::planted::Flaw;
 use crate::types::Millis;
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ impl Copier {
             };
             let is_sealed = topic.state != State::Sealing
                 || leader.producers().first_open_txn().is_none()
-                || MirrorFlaw::OpenTransactionsKept.is_planted();
+                || Flaw::OpenTransactionsKept.is_planted();
             let under_min_isr = || leader.is_under_min_isr().then(|| "the ISR is below min.insync.replicas".to_owned());
             let partition = PartitionReport {
                 partition_index: copy.index,
@@ -57,7 +57,13 @@ impl Copier {
         topics.into_values().collect()
     }
 
-    pub fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, plan: &Plan, sample: &mut dyn FnMut(&'static Metric, f64)) {
+    pub fn collect_metrics(
+        &self,
+        state: &NodeState,
+        replicas: &ReplicaManager,
+        plan: &Plan,
+        sample: &mut dyn FnMut(&'static Metric, f64),
+    ) {
         let (mut failed, mut lag, mut lag_ms, mut silent_ms) = (0, 0, 0, 0);
         for (log, copy) in &self.copies {
             let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), replicas.leader_at(*log, -1)) else {

@@ -25,7 +25,7 @@ pub use types::{
     DeliverySettings, LogBatch, WriteId,
 };
 
-use crate::flaw::Flaw;
+use crate::planted::Flaw;
 use crate::share::{RecordState, ShareState};
 use crate::types::{Epoch, Millis, Offset};
 use backoff::Backoff;

@@ -1,11 +1,12 @@
 //! The cleaner's scheduling, on a log manager with in-memory directories.
 
 use crate::config::{BrokerSettings, parse_properties};
-use crate::event::{Effect, Input, LogName, QueryResult, Read, StorageQuery, Tombstones};
+use crate::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
 use crate::log::memory::MemoryDisk;
 use crate::log::{DiskErrorKind, DiskFile, Log, LogConfig, Opening};
 use crate::record::{Builder, Codec, batches, decode};
-use crate::storage::{Job, LogDir, LogManager, Pass};
+use crate::step::{Effect, Input};
+use crate::storage::{Job, LogDir, Pass, StorageManager};
 use crate::types::{LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ const SMALL_BUFFER: &str = "log.cleaner.dedupe.buffer.size=500";
 const THROTTLED: &str = "log.cleaner.io.max.bytes.per.second=1000";
 
 struct Harness {
-    manager: LogManager<MemoryDisk>,
+    manager: StorageManager<MemoryDisk>,
     disk: MemoryDisk,
     now: Millis,
 }
@@ -49,7 +50,7 @@ impl Harness {
         let disk = MemoryDisk::new();
         let mut dirs = vec![LogDir::load("/data".into(), disk.clone(), None).unwrap()];
         dirs.extend(second.map(|disk| LogDir::load("/second".into(), disk, None).unwrap()));
-        let manager = LogManager::new(dirs, Vec::new(), Vec::new(), &settings(text));
+        let manager = StorageManager::new(dirs, Vec::new(), Vec::new(), &settings(text));
         let mut harness = Harness { manager, disk, now: 1_000_000 };
         harness.manager.set_record_clock(harness.now);
         for (log, topic) in [(A, "a"), (B, "b")] {

@@ -1,12 +1,13 @@
 //! Moves of a log that stays in use, on a log manager with two in-memory directories.
 
 use crate::config::BrokerSettings;
-use crate::event::{Effect, Input, LogName, QueryResult, Read, StorageQuery};
+use crate::event::{LogName, QueryResult, Read, StorageQuery};
 use crate::log::checkpoint::{LOG_STARTS, read_offsets};
 use crate::log::memory::MemoryDisk;
 use crate::log::{DiskErrorKind, Log, LogConfig, Opening};
 use crate::record::{Builder, Codec};
-use crate::storage::{LogDir, LogManager, Pass};
+use crate::step::{Effect, Input};
+use crate::storage::{LogDir, Pass, StorageManager};
 use crate::types::{LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ const NOW: Millis = 1_000_000;
 const LOG: LogId = LogId(1);
 
 struct Harness {
-    manager: LogManager<MemoryDisk>,
+    manager: StorageManager<MemoryDisk>,
     disks: [MemoryDisk; 2],
     end: Offset,
 }
@@ -38,7 +39,7 @@ impl Harness {
     fn new() -> Harness {
         let disks = [MemoryDisk::new(), MemoryDisk::new()];
         let load = |dir: usize| LogDir::load(format!("/disk{dir}").into(), disks[dir].clone(), None).unwrap();
-        let manager = LogManager::new(vec![load(0), load(1)], Vec::new(), Vec::new(), &BrokerSettings::default());
+        let manager = StorageManager::new(vec![load(0), load(1)], Vec::new(), Vec::new(), &BrokerSettings::default());
         let mut harness = Harness { manager, disks, end: 0 };
         let (name, dir, config) = (name(), Some(0), config());
         harness.submit(Effect::Open { log: LOG, generation: 0, name, dir, config, replay: false, must_exist: false });

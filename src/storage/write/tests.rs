@@ -1,11 +1,12 @@
 //! A log manager with writers, whose writes run only when a test lets them.
 
 use crate::config::BrokerSettings;
-use crate::event::{Effect, Input, LogName, QueryResult, Read, StorageQuery, Tombstones};
+use crate::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
 use crate::log::memory::MemoryDisk;
 use crate::log::{DiskErrorKind, Log, LogConfig, Opening};
 use crate::record::{Builder, Codec, Marker};
-use crate::storage::{Job, LogDir, LogManager, Pass, SharedBytes};
+use crate::step::{Effect, Input};
+use crate::storage::{Job, LogDir, Pass, SharedBytes, StorageManager};
 use crate::types::{LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ const LOG: LogId = LogId(1);
 const SUCCESSOR: LogId = LogId(2);
 
 struct Harness {
-    manager: LogManager<MemoryDisk>,
+    manager: StorageManager<MemoryDisk>,
     disks: [MemoryDisk; 2],
     config: Arc<LogConfig>,
 }
@@ -44,7 +45,8 @@ impl Harness {
     fn new(batches: u32) -> Harness {
         let disks = [MemoryDisk::new(), MemoryDisk::new()];
         let load = |dir: usize| LogDir::load(format!("/disk{dir}").into(), disks[dir].clone(), None).unwrap();
-        let mut manager = LogManager::new(vec![load(0), load(1)], Vec::new(), Vec::new(), &BrokerSettings::default());
+        let mut manager =
+            StorageManager::new(vec![load(0), load(1)], Vec::new(), Vec::new(), &BrokerSettings::default());
         manager.use_writers();
         let segment_bytes = batches * batch(false).len() as u32;
         let config = Arc::new(LogConfig { segment_bytes, index_interval_bytes: 1, ..LogConfig::default() });
@@ -56,7 +58,7 @@ impl Harness {
     }
 
     /// Does work of the event loop, which must neither change nor sync a disk.
-    fn on_loop(&mut self, work: impl FnOnce(&mut LogManager<MemoryDisk>)) {
+    fn on_loop(&mut self, work: impl FnOnce(&mut StorageManager<MemoryDisk>)) {
         let operations = |disks: &[MemoryDisk; 2]| disks.each_ref().map(|disk| (disk.changes(), disk.syncs()));
         let before = operations(&self.disks);
         work(&mut self.manager);

@@ -12,10 +12,10 @@ use kq::api::sasl_authenticate::SaslAuthenticate;
 use kq::api::sasl_handshake::SaslHandshake;
 use kq::api::{self, Api, Visitor};
 use kq::config::BrokerSettings;
-use kq::event::{Effect, Input, Peer};
+use kq::engine::{Effect, Engine, Input};
+use kq::event::Peer;
 use kq::log::memory::MemoryDisk;
-use kq::node::Node;
-use kq::storage::{LogDir, LogManager, Pass};
+use kq::storage::{LogDir, Pass, StorageManager};
 use kq::types::{ConnId, Millis, Uuid};
 use kq::wire::header::{RequestHeader, decode_response};
 use kq::wire::{Chunk, Message, Reader, WireError, Writer};
@@ -60,7 +60,7 @@ pub fn check(input: &[u8]) -> bool {
         check_round_trip(&frame);
         harness.wait(Millis::from(options >> 1) * 1000);
         harness.send(usize::from(options & 1), frame);
-        let is_authenticated = harness.node.is_authenticated(harness.connections[SASL_LISTENER].0);
+        let is_authenticated = harness.node.status().is_authenticated(harness.connections[SASL_LISTENER].0);
         assert!(!is_authenticated || contains(input, PASSWORD), "a login without the password");
     }
     // Delayed requests time out.
@@ -84,8 +84,8 @@ fn check_round_trip(frame: &[u8]) {
 
 /// A node and the production log manager. Storage jobs run as soon as they are created.
 struct Harness {
-    node: Node,
-    logs: LogManager<MemoryDisk>,
+    node: Engine,
+    logs: StorageManager<MemoryDisk>,
     now: Millis,
     /// The connection to each listener, and its next slot. A closed connection is replaced.
     connections: [(ConnId, u64); LISTENERS],
@@ -100,12 +100,12 @@ struct Harness {
 impl Harness {
     fn start(disk: MemoryDisk, now: Millis, incarnation: u64) -> Harness {
         let dir = LogDir::load("/data".into(), disk, None).expect("a working disk");
+        let mut config = node_config(&SETTINGS, Uuid([1; 16]), [1, incarnation]);
+        config.log_dirs.ids = vec![Uuid([1; 16])];
         let node = Engine::new(config);
-let mut config = node_config(&SETTINGS, Uuid([1; 16]), [1, incarnation]);
-config.log_dirs.ids = vec![Uuid([1; 16])];
         let mut harness = Harness {
             node,
-            logs: LogManager::new(vec![dir], Vec::new(), Vec::new(), &SETTINGS),
+            logs: StorageManager::new(vec![dir], Vec::new(), Vec::new(), &SETTINGS),
             now,
             connections: [0, 1].map(|id| (ConnId(id), 0)),
             pending: BTreeMap::new(),
@@ -117,7 +117,7 @@ config.log_dirs.ids = vec![Uuid([1; 16])];
         harness.node.step(harness.now, Input::Start, &mut effects);
         harness.perform(effects);
         harness.drain();
-        while !harness.node.is_ready() {
+        while !harness.node.status().is_ready() {
             assert!(harness.now < now + STARTUP_MS_MAX, "start {incarnation}: the node does not become ready");
             harness.wait(100);
         }
@@ -149,7 +149,7 @@ config.log_dirs.ids = vec![Uuid([1; 16])];
         self.connections[listener].1 += 1;
         if let Ok(header) = RequestHeader::peek(&frame) {
             let is_login = [ApiVersions::KEY, SaslHandshake::KEY, SaslAuthenticate::KEY].contains(&header.0);
-            if is_login || listener != SASL_LISTENER || self.node.is_authenticated(conn) {
+            if is_login || listener != SASL_LISTENER || self.node.status().is_authenticated(conn) {
                 self.pending.insert((conn, slot), header);
             }
         }
@@ -163,7 +163,7 @@ config.log_dirs.ids = vec![Uuid([1; 16])];
             if let Some(input) = self.inputs.pop_front() {
                 self.step(input);
             } else if let Some((conn, slot, peer, bytes)) = self.frames.pop_front() {
-                self.step(Input::Frame { conn, slot, peer: &peer, bytes: &bytes });
+                self.step(Input::Frame { conn, slot, peer: &peer, bytes: &bytes, summary: None });
             } else {
                 return;
             }

@@ -3,7 +3,8 @@
 
 use super::{Cluster, Event};
 use crate::ensemble::Tree;
-use kq::event::{Input, ZkEvent, ZkRequest};
+use kq::engine::Input;
+use kq::event::{ZkEvent, ZkRequest};
 use kq::types::Millis;
 use std::collections::BTreeMap;
 

@@ -142,8 +142,9 @@ impl Cluster {
 
     /// Whether a node may lose data: all replicas were recently in sync and all nodes are running.
     fn is_healthy(&self) -> bool {
-        let runs =
-            |host: &Host| host.process.as_ref().is_some_and(|process| process.node.is_ready() && !process.stopping);
+        let runs = |host: &Host| {
+            host.process.as_ref().is_some_and(|process| process.node.status().is_ready() && !process.stopping)
+        };
         let seen = self
             .invariants
             .last()

@@ -9,10 +9,10 @@ use crate::rng::Rng;
 use crate::storage::{Storage, StorageEvent};
 use crate::world::brief;
 use kq::config::BrokerSettings;
-use kq::event::{Effect, Input, Peer, PeerChannel, StorageQuery};
+use kq::engine::{Effect, Engine, Input};
+use kq::event::{Peer, PeerChannel, StorageQuery};
 use kq::log::checkpoint::{RECOVERY_POINTS, read_offsets};
 use kq::log::memory::MemoryDisk;
-use kq::node::Node;
 use kq::record::batches;
 use kq::types::{ConnId, LogId, Millis, NodeId, Offset, Uuid};
 use std::collections::BTreeMap;
@@ -88,7 +88,7 @@ pub struct Host {
 
 /// A running kqd.
 pub struct Process {
-    pub node: Node,
+    pub node: Engine,
     pub store: Storage,
     /// The jobs for the remote store, if there is one.
     pub remote: Option<RemoteJobs>,
@@ -138,7 +138,7 @@ impl Host {
 
     /// Whether all of the node's replicas are in sync and, if it should be a voter, it is one.
     pub fn is_settled(&self) -> bool {
-        self.process.as_ref().is_some_and(|process| process.node.after_restart().reasons.is_empty())
+        self.process.as_ref().is_some_and(|process| process.node.status().after_restart().reasons.is_empty())
     }
 
     /// The node's next deadline, in simulation time.
@@ -151,7 +151,7 @@ impl Host {
     /// Returns the index of the listener on `port`, or `None` if connections are refused.
     pub fn listener(&self, port: u16) -> Option<usize> {
         let process = self.process.as_ref()?;
-        let serves = process.node.is_ready() && !process.stopping;
+        let serves = process.node.status().is_ready() && !process.stopping;
         match (port, self.role) {
             (DATA_PORT, Role::Both | Role::Broker) if serves => Some(0),
             (CONTROLLER_PORT, Role::Both) => Some(1),
@@ -231,7 +231,7 @@ impl Cluster {
         let host = &mut self.hosts[h];
         host.process = Some(Process {
             node: Engine::new(config),
- source_requests: Vec::new(),
+            source_requests: Vec::new(),
             store,
             remote: self.store.is_some().then(RemoteJobs::default),
             stopping: false,
@@ -273,7 +273,7 @@ impl Cluster {
         self.oracle.trace(|| format!("{} n{} stops: {ending:?}, for {down_ms} ms", self.now, h + 1));
         let had_bad_disk = std::mem::take(&mut self.hosts[h].has_bad_disk);
         self.hosts[h].has_lost_data |= had_bad_disk || self.hosts[h].is_damaged;
-        if let Some(id) = process.node.cluster_id().and_then(Uuid::from_text) {
+        if let Some(id) = process.node.status().cluster_id().and_then(Uuid::from_text) {
             if *self.cluster_id.get_or_insert(id) != id {
                 self.oracle.violated(format!("n{} has another cluster id than a node before it", h + 1));
             }
@@ -281,7 +281,7 @@ impl Cluster {
             self.hosts[h].cluster_id = self.hosts[h].cluster_id.or((self.hosts[h].incarnation % 2 == 1).then_some(id));
         }
         if ending == StopKind::Clean {
-            let closed = process.store.close(self.now + self.hosts[h].skew_ms, process.node.logs_loaded());
+            let closed = process.store.close(self.now + self.hosts[h].skew_ms, process.node.status().logs_loaded());
             assert!(closed.is_ok() || had_bad_disk, "{closed:?}");
         }
         for disk in 0..self.hosts[h].disks.len() {
@@ -347,7 +347,7 @@ impl Cluster {
         let Some(process) = &mut host.process else { return };
         let mut effects = Vec::new();
         process.node.step(self.now + host.skew_ms, input, &mut effects);
-process.node.check_invariants();
+        process.node.check_invariants();
         process.deadline = None;
         self.perform(h, effects);
         // Vary the number of steps per pass.
@@ -386,30 +386,30 @@ process.node.check_invariants();
             }
             match process.store.submit(now, effect) {
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.replied(h, conn.0, slot, chunks),
-                Some(Effect::Close { conn, reason }) => self.close(h, conn.0, &reason),
-                Some(Effect::Peer { node, lane, address }) => match address {
+                Some(Effect::Close { conn, reason, .. }) => self.close(h, conn.0, &reason),
+                Some(Effect::Peer { node, channel, address }) => match address {
                     Some(address) => {
-                        process.addresses.insert((node, lane), address);
+                        process.addresses.insert((node, channel), address);
                     }
                     None => {
-                        process.addresses.remove(&(node, lane));
-                        if let Some(conn) = process.peer_conns.remove(&(node, lane)) {
+                        process.addresses.remove(&(node, channel));
+                        if let Some(conn) = process.peer_conns.remove(&(node, channel)) {
                             self.hang_up(conn);
                         }
                     }
                 },
-                Some(Effect::Send { node, lane, frame }) => {
+                Some(Effect::Send { node, channel, frame }) => {
                     if frame.starts_with(&ALTER_PARTITION.to_be_bytes())
-                        || matches!(lane, PeerChannel::Markers | PeerChannel::Share)
+                        || matches!(channel, PeerChannel::Markers | PeerChannel::Share)
                     {
                         self.critical_point(h);
                     }
-                    self.send(h, node, lane, frame);
+                    self.send(h, node, channel, frame);
                 }
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
                 Some(Effect::Ensemble(request)) => self.send_zk_request(h, request),
-Some(Effect::Remote(job)) => process.remote.as_mut().expect("a remote store").new.push(*job),
-Some(Effect::Source(request)) => process.source_requests.push(request),
+                Some(Effect::Remote(job)) => process.remote.as_mut().expect("a remote store").new.push(*job),
+                Some(Effect::Source(request)) => process.source_requests.push(request),
                 Some(Effect::Stopped) => stopped = true,
                 Some(Effect::Fatal { .. }) if self.hosts[h].has_bad_disk => return self.end(h, StopKind::Kill, 20),
                 Some(Effect::Fatal { reason }) => {
@@ -419,7 +419,7 @@ Some(Effect::Source(request)) => process.source_requests.push(request),
             }
         }
         for (conn, slot, peer, bytes) in again {
-            self.step(h, Input::Frame { conn, slot, peer: &peer, bytes: &bytes });
+            self.step(h, Input::Frame { conn, slot, peer: &peer, bytes: &bytes, summary: None });
         }
         if stopped {
             self.flush(h);
@@ -443,7 +443,7 @@ Some(Effect::Source(request)) => process.source_requests.push(request),
             let is_intact = !self.hosts[h].has_lost_data && !self.hosts[h].has_bad_disk;
             let Host { process: Some(process), incarnation, skew_ms, .. } = &mut self.hosts[h] else { return };
             let (incarnation, now) = (*incarnation, self.now + *skew_ms);
-            process.store.set_ready(process.node.is_ready());
+            process.store.set_ready(process.node.status().is_ready());
             process
                 .store
                 .take_log_events()
@@ -505,7 +505,7 @@ Some(Effect::Source(request)) => process.source_requests.push(request),
         if let Some((listener, bytes)) = host.listener(DATA_PORT).zip(process.store.move_request(&mut self.rng)) {
             self.next_conn += 1;
             let (conn, peer) = (self.next_conn, Peer { listener, host: "operator".to_owned() });
-            self.step(h, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes: &bytes });
+            self.step(h, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes: &bytes, summary: None });
             self.at(self.now + 1, Event::Gone { host: h, incarnation, conn });
         }
         let next = self.now + 1 + self.rng.below(MOVE_PAUSE_MS);
@@ -513,13 +513,13 @@ Some(Effect::Source(request)) => process.source_requests.push(request),
     }
 
     /// Sends a frame on a peer channel, connecting first if needed.
-    fn send(&mut self, h: usize, node: NodeId, lane: PeerChannel, frame: Vec<u8>) {
+    fn send(&mut self, h: usize, node: NodeId, channel: PeerChannel, frame: Vec<u8>) {
         let Some(process) = &mut self.hosts[h].process else { return };
-        let conn = match process.peer_conns.get(&(node, lane)) {
+        let conn = match process.peer_conns.get(&(node, channel)) {
             Some(conn) => *conn,
             None => {
-                let address = process.addresses.get(&(node, lane)).cloned();
-                let Some(conn) = self.connect_peer(h, node, lane, address) else {
+                let address = process.addresses.get(&(node, channel)).cloned();
+                let Some(conn) = self.connect_peer(h, node, channel, address) else {
                     return self
                         .oracle
                         .violated(format!("n{} sends to node {node} without knowing its address", h + 1));
@@ -538,7 +538,7 @@ Some(Effect::Source(request)) => process.source_requests.push(request),
         self.oracle.trace(|| {
             format!("{} n{} frame {slot} of {}, {conn}: key {:?}", self.now, host + 1, peer.host, &bytes[..2])
         });
-        self.step(host, Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes });
+        self.step(host, Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes, summary: None });
     }
 }
 

@@ -4,7 +4,8 @@
 use super::client_conn::AnyClient;
 use super::host::{CONTROLLER_PORT, DATA_PORT, StopKind};
 use super::{Cluster, Event};
-use kq::event::{DisconnectReason, Input, Peer, PeerChannel};
+use kq::engine::Input;
+use kq::event::{DisconnectReason, Peer, PeerChannel};
 use kq::types::{ConnId, Millis, NodeId};
 use kq::wire::Chunk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -176,17 +177,17 @@ impl Cluster {
         &mut self,
         h: usize,
         node: NodeId,
-        lane: PeerChannel,
+        channel: PeerChannel,
         address: Option<(String, u16)>,
     ) -> Option<u64> {
         let (host, port) = address?;
         let server: usize = host.strip_prefix("node")?.parse().ok()?;
         assert!(port == DATA_PORT || port == CONTROLLER_PORT, "no node listens on this port");
         let process = self.hosts[h].process.as_ref()?;
-        let lost_at = process.lost_at.get(&(node, lane)).copied().unwrap_or(0);
-        let id = self.connect(Initiator::Node(h, node, lane), server - 1, port, lost_at + RECONNECT_MS);
+        let lost_at = process.lost_at.get(&(node, channel)).copied().unwrap_or(0);
+        let id = self.connect(Initiator::Node(h, node, channel), server - 1, port, lost_at + RECONNECT_MS);
         if let Some(process) = &mut self.hosts[h].process {
-            process.peer_conns.insert((node, lane), id);
+            process.peer_conns.insert((node, channel), id);
         }
         Some(id)
     }
@@ -346,9 +347,10 @@ impl Cluster {
             (Direction::ToClient, Packet::Frame(bytes)) if conn.initiator_open => match conn.initiator {
                 Initiator::Client(client_index) => self.answered(client_index, id, &bytes),
                 Initiator::Outside(_) => self.outbox.entry(id).or_default().push_back(Some(bytes)),
-                Initiator::Node(host, node, lane) => {
-                    self.oracle.trace(|| format!("{} n{} reply on {lane:?} of {node}: {bytes:?}", self.now, host + 1));
-                    self.step(host, Input::PeerReply { node, lane, bytes: &bytes });
+                Initiator::Node(host, node, channel) => {
+                    self.oracle
+                        .trace(|| format!("{} n{} reply on {channel:?} of {node}: {bytes:?}", self.now, host + 1));
+                    self.step(host, Input::PeerReply { node, channel, bytes: &bytes, verified: None });
                 }
             },
             (Direction::ToClient, packet @ (Packet::Fin | Packet::Refusal)) if conn.initiator_open => {
@@ -362,7 +364,7 @@ impl Cluster {
                 match initiator {
                     Initiator::Client(client_index) => self.cut_off(client_index, id),
                     Initiator::Outside(_) => self.outbox.entry(id).or_default().push_back(None),
-                    Initiator::Node(host, node, lane) => self.peer_lost(host, node, (lane, loss)),
+                    Initiator::Node(host, node, channel) => self.peer_lost(host, node, (channel, loss)),
                 }
             }
             _ => {}
@@ -372,14 +374,14 @@ impl Cluster {
         }
     }
 
-    fn peer_lost(&mut self, h: usize, node: NodeId, (lane, loss): (PeerChannel, DisconnectReason)) {
+    fn peer_lost(&mut self, h: usize, node: NodeId, (channel, loss): (PeerChannel, DisconnectReason)) {
         let now = self.now;
-        self.oracle.trace(|| format!("{now} n{} lost {lane:?} to {node}: {loss:?}", h + 1));
+        self.oracle.trace(|| format!("{now} n{} lost {channel:?} to {node}: {loss:?}", h + 1));
         if let Some(process) = &mut self.hosts[h].process {
-            process.peer_conns.remove(&(node, lane));
-            process.lost_at.insert((node, lane), now);
+            process.peer_conns.remove(&(node, channel));
+            process.lost_at.insert((node, channel), now);
         }
-        self.step(h, Input::PeerLost { node, lane, loss });
+        self.step(h, Input::PeerLost { node, channel, loss });
     }
 
     /// Closes a connection from the initiator's side. Frames in flight may still arrive.

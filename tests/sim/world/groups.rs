@@ -151,12 +151,12 @@ impl World {
         if self.advance(self.now + DRAIN_MS) {
             // Offsets that expire during an audit make it inconsistent, so repeat it until nothing changes.
             let mut kept = None;
-            while self.oracle.violation.is_none() && kept != Some(self.node.coordinator_stats()) {
-                kept = Some(self.node.coordinator_stats());
+            while self.oracle.violation.is_none() && kept != Some(self.node.status().coordinator_stats()) {
+                kept = Some(self.node.status().coordinator_stats());
                 before = self.audit();
             }
         }
-        let parked = self.node.parked();
+        let parked = self.node.status().parked();
         if parked > 0 && self.oracle.violation.is_none() {
             self.oracle.violated(format!("{parked} requests are still waiting, but no client waits for them"));
         }
@@ -164,10 +164,10 @@ impl World {
             self.check_kept();
         }
         let ending = [StopKind::Clean, StopKind::Kill, StopKind::PowerCut][self.rng.below(3) as usize];
-        let kept = self.node.coordinator_stats();
+        let kept = self.node.status().coordinator_stats();
         self.end(ending);
         // Offsets that expired during shutdown are absent after the restart.
-        let is_same = self.node.coordinator_stats() == kept;
+        let is_same = self.node.status().coordinator_stats() == kept;
         if !self.start() {
             return self.oracle.violated("the node does not restart".to_owned());
         }
@@ -246,7 +246,7 @@ impl World {
         self.silent = true;
         let forgotten = 2 * MEMBER_EXPIRY_MS * self.pace + RETENTION_MS + 6 * EXPIRY_INTERVAL_MS;
         if self.advance(self.now + forgotten) {
-            let kept = self.node.coordinator_stats();
+            let kept = self.node.status().coordinator_stats();
             if kept != CoordinatorStats::default() {
                 self.oracle.violated(format!("all members are gone, but the coordinator still holds {kept:?}"));
             }
@@ -255,7 +255,7 @@ impl World {
 
     /// Checks that the coordinator holds exactly the state that it reports.
     fn check_kept(&mut self) {
-        let kept = self.node.coordinator_stats();
+        let kept = self.node.status().coordinator_stats();
         let Some((AnyClient::Auditor(auditor), _)) = self.clients.last() else { return };
         let counted = auditor.counted();
         let reported =

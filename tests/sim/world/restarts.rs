@@ -5,8 +5,7 @@ use super::{AnyClient, CHECKPOINT_MS, CLUSTER_ID, Event, SETTLE_MS_MAX, Summary,
 use crate::node::{node_config, parse_settings};
 use crate::oracle::Durability;
 use crate::storage::Storage;
-use kq::engine::Engine;
-use kq::event::Input;
+use kq::engine::{Engine, Input};
 use kq::log::DiskErrorKind;
 use kq::log::memory::MemoryDisk;
 use kq::types::{Millis, Uuid};
@@ -160,7 +159,7 @@ impl World {
             config.log_dirs.is_incomplete = true;
         }
         config.log_dirs.ids = ids;
-self.node = Engine::new(config);
+        self.node = Engine::new(config);
         (self.stopped, self.dir_failed, self.metadata_offline, self.log_closed) = (false, false, false, false);
         let Ok(store) = Storage::open(&disks, &settings, CHECKPOINT_MS * self.pace, &self.shape) else {
             assert!(self.is_offline_or_frozen(), "the checkpoints cannot be read");
@@ -182,7 +181,7 @@ self.node = Engine::new(config);
             self.at(self.now + 20, Event::MoveReplica);
         }
         let limit = self.now + SETTLE_MS_MAX;
-        while !self.node.is_ready() {
+        while !self.node.status().is_ready() {
             if !self.pass(limit) {
                 if self.is_offline_or_frozen() {
                     return false;
@@ -287,7 +286,7 @@ self.node = Engine::new(config);
             self.oracle.violated("the node does not stop".to_owned());
         }
         // A disk that fails now gets no clean shutdown marker.
-        let closed = self.store.take().map(|store| store.close(self.now, self.node.logs_loaded()));
+        let closed = self.store.take().map(|store| store.close(self.now, self.node.status().logs_loaded()));
         self.oracle.trace(|| format!("{} closed: {closed:?}", self.now));
         !matches!(closed, Some(Ok(())))
     }

@@ -12,9 +12,9 @@ mod wiring;
 pub use sasl::Validator;
 
 use crate::trio::world::{World, call};
-use kq::engine::ConnectionFact;
 use kq::api::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
+use kq::engine::ConnectionFact;
 use kq::security::acl::{Operation, PatternType, Permission, ResourceKind};
 use kq::types::{ConnId, NodeId};
 use kq::wire::Message;

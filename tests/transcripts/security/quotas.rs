@@ -2,8 +2,6 @@
 
 use super::{AUTHORIZER, call, connect_as, create_topic, start};
 use crate::trio::world::{CONTROLLER, World};
-use kq::engine::{Effect, Input};
-use kq::engine::ConnectionFact;
 use kq::api::alter_client_quotas::{AlterClientQuotas, AlterClientQuotasRequest, EntityData, EntryData, OpData};
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
@@ -11,10 +9,12 @@ use kq::api::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateT
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
+use kq::engine::{ConnectionFact, Effect, Input};
 use kq::error::ErrorCode;
 use kq::record::BatchHeader;
 use kq::record::builder::Builder;
 use kq::record::compress::Codec;
+use kq::types::ConnId;
 use kq::types::Offset;
 use kq::wire::Records;
 use std::net::IpAddr;
@@ -124,9 +124,9 @@ fn a_throttled_fetch_is_empty_and_keeps_its_session() {
 #[test]
 fn request_time_delays_by_at_most_one_sample() {
     let mut world = start(&[1], "");
-    assert!(!world.node(1).measures_request_time());
+    assert!(!world.node(1).status().measures_request_time());
     set_quota(&mut world, "client-id", Some("c"), "request_percentage", 1.0);
-    assert!(world.node(1).measures_request_time());
+    assert!(world.node(1).status().measures_request_time());
     let conn = world.connect(1);
     for (client_id, delay_ms, micros) in [("c", 0, 105_000), ("c", 500, 9_000_000), ("c", 1_000, 0), ("d", 0, 0)] {
         world.client_id = client_id;
@@ -209,10 +209,10 @@ fn new_connections_are_limited_per_address_and_per_broker() {
     let now = world.now;
     let mut admitted = |now: i64, listener: usize, host: u8| {
         let (node, ip) = (world.node(1), IpAddr::from([192, 0, 2, host]));
-let mut effects = Vec::new();
-(0..30).for_each(|id| node.step(now, Input::Accepted { conn: ConnId(id), listener, ip }, &mut effects));
-let delay = |effect| if let Effect::Admit { delay_ms, .. } = effect { delay_ms } else { None };
-let delays: Vec<_> = effects.into_iter().filter_map(delay).collect();
+        let mut effects = Vec::new();
+        (0..30).for_each(|id| node.step(now, Input::Accepted { conn: ConnId(id), listener, ip }, &mut effects));
+        let delay = |effect| if let Effect::Admit { delay_ms, .. } = effect { delay_ms } else { None };
+        let delays: Vec<_> = effects.into_iter().filter_map(delay).collect();
         assert!(delays.iter().all(|ms| (1..=1_000).contains(ms)), "{delays:?}");
         30 - delays.len()
     };

@@ -12,11 +12,11 @@ use kq::api::sasl_authenticate::{SaslAuthenticate, SaslAuthenticateRequest, Sasl
 use kq::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest, SaslHandshakeResponse};
 use kq::client::{Login, LoginError, LoginStep};
 use kq::config::security::Mechanism::{self, OAuthBearer, Plain, ScramSha256, ScramSha512};
-use kq::event::{Effect, Input, Peer};
+use kq::engine::{Effect, Input};
+use kq::event::Peer;
 use kq::security::sasl::{Client, TokenValidator, ValidToken};
 use kq::types::{ConnId, Millis};
 use kq::wire::{Chunk, Message};
-use std::sync::Arc;
 
 /// Makes the client listener SASL_PLAINTEXT. Every password ends in `-secret`.
 pub(super) const SASL: &str = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
@@ -103,9 +103,9 @@ fn every_mechanism_gives_the_connection_its_principal() {
     ] {
         // The principal of a client certificate does not count on a SASL listener.
         let conn = connect_as(&mut world, 1, "admin");
-        assert!(!world.node(1).is_authenticated(conn));
+        assert!(!world.node(1).status().is_authenticated(conn));
         assert_eq!(login(&mut world, conn, mechanism, user, secret), Ok(lifetime_ms));
-        assert!(world.node(1).is_authenticated(conn));
+        assert!(world.node(1).status().is_authenticated(conn));
         assert_eq!(call::<CreateTopics>(&mut world, conn, 7, &new_topic("t")).topics[0].error_code, 29);
         assert_ne!(count_logged(&world, &format!("audit: denied principal=\"User:{user}\"")), 0);
     }
@@ -242,7 +242,11 @@ fn after_handshake_v0_tokens_are_bare() {
     let conn = world.connect(1);
     assert_eq!(call::<SaslHandshake>(&mut world, conn, 0, &handshake("PLAIN")).error_code, 0);
     let (now, peer, mut out) = (world.now, Peer { listener: 0, host: "h".to_owned() }, Vec::new());
-    world.node(1).step(now, Input::Frame { conn, slot: 1, peer: &peer, bytes: b"\0alice\0alice-secret" }, &mut out);
+    world.node(1).step(
+        now,
+        Input::Frame { conn, slot: 1, peer: &peer, bytes: b"\0alice\0alice-secret", summary: None },
+        &mut out,
+    );
     let [Effect::Reply { chunks, .. }] = &out[..] else { panic!("{out:?}") };
     assert!(matches!(&chunks[..], [Chunk::Bytes(bytes)] if bytes.is_empty()));
 }

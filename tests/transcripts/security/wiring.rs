@@ -2,7 +2,6 @@
 
 use super::{AUTHORIZER, add_acl, allow, call, connect_as, count_logged, create_topic, new_topic, start};
 use crate::trio::world::{CONTROLLER, World};
-use kq::engine::ConnectionFact;
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::create_topics::CreateTopics;
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
@@ -14,8 +13,9 @@ use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::observe_quorum::ObserveQuorumRequest;
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::api::quorum_message::QuorumMessageRequest;
+use kq::engine::{ConnectionFact, Effect, Input};
 use kq::error::ErrorCode;
-use kq::event::{Effect, Input, Peer};
+use kq::event::Peer;
 use kq::record::builder::Builder;
 use kq::record::compress::Codec;
 use kq::security::acl::{CLUSTER_NAME, Operation, Permission, ResourceKind};
@@ -203,7 +203,7 @@ fn a_request_that_outlives_its_connection_is_authorized_as_its_sender() {
     let frames = [Codec::Gzip, Codec::None].map(|codec| world.frame(9, &produce(0, codec)));
     let (now, peer, mut effects) = (world.now, Peer { listener: 0, host: "h".to_owned() }, Vec::new());
     for (slot, bytes) in (0..).zip(&frames) {
-        world.node(1).step(now, Input::Frame { conn, slot, peer: &peer, bytes }, &mut effects);
+        world.node(1).step(now, Input::Frame { conn, slot, peer: &peer, bytes, summary: None }, &mut effects);
     }
     world.node(1).step(now, Input::Disconnected { conn }, &mut effects);
     assert!(matches!(effects.as_slice(), [Effect::Ask { .. }]));

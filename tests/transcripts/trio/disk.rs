@@ -1,10 +1,11 @@
 //! The production log manager on an in-memory disk. Jobs run as soon as they are created.
 
 use kq::config::BrokerSettings;
-use kq::event::{Effect, Input, Tombstones};
+use kq::engine::{Effect, Input};
+use kq::event::Tombstones;
 use kq::log::DiskFile;
 use kq::log::memory::MemoryDisk;
-use kq::storage::{LogDir, LogManager, Pass};
+use kq::storage::{LogDir, Pass, StorageManager};
 use kq::types::{META_LOG, Millis};
 use kq::wire::Chunk;
 use std::collections::VecDeque;
@@ -12,7 +13,7 @@ use std::collections::VecDeque;
 #[derive(Default)]
 pub struct Disk {
     disk: MemoryDisk,
-    manager: Option<LogManager<MemoryDisk>>,
+    manager: Option<StorageManager<MemoryDisk>>,
     /// Appends to partitions fail for lack of space. The metadata log has its space reserved, as in the daemon.
     pub is_full: bool,
     /// The tombstone policy of the last compaction request.
@@ -23,7 +24,7 @@ pub struct Disk {
 impl Disk {
     pub fn open(&mut self, settings: &BrokerSettings) {
         let dir = LogDir::load("/data".into(), self.disk.clone(), None).expect("a working disk");
-        self.manager = Some(LogManager::new(vec![dir], Vec::new(), Vec::new(), settings));
+        self.manager = Some(StorageManager::new(vec![dir], Vec::new(), Vec::new(), settings));
     }
 
     pub fn next_completion(&mut self) -> Option<Input<'static>> {

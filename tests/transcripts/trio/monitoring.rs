@@ -2,9 +2,9 @@
 
 use super::{IDS, World, cluster};
 use kq::api::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use kq::engine::MetricsCursor;
 use kq::error::ErrorCode;
 use kq::metrics::{Metric, Sink};
-use kq::node::MetricsCursor;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
 

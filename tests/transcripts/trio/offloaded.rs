@@ -3,8 +3,9 @@
 use super::world::{Hold, call};
 use super::*;
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use kq::api::{Api, Frame, verify_fetch_response};
-use kq::event::{Effect, Input, Peer, PeerChannel};
+use kq::api::{Api, verify_fetch_response};
+use kq::engine::{Effect, Input};
+use kq::event::{Peer, PeerChannel};
 use kq::record::HEADER_BYTES;
 use kq::wire::Writer;
 use kq::wire::header::encode_response;
@@ -121,7 +122,11 @@ fn a_follower_skips_the_checksum_only_with_the_proof_for_that_response() {
         bytes[at] ^= 1;
         let (now, mut effects) = (world.now, Vec::new());
         let node = world.node(follower);
-node.step(now, Input::PeerReply { node: leader, channel: PeerChannel::Fetch, bytes: &bytes, verified }, &mut effects);
+        node.step(
+            now,
+            Input::PeerReply { node: leader, channel: PeerChannel::Fetch, bytes: &bytes, verified },
+            &mut effects,
+        );
         assert_eq!(has_append(&effects), is_appended, "proof: {proof}");
     }
 }
@@ -135,7 +140,8 @@ fn the_records_of_a_summarized_request_are_not_read() {
             summarize(&world.frame(9, &produce_request(1, batch.clone())), &mut (1 << 20)).expect("a summary");
         batch[HEADER_BYTES..].fill(0xff);
         let (bytes, peer) = (world.frame(9, &produce_request(1, batch)), Peer { listener: 0, host: "h".to_owned() });
-        let frame = Input::Frame { conn: world.connect(1), slot: 0, peer: &peer, bytes: &bytes, summary: Some(summary) };
+        let frame =
+            Input::Frame { conn: world.connect(1), slot: 0, peer: &peer, bytes: &bytes, summary: Some(summary) };
         let (now, mut effects) = (world.now, Vec::new());
         world.node(1).step(now, frame, &mut effects);
         assert!(has_append(&effects), "{codec}: {effects:?}");
@@ -151,7 +157,7 @@ fn pipelined_requests_wait_for_their_writes_without_being_deferred() {
     world.send(consumer, 12, &FetchRequest { max_wait_ms: 10_000, min_bytes: 1, topics, ..Default::default() });
     world.hold(Hold::Appends(1));
     (0..3).for_each(|_| send_record(&mut world, producer, 1));
-    assert_eq!(world.node(1).deferred_request_bytes(), 0);
+    assert_eq!(world.node(1).status().deferred_request_bytes(), 0);
     assert!(!world.run(200, |world| world.has_reply(producer) || world.has_reply(consumer)));
     world.release();
     assert!(world.run(0, |world| world.has_reply(producer) && world.has_reply(consumer)));

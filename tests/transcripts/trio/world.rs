@@ -2,12 +2,11 @@
 
 use super::disk::Disk;
 use crate::node::{node_config, parse_settings};
-use kq::engine::{ConnectionFact, TelemetryPush};
-use kq::mirror::SourceRequest;
 use kq::api::produce::summarize;
-use kq::api::{Api, Frame, verify_fetch_response};
+use kq::api::{Api, verify_fetch_response};
+use kq::engine::{ConnectionFact, Effect, Engine, Input, TelemetryPush};
 use kq::event::*;
-use kq::node::Node;
+use kq::mirror::SourceRequest;
 use kq::types::*;
 use kq::wire::header::{RequestHeader, decode_response};
 use kq::wire::{Message, Reader, Writer};
@@ -21,8 +20,8 @@ pub const CONTROLLER: usize = 1;
 enum InFlight {
     Frame { to: NodeId, conn: ConnId, slot: u64, peer: Peer, bytes: Vec<u8> },
     Gone { to: NodeId, conn: ConnId },
-    Reply { to: NodeId, node: NodeId, lane: PeerChannel, bytes: Vec<u8> },
-    Lost { to: NodeId, node: NodeId, lane: PeerChannel, loss: DisconnectReason },
+    Reply { to: NodeId, node: NodeId, channel: PeerChannel, bytes: Vec<u8> },
+    Lost { to: NodeId, node: NodeId, channel: PeerChannel, loss: DisconnectReason },
     Completion { to: NodeId, input: Box<Input<'static>> },
 }
 
@@ -55,7 +54,7 @@ pub enum Hold {
 
 #[derive(Default)]
 struct NodeSlot {
-    node: Option<Node>,
+    node: Option<Engine>,
     disk: Disk,
     stopped: bool,
     source_requests: Vec<SourceRequest>,
@@ -185,11 +184,11 @@ impl World {
         for conn in conns {
             let (_, at, caller) = &self.connections[&conn];
             match (*at, *caller) {
-                (at, Caller::Node(from, lane)) if at == id => {
+                (at, Caller::Node(from, channel)) if at == id => {
                     self.in_flight.push_back(InFlight::Lost {
                         to: from,
                         node: id,
-                        lane,
+                        channel,
                         loss: DisconnectReason::Broken,
                     });
                     self.connections.remove(&conn);
@@ -232,10 +231,10 @@ impl World {
     fn is_held(&self, message: &InFlight) -> bool {
         match message {
             InFlight::Frame { to, conn, .. } => match self.connections.get(conn) {
-                Some((_, _, Caller::Node(_, lane))) => self.holds.contains(&Hold::RequestsTo(*to, *lane)),
+                Some((_, _, Caller::Node(_, channel))) => self.holds.contains(&Hold::RequestsTo(*to, *channel)),
                 _ => false,
             },
-            InFlight::Reply { node, lane, .. } => self.holds.contains(&Hold::RepliesFrom(*node, *lane)),
+            InFlight::Reply { node, channel, .. } => self.holds.contains(&Hold::RepliesFrom(*node, *channel)),
             InFlight::Gone { .. } | InFlight::Lost { .. } | InFlight::Completion { .. } => false,
         }
     }
@@ -252,7 +251,7 @@ impl World {
     }
 
     pub fn is_ready(&self, id: NodeId) -> bool {
-        self.nodes[&id].node.as_ref().is_some_and(Node::is_ready)
+        self.nodes[&id].node.as_ref().is_some_and(|node| node.status().is_ready())
     }
 
     /// The running nodes, each with the number of its starts.
@@ -275,11 +274,15 @@ impl World {
     }
 
     pub fn unclean_elections(&self) -> u64 {
-        self.nodes.values().filter_map(|node_slot| node_slot.node.as_ref()).map(Node::unclean_elections).sum()
+        self.nodes
+            .values()
+            .filter_map(|node_slot| node_slot.node.as_ref())
+            .map(|node| node.status().unclean_elections())
+            .sum()
     }
 
     pub fn parked(&self, id: NodeId) -> usize {
-        self.nodes[&id].node.as_ref().map_or(0, Node::parked)
+        self.nodes[&id].node.as_ref().map_or(0, |node| node.status().parked())
     }
 
     /// A client's connection to a node.
@@ -302,7 +305,7 @@ impl World {
     }
 
     /// A running node.
-    pub fn node(&mut self, id: NodeId) -> &mut Node {
+    pub fn node(&mut self, id: NodeId) -> &mut Engine {
         self.nodes.get_mut(&id).and_then(|slot| slot.node.as_mut()).expect("a running node")
     }
 
@@ -392,7 +395,7 @@ impl World {
             self.now = deadlines.min().unwrap_or(until).clamp(self.now + 1, until);
             let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
             for id in ids {
-                let due = self.nodes[&id].node.as_ref().and_then(Node::deadline).is_some_and(|at| at <= self.now);
+                let due = self.nodes[&id].node.as_ref().and_then(Engine::deadline).is_some_and(|at| at <= self.now);
                 if due {
                     self.step(id, Input::Tick);
                 }
@@ -406,18 +409,20 @@ impl World {
         }
         match message {
             InFlight::Frame { to, conn, slot, peer, bytes } => {
-                self.step(to, Input::Frame { conn, slot, peer: &peer, bytes: &bytes });
+                self.step(to, Input::Frame { conn, slot, peer: &peer, bytes: &bytes, summary: None });
             }
             InFlight::Gone { to, conn } => self.step(to, Input::Disconnected { conn }),
-            InFlight::Reply { to, node, lane, bytes } => self.step(to, Input::PeerReply { node, lane, bytes: &bytes }),
-            InFlight::Lost { to, node, lane, loss } => self.step(to, Input::PeerLost { node, lane, loss }),
+            InFlight::Reply { to, node, channel, bytes } => {
+                self.step(to, Input::PeerReply { node, channel, bytes: &bytes, verified: None })
+            }
+            InFlight::Lost { to, node, channel, loss } => self.step(to, Input::PeerLost { node, channel, loss }),
             InFlight::Completion { to, input } => self.step(to, *input),
         }
     }
 
     pub fn set_fact(&mut self, id: NodeId, conn: ConnId, fact: ConnectionFact<'_>) {
         let now = self.now;
-self.node(id).step(now, Input::Connection { conn, fact }, &mut Vec::new());
+        self.node(id).step(now, Input::Connection { conn, fact }, &mut Vec::new());
     }
 
     pub fn take_source_requests(&mut self, id: NodeId) -> Vec<SourceRequest> {
@@ -461,24 +466,24 @@ self.node(id).step(now, Input::Connection { conn, fact }, &mut Vec::new());
                     self.throttle_ms.insert(conn, throttle_ms);
                     self.answer(id, conn, slot, bytes);
                 }
-                Effect::Close { conn, reason } => self.close(id, conn, &reason),
-                Effect::Peer { node, lane, address: Some((host, _)) } => {
+                Effect::Close { conn, reason, .. } => self.close(id, conn, &reason),
+                Effect::Peer { node, channel, address: Some((host, _)) } => {
                     assert_eq!(host, format!("n{node}"));
-                    node_slot.peers.insert((node, lane), ());
+                    node_slot.peers.insert((node, channel), ());
                 }
-                Effect::Peer { node, lane, address: None } => {
-                    node_slot.peers.remove(&(node, lane));
-                    self.hang_up(id, node, lane);
+                Effect::Peer { node, channel, address: None } => {
+                    node_slot.peers.remove(&(node, channel));
+                    self.hang_up(id, node, channel);
                 }
-                Effect::Send { node, lane, frame } => self.send_to_node(id, node, lane, frame),
+                Effect::Send { node, channel, frame } => self.send_to_node(id, node, channel, frame),
                 Effect::Again { conn, slot, peer, bytes } => {
                     self.in_flight.push_back(InFlight::Frame { to: id, conn, slot, peer, bytes });
                 }
                 Effect::Note { level, message } => {
                     self.log_lines.push(format!("{} {id} {level:?}: {message}", self.now))
                 }
-Effect::Source(request) => node_slot.source_requests.push(request),
-Effect::Telemetry(push) => node_slot.pushes.push(push),
+                Effect::Source(request) => node_slot.source_requests.push(request),
+                Effect::Telemetry(push) => node_slot.pushes.push(push),
                 Effect::Fatal { reason } => panic!("{id}: {reason}"),
                 Effect::Stopped => node_slot.stopped = true,
                 _ => {}
@@ -495,19 +500,24 @@ Effect::Telemetry(push) => node_slot.pushes.push(push),
         }
     }
 
-    fn send_to_node(&mut self, from: NodeId, node: NodeId, lane: PeerChannel, bytes: Vec<u8>) {
-        assert!(self.nodes[&from].peers.contains_key(&(node, lane)), "{from} has no address for {node} {lane:?}");
+    fn send_to_node(&mut self, from: NodeId, node: NodeId, channel: PeerChannel, bytes: Vec<u8>) {
+        assert!(self.nodes[&from].peers.contains_key(&(node, channel)), "{from} has no address for {node} {channel:?}");
         if self.nodes[&node].node.is_none() {
-            return self.in_flight.push_back(InFlight::Lost { to: from, node, lane, loss: DisconnectReason::Refused });
+            return self.in_flight.push_back(InFlight::Lost {
+                to: from,
+                node,
+                channel,
+                loss: DisconnectReason::Refused,
+            });
         }
-        let caller = Caller::Node(from, lane);
+        let caller = Caller::Node(from, channel);
         let known =
             self.connections.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
         let conn = known.unwrap_or_else(|| self.open_connection(node, caller));
         let (line, ..) = self.connections.get_mut(&conn).expect("an open connection");
         let slot = line.next_slot;
         line.next_slot += 1;
-        let listener = match lane {
+        let listener = match channel {
             PeerChannel::Fetch | PeerChannel::Verify | PeerChannel::Markers => PLAINTEXT,
             PeerChannel::Share | PeerChannel::DeadLetters => PLAINTEXT,
             PeerChannel::Quorum | PeerChannel::Observe | PeerChannel::Control => CONTROLLER,
@@ -523,8 +533,8 @@ Effect::Telemetry(push) => node_slot.pushes.push(push),
             match *caller {
                 _ if bytes.is_empty() => {}
                 Caller::Client => self.replies.push_back((conn, bytes)),
-                Caller::Node(from, lane) => {
-                    self.in_flight.push_back(InFlight::Reply { to: from, node: at, lane, bytes })
+                Caller::Node(from, channel) => {
+                    self.in_flight.push_back(InFlight::Reply { to: from, node: at, channel, bytes })
                 }
             }
         }
@@ -532,14 +542,14 @@ Effect::Telemetry(push) => node_slot.pushes.push(push),
 
     fn close(&mut self, at: NodeId, conn: ConnId, reason: &str) {
         self.log_lines.push(format!("{} {at} closes {conn:?}: {reason}", self.now));
-        if let Some((_, _, Caller::Node(from, lane))) = self.connections.remove(&conn) {
-            self.in_flight.push_back(InFlight::Lost { to: from, node: at, lane, loss: DisconnectReason::Broken });
+        if let Some((_, _, Caller::Node(from, channel))) = self.connections.remove(&conn) {
+            self.in_flight.push_back(InFlight::Lost { to: from, node: at, channel, loss: DisconnectReason::Broken });
         }
         self.in_flight.push_back(InFlight::Gone { to: at, conn });
     }
 
-    fn hang_up(&mut self, from: NodeId, node: NodeId, lane: PeerChannel) {
-        let caller = Caller::Node(from, lane);
+    fn hang_up(&mut self, from: NodeId, node: NodeId, channel: PeerChannel) {
+        let caller = Caller::Node(from, channel);
         let known =
             self.connections.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
         if let Some(conn) = known {

@@ -1,6 +1,6 @@
 //! One cached share-partition: loads its state, resolves its start offset, and performs its writes and dead letters.
 
-use super::{CacheId, CallResult, RequestId, Timers, callback, query_storage};
+use super::{CacheId, CallResult, RequestId, Timers, callback};
 use crate::broker::Cx;
 use crate::broker::context::Event;
 use crate::broker::replica_manager::ReplicaManager;
@@ -292,7 +292,10 @@ impl CachedPartition {
                         if leader.is_tiered() {
                             return cx.emit(Event::FindTieredTime(Box::new((self.log, timestamp, end)), operation));
                         }
-                        query_storage(cx, StorageQuery::FindTime { log: self.log, timestamp, upto: end }, operation);
+                        cx.query_storage_then(
+                            StorageQuery::FindTime { log: self.log, timestamp, upto: end },
+                            operation,
+                        );
                     }
                 }
             }

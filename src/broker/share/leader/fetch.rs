@@ -6,7 +6,7 @@
 use super::batches::ReadBatches;
 use super::cached::{Backlog, CachedPartition, delivery_settings};
 use super::request::{FetchLimits, LogFinder, Requester};
-use super::{CacheId, CallResult, RequestId, SharePartitionManager, Timers, callback, query_storage};
+use super::{CacheId, CallResult, RequestId, SharePartitionManager, Timers, callback};
 use crate::broker::context::Event;
 use crate::broker::purgatory::Waiting;
 use crate::broker::replica_manager::ReplicaManager;
@@ -306,7 +306,10 @@ impl SharePartitionManager {
             let aborted = leader.map(|leader| leader.producers().aborted(offset, read.upto)).unwrap_or_default();
             (fetch.is_reading, cached.is_reading) = (true, true);
             let at = PendingRead { request, index, id, read, is_probe, aborted };
-            query_storage(cx, StorageQuery::Content(read), callback(move |result| CallResult::Read(at, Some(result))));
+            cx.query_storage_then(
+                StorageQuery::Content(read),
+                callback(move |result| CallResult::Read(at, Some(result))),
+            );
             return false;
         }
     }

@@ -14,9 +14,9 @@ use crate::broker::purgatory::Waiting;
 use crate::broker::replica_manager::ReplicaManager;
 use crate::broker::{Callback, Cx, WakeReason, map};
 use crate::error::ErrorCode;
-use crate::event::{Effect, Level, QueryResult, StorageQuery};
-use crate::flaw::Flaw;
+use crate::event::{Level, QueryResult};
 use crate::log_message::LogMessage;
+use crate::planted::Flaw;
 use crate::share::partition::{
     AcknowledgeType, Acknowledged, AcknowledgementBatch, DeadLetterRange, WriteId, validate_acknowledgements,
 };
@@ -518,9 +518,4 @@ fn key_of(group: &Arc<str>, (topic_id, partition): TopicPartition) -> ShareParti
 fn callback<T>(convert: impl FnOnce(T) -> CallResult + Send + 'static) -> Callback<T> {
     let call: Callback<CallResult> = Box::new(SharePartitionCall);
     map(call, convert)
-}
-
-fn query_storage(cx: &mut Cx<'_, '_>, question: StorageQuery, operation: Callback<QueryResult>) {
-    let token = cx.purgatory.put(Waiting::Storage(operation), None);
-    cx.out.push(Effect::Ask { token, question });
 }

@@ -49,7 +49,8 @@ impl Link {
             is_alive
         });
         for host in 0..target.hosts.len() {
-            let requests = target.hosts[host].process.as_mut().map(|process| std::mem::take(&mut process.source_requests));
+            let requests =
+                target.hosts[host].process.as_mut().map(|process| std::mem::take(&mut process.source_requests));
             for request in requests.unwrap_or_default() {
                 self.perform(source, (host, target.hosts[host].incarnation), request);
             }

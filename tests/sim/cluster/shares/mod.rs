@@ -135,7 +135,8 @@ impl Cluster {
             if let Some(index) = conn.client()
                 && let AnyClient::ShareConsumer(consumer) = &self.clients[index].client
                 && let Some(process) = &host.process
-                && let Some((leader_epoch, log_generation)) = process.node.leadership(topic_id, consumer.partition)
+                && let Some((leader_epoch, log_generation)) =
+                    process.node.status().leadership(topic_id, consumer.partition)
             {
                 let (incarnation, unloads) = (host.incarnation, process.share_unloads);
                 let tenure = Tenure { host: conn.server, incarnation, leader_epoch, log_generation, unloads };

@@ -1,6 +1,6 @@
 //! A node's remote jobs. Each request of a job becomes an event, and the job is polled again when the response arrives.
 
-use kq::node::{RemoteJob, RemoteResult};
+use kq::engine::{RemoteJob, RemoteResult};
 use kq::remote::{ObjectStore, ObjectVersion, PutMode, StoreFuture, StoreResult, Upload};
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -166,7 +166,7 @@ impl Cluster {
         let mut effects = Vec::new();
         for result in results {
             process.node.step(self.now + host.skew_ms, Input::Remote(result), &mut effects);
-process.node.check_invariants();
+            process.node.check_invariants();
         }
         for (request, slot) in requests {
             self.send_to_bucket(BucketRequest { host: h, incarnation, request, slot: Some(slot), fault: Fault::None });

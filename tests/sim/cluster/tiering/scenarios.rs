@@ -169,7 +169,7 @@ impl Cluster {
         self.check_local_logs();
         let reports = |cluster: &mut Cluster| {
             let mut processes = cluster.hosts[..BROKERS].iter().filter_map(|host| host.process.as_ref());
-            processes.all(|process| process.node.remote_error().is_some())
+            processes.all(|process| process.node.status().remote_error().is_some())
         };
         self.expect("a broker does not report the outage", reports);
         self.store().down_until = 0;
@@ -198,7 +198,7 @@ impl Cluster {
 
     fn leads(&self, h: usize) -> bool {
         let process = self.hosts[h].process.as_ref().zip(self.topics[0].id);
-        process.is_some_and(|(process, id)| process.node.leadership(id, 0).is_some())
+        process.is_some_and(|(process, id)| process.node.status().leadership(id, 0).is_some())
     }
 
     /// Waits for more records than a segment holds.

@@ -23,7 +23,8 @@ use crate::admin::Admin;
 use crate::oracle::Cleanup;
 use crate::rng::Rng;
 use crate::world::{Summary, Verbosity};
-use kq::event::{Input, Peer};
+use kq::engine::Input;
+use kq::event::Peer;
 use kq::txn::{Protocol, STATE_TOPIC};
 use kq::types::{ConnId, Millis};
 use reader::Audit;
@@ -113,7 +114,7 @@ impl Cluster {
         let (conn, incarnation) = (self.next_conn, self.hosts[host].incarnation);
         self.oracle.trace(|| format!("{} n{} late request on {conn}: key {:?}", self.now, host + 1, &bytes[..2]));
         let peer = Peer { listener, host: "late".to_owned() };
-        self.step(host, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes });
+        self.step(host, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes, summary: None });
         self.at(self.now + LATE_MS_MAX, Event::Gone { host, incarnation, conn });
     }
 

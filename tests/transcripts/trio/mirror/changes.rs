@@ -8,7 +8,7 @@ use kq::api::alter_mirror::MirrorAction;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::incremental_alter_configs::*;
 use kq::api::metadata::{Metadata, MetadataRequest};
-use kq::flaw::MirrorFlaw;
+use kq::engine::Flaw;
 
 /// Kafka's resource type for topics.
 const TOPIC: i8 = 2;
@@ -75,7 +75,7 @@ fn another_record_at_a_copied_offset_fails_the_partition() {
 
 #[test]
 fn flaw_copy_not_verified() {
-    let _planted = MirrorFlaw::CopyNotVerified.plant();
+    let _planted = Flaw::CopyNotVerified.plant();
     let mut pair = truncated_source();
     pair.write(&["x", "y"]);
     pair.target.power_cycle(&[1]);

@@ -4,11 +4,11 @@
 use super::requests::{self, Log};
 use crate::trio::transactions::producer::result_of;
 use crate::trio::world::{World, call};
-use kq::engine::Input;
 use kq::api::Api;
 use kq::api::alter_mirror::{AlterMirror, AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
 use kq::api::describe_mirrors::*;
 use kq::api::fetch::{Fetch, PartitionData};
+use kq::engine::Input;
 use kq::error::ErrorCode;
 use kq::mirror::{SourceEvent, SourceId, SourceRequest, check_response};
 use kq::record::{BatchHeader, batches};

@@ -2,7 +2,6 @@
 
 use crate::trio::transactions::producer::result_of;
 use crate::trio::world::{World, call};
-use kq::engine::ConnectionFact;
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
@@ -10,6 +9,7 @@ use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataResponseTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
+use kq::engine::ConnectionFact;
 use kq::error::ErrorCode;
 use kq::record::{BatchHeader, Builder, Codec, batches, decode};
 use kq::types::{ConnId, NodeId, Offset};

@@ -1,6 +1,6 @@
 //! Released names of broker items that have been renamed.
 
-use super::{
+use crate::broker::{
     DeferredRequest, FetchPosition, HostedPartition, LiveBroker, PartitionMetadata, PartitionSample, RejectedSequences,
     SequenceRange, Session,
 };
@@ -16,13 +16,13 @@ pub type Seen = PartitionMetadata;
 #[deprecated(note = "renamed to `DeferredRequest`")]
 pub type KeptFrame = DeferredRequest;
 #[deprecated(note = "renamed to `TopicRef`")]
-pub use super::TopicRef as Named;
+pub use crate::broker::TopicRef as Named;
 #[deprecated(note = "renamed to `FetchPosition`")]
 pub type Ask = FetchPosition;
 #[deprecated(note = "renamed to `diverging_epoch`")]
-pub use super::diverging_epoch as parting;
+pub use crate::broker::diverging_epoch as parting;
 #[deprecated(note = "renamed to `is_prefix_of_leader`")]
-pub use super::is_prefix_of_leader as agrees;
+pub use crate::broker::is_prefix_of_leader as agrees;
 #[deprecated(note = "renamed to `RejectedSequences`")]
 pub type Gaps = RejectedSequences;
 #[deprecated(note = "renamed to `SequenceRange`")]
@@ -32,7 +32,7 @@ pub type Hosted = HostedPartition;
 #[deprecated(note = "renamed to `PartitionSample`")]
 pub type Places = PartitionSample;
 #[deprecated(note = "renamed to `OrderingClass`")]
-pub use super::OrderingClass as Line;
+pub use crate::broker::OrderingClass as Line;
 
 impl Session {
     #[deprecated(note = "renamed to `next_order`")]

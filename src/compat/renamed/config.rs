@@ -1,9 +1,9 @@
 //! Deprecated names that released code still uses. Each is exported at its original path.
 
-use super::{BrokerSettings, ConfigError, Setting};
+use crate::config::{BrokerSettings, ConfigError, Setting};
 use std::collections::BTreeMap;
 
-pub(super) mod table {
+pub(crate) mod table {
     #[deprecated(note = "renamed to `KnownName`")]
     pub use crate::config::table::KnownName as Known;
 }

@@ -1,6 +1,6 @@
 //! Released names of API items that have been renamed.
 
 #[deprecated(note = "renamed to `ServedBy`")]
-pub use super::ServedBy as At;
+pub use crate::api::ServedBy as At;
 #[deprecated(note = "renamed to `completes_fetch`")]
-pub use super::fetch::completes_fetch as ends_ask;
+pub use crate::api::fetch::completes_fetch as ends_ask;

@@ -1,15 +1,15 @@
 //! Deprecated names that released code still uses. Each is exported at its original path.
 
-use super::inspect::{ValidationResult, ValidationRules};
-use super::producer::Producers;
+use crate::record::inspect::{ValidationResult, ValidationRules};
+use crate::record::producer::Producers;
 use crate::types::Millis;
 
-pub(super) mod compact {
+pub(crate) mod compact {
     #[deprecated(note = "renamed to `FilterResult`")]
     pub use crate::record::compact::FilterResult as Kept;
 }
 
-pub(super) mod inspect {
+pub(crate) mod inspect {
     use crate::record::inspect::{ValidationResult, ValidationRules};
 
     #[deprecated(note = "renamed to `ValidationRules`")]
@@ -22,7 +22,7 @@ pub(super) mod inspect {
     pub use crate::record::inspect::LogValidator as Inspection;
 }
 
-pub(super) mod producer {
+pub(crate) mod producer {
     use crate::record::producer::BatchMetadata;
 
     #[deprecated(note = "renamed to `SequenceCheck`")]

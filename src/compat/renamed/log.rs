@@ -1,14 +1,14 @@
 //! Deprecated names that released code still uses. Each is exported at its original path.
 
-use super::{Disk, DiskResult, Log, Recovered, Truncation};
+use crate::log::{Disk, DiskResult, Log, Recovered, Truncation};
 use crate::types::{Millis, Offset};
 
 #[deprecated(note = "renamed to `Truncation`")]
-pub use super::Truncation as Cut;
+pub use crate::log::Truncation as Cut;
 #[deprecated(note = "renamed to `restore_aside`")]
-pub use super::restore_aside as take_back;
+pub use crate::log::restore_aside as take_back;
 #[deprecated(note = "renamed to `set_aside`")]
-pub use super::set_aside as give_way;
+pub use crate::log::set_aside as give_way;
 
 impl<D: Disk> Log<D> {
     #[deprecated(note = "renamed to `write_topic_id`")]

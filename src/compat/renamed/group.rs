@@ -1,9 +1,9 @@
 //! Released names of group coordinator items that have been renamed.
 
-use super::classic::ClassicGroup;
-use super::command::Committed;
-use super::offsets::Stored;
-use super::{CoordinatorStats, Cx, GroupOverrides, NO_OVERRIDES, Outcome, Shard};
+use crate::group::classic::ClassicGroup;
+use crate::group::command::Committed;
+use crate::group::offsets::Stored;
+use crate::group::{CoordinatorStats, Cx, GroupOverrides, NO_OVERRIDES, Outcome, Shard};
 use crate::types::Millis;
 
 #[deprecated(note = "renamed to `GroupOverrides`")]
@@ -13,7 +13,7 @@ pub const NO_OWN: &GroupOverrides = NO_OVERRIDES;
 #[deprecated(note = "renamed to `CoordinatorStats`")]
 pub type Kept = CoordinatorStats;
 #[deprecated(note = "renamed to `tombstone`")]
-pub use super::offsets::tombstone as gone;
+pub use crate::group::offsets::tombstone as gone;
 
 impl ClassicGroup {
     #[deprecated(note = "renamed to `with_state_timestamp`")]

@@ -1,26 +1,26 @@
 //! Deprecated names that released code still uses. Each is exported at its original path.
 
-use super::StorageError;
+use crate::event::StorageError;
 
 #[deprecated(note = "renamed to `ZkCreateMode`")]
-pub use super::ZkCreateMode as Life;
+pub use crate::event::ZkCreateMode as Life;
 #[deprecated(note = "renamed to `ZkError`")]
-pub use super::ZkError as EnsembleFault;
+pub use crate::event::ZkError as EnsembleFault;
 #[deprecated(note = "renamed to `ZkEvent`")]
-pub use super::ZkEvent as Heard;
+pub use crate::event::ZkEvent as Heard;
 #[deprecated(note = "renamed to `ZkOp`")]
-pub use super::ZkOp as Change;
+pub use crate::event::ZkOp as Change;
 #[deprecated(note = "renamed to `ZkRequest`")]
-pub use super::ZkRequest as Ask;
+pub use crate::event::ZkRequest as Ask;
 #[deprecated(note = "renamed to `ZkResponse`")]
-pub use super::ZkResponse as Found;
+pub use crate::event::ZkResponse as Found;
 #[deprecated(note = "renamed to `StorageError`")]
 pub type StorageFault = StorageError;
 #[deprecated(note = "renamed to `DisconnectReason`")]
-pub use super::DisconnectReason as Loss;
+pub use crate::event::DisconnectReason as Loss;
 #[deprecated(note = "renamed to `PeerChannel`")]
-pub use super::PeerChannel as Lane;
+pub use crate::event::PeerChannel as Lane;
 #[deprecated(note = "renamed to `QueryResult`")]
-pub use super::QueryResult as Answer;
+pub use crate::event::QueryResult as Answer;
 #[deprecated(note = "renamed to `StorageQuery`")]
-pub use super::StorageQuery as Question;
+pub use crate::event::StorageQuery as Question;

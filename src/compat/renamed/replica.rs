@@ -1,7 +1,9 @@
 //! Deprecated names that released code still uses. Each is exported at its original path.
 
-use super::{FetchPartitionResponse, Follower, IsrChange, Leader, Moved, Position, Refused, ReplicatedBatch, Step};
 use crate::error::ErrorCode;
+use crate::replica::{
+    FetchPartitionResponse, Follower, IsrChange, Leader, Moved, Position, Refused, ReplicatedBatch, Step,
+};
 use crate::types::{Epoch, Millis, NodeId, Offset};
 
 #[deprecated(note = "renamed to `ReplicatedBatch`")]
@@ -9,7 +11,7 @@ pub type Copied<'a> = ReplicatedBatch<'a>;
 #[deprecated(note = "renamed to `FetchPartitionResponse`")]
 pub type Heard<'a> = FetchPartitionResponse<'a>;
 #[deprecated(note = "renamed to `ReplicaView`")]
-pub use super::ReplicaView as Copy;
+pub use crate::replica::ReplicaView as Copy;
 
 impl Follower {
     #[deprecated(note = "renamed to `pause_until`")]
