@@ -40,11 +40,11 @@ pub fn from_file(path: &Path) -> Result<Secret, Failure> {
     read(File::open(path).map_err(|error| unreadable(&source, error))?, &source)
 }
 
-/// Reads and validates a password, by the rules of [`kqd::input::read_secret_from`].
+/// Reads and validates a password, by the rules of [`kq_connect::input::read_secret_from`].
 pub fn read(input: impl Read, source: &str) -> Result<Secret, Failure> {
     let invalid = |why: &str| Failure::usage(format!("the password from {source} {why}"));
     let too_long = || invalid(&format!("is longer than {PASSWORD_BYTES_MAX} bytes"));
-    match kqd::input::read_secret_from(input) {
+    match kq_connect::input::read_secret_from(input) {
         Ok(password) if password.expose().len() > PASSWORD_BYTES_MAX => Err(too_long()),
         Ok(password) => Ok(password),
         Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(too_long()),

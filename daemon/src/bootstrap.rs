@@ -2,19 +2,16 @@
 //! before it creates a cluster, because one may already exist. Any other node waits for a controller to respond.
 
 use crate::format::named_id;
-use crate::net::peers::blocking::{Connector, Stream, exchange};
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
-use kq::client::{ClientError, Connection, Handshake};
 use kq::config::{BrokerSettings, ClusterSettings};
 use kq::error::ErrorCode;
 use kq::types::{NodeId, Uuid};
+use kq_connect::client::{Client, ConnectError, Connector, NODE_CLIENT_ID, Stream, connect};
 use rustix::net::{RecvFlags, recv};
-use std::io::ErrorKind;
-use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
-/// Connect and read timeout for one controller.
+/// Connect and read timeout for one address of a controller.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(250);
 /// The read timeout with TLS or SASL. A listener delays the response to a failed login.
 const SECURE_READ_TIMEOUT: Duration = Duration::from_secs(1);
@@ -143,30 +140,22 @@ enum DiscoveryError {
 }
 
 fn query_node(connector: &Connector, host: &str, port: u16, endpoint_type: i8) -> Result<FoundCluster, DiscoveryError> {
-    let address =
-        (host, port).to_socket_addrs().ok().and_then(|mut found| found.next()).ok_or(DiscoveryError::NoResponse)?;
-    let tcp = TcpStream::connect_timeout(&address, REQUEST_TIMEOUT).map_err(|error| match error.kind() {
-        ErrorKind::ConnectionRefused => DiscoveryError::Refused,
+    let socket = connect((host, port), REQUEST_TIMEOUT, None).map_err(|error| match error {
+        ConnectError::Failed { is_refused: true, .. } => DiscoveryError::Refused,
         _ => DiscoveryError::NoResponse,
     })?;
     let timeout = if connector.is_secure() { SECURE_READ_TIMEOUT } else { REQUEST_TIMEOUT };
-    tcp.set_read_timeout(Some(timeout)).and_then(|()| tcp.set_nodelay(true)).map_err(|_| DiscoveryError::NoResponse)?;
-    let found = connector.authenticate(tcp, host).and_then(|mut stream| describe_cluster(&mut *stream, endpoint_type));
+    let found =
+        connector.authenticate(socket, host, timeout).and_then(|stream| describe_cluster(stream, endpoint_type));
     let failed = |why| if connector.is_secure() { DiscoveryError::Rejected(why) } else { DiscoveryError::NoResponse };
     found.map_err(failed)?.ok_or(DiscoveryError::NotFormed)
 }
 
-fn describe_cluster(stream: &mut dyn Stream, endpoint_type: i8) -> Result<Option<FoundCluster>, String> {
-    let failed = |error: ClientError| error.to_string();
-    let mut connection = Connection::new("kqd", ("kqd", env!("CARGO_PKG_VERSION")));
-    let mut hello = connection.negotiate();
-    while let Handshake::Again(next) = connection.negotiated(exchange(stream, &hello)?).map_err(failed)? {
-        hello = next;
-    }
+fn describe_cluster(stream: Stream, endpoint_type: i8) -> Result<Option<FoundCluster>, String> {
+    let mut client = Client::open(stream, NODE_CLIENT_ID).map_err(|error| error.to_string())?;
     let request = DescribeClusterRequest { endpoint_type, ..DescribeClusterRequest::default() };
-    let request = connection.request::<DescribeCluster>(&request).map_err(failed)?;
-    let answer = connection.answer::<DescribeCluster>(exchange(stream, &request)?).map_err(failed)?;
-    let response = answer.read().map_err(failed)?;
+    let answer = client.call::<DescribeCluster>(&request).map_err(|error| error.to_string())?;
+    let response = answer.read().map_err(|error| error.to_string())?;
     if response.error_code == ErrorCode::NotController.code() {
         return Ok(None);
     }

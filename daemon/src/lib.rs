@@ -29,30 +29,28 @@ mod disk;
 mod environment;
 mod event_loop;
 mod executor;
-pub mod input;
 #[doc(hidden)]
 pub mod internal;
-pub mod kerberos;
 pub mod logging;
+mod mirror_sources;
 mod net;
-pub mod oauth;
-mod random;
 pub mod recovery;
 pub mod remote;
 mod runtime;
 mod services;
 mod startup;
 mod telemetry;
-pub mod tls;
 mod zookeeper;
 
 pub use admin::metrics;
 #[allow(deprecated, reason = "the released path")]
 pub use deprecated::note;
 pub use disk::{format, refuse_foreign};
+pub use kq_connect::{input, kerberos, oauth, tls};
 pub use zookeeper::zookeeper_connector;
 
 use kq::config::BrokerSettings;
+use kq_connect::random;
 use startup::run;
 use std::ffi::OsString;
 use std::io::Write;

@@ -5,6 +5,8 @@ which rustdoc makes with the libraries of the tests' build. ARTIFACTS is a file 
 """
 import json
 import os
+import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -24,11 +26,24 @@ def libraries(artifacts):
             if file.endswith(".so" if "proc-macro" in message["target"]["kind"] else ".rlib")}
 
 
-def describe(package, node, built, tree, out):
+def inline_connect(tree):
+    """Copies kqd to `tree` with kq-connect as a private module, because the tool follows no re-export to another crate.
+
+    kqd's own `pub use` lines still decide which of the items are public.
+    """
+    for source, copy, pattern in (("daemon/src", "daemon/src", r"\bkq_connect::"),
+                                  ("daemon/connect/src", "daemon/src/kq_connect", r"\bcrate::")):
+        for file in shutil.copytree(ROOT / source, tree / copy).rglob("*.rs"):
+            file.write_text(re.sub(pattern, "crate::kq_connect::", file.read_text("utf-8")), "utf-8")
+    with (tree / "daemon/src/lib.rs").open("a") as root:
+        root.write('#[path = "kq_connect/lib.rs"]\nmod kq_connect;\n')
+    return tree
+
+
+def describe(package, deps, built, tree, out):
     """Describes a package as it is in `tree`, and returns the file."""
     target = next(target for target in package["targets"] if "lib" in target["kind"])
-    externs = {dep["name"]: built[dep["pkg"]] for dep in node["deps"]
-               if dep["pkg"] in built and dep["pkg"] != package["id"]}
+    externs = {dep["name"]: built[dep["pkg"]] for dep in deps if dep["pkg"] in built and dep["pkg"] != package["id"]}
     subprocess.run(
         ["rustdoc", Path(target["src_path"]).relative_to(ROOT), f"--crate-name={target['name']}", "--crate-type=lib",
          f"--edition={target['edition']}", "-Zunstable-options", "--output-format=json", "--document-private-items",
@@ -53,8 +68,13 @@ def main(commit, checker, artifacts):
         for name in PACKAGES:
             print(f"-- {name}", flush=True)
             package = packages[name]
-            old, new = [pool.submit(describe, package, nodes[package["id"]], built, tree, Path(released, out))
-                        for tree, out in ((released, "old"), (ROOT, "new"))]
+            deps, current = nodes[package["id"]]["deps"], ROOT
+            if name == "kqd":
+                connect = packages["kq-connect"]["id"]
+                deps = [dep for dep in deps if dep["pkg"] != connect] + nodes[connect]["deps"]
+                current = inline_connect(Path(released, "inlined"))
+            old, new = [pool.submit(describe, package, deps, built, tree, Path(released, out))
+                        for tree, out in ((released, "old"), (current, "new"))]
             # By their versions alone, 0.4.0 would be allowed to break 0.3.0.
             status |= subprocess.call([checker, "semver-checks", "--release-type=minor", "--baseline-rustdoc",
                                        old.result(), "--current-rustdoc", new.result()])

@@ -32,7 +32,7 @@ const TERMINAL: [&str; 9] =
     ["print!", "println!", "io::stdin", "io::stdout", "io::stderr", "IsTerminal", "clap::", "indicatif::", "ratatui::"];
 
 /// Code that reaches a broker or a file. `output` has none.
-const DATA_SOURCES: [&str; 4] = ["Kafka", "Sampler", "std::fs", "kqd::input"];
+const DATA_SOURCES: [&str; 5] = ["Kafka", "Sampler", "std::fs", "kqd::input", "kq_connect"];
 
 /// The layer of each module, from lines like ` 6  node  client      entry points`.
 fn layers() -> BTreeMap<String, u32> {

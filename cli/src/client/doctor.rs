@@ -117,8 +117,8 @@ fn secret_files(report: &mut Report, settings: &Settings) {
 /// Reads the trust store, and checks the client's own certificate. An unusable store has already stopped the command.
 fn stores(report: &mut Report, settings: &Settings) {
     let Some(tls) = &settings.security.config().tls else { return };
-    report.trusted = kqd::tls::load_trusted(tls.truststore.as_ref()).unwrap_or_default();
-    if let Some(Ok((chain, _))) = tls.keystore.as_ref().map(kqd::tls::load_identity) {
+    report.trusted = kq_connect::tls::load_trusted(tls.truststore.as_ref()).unwrap_or_default();
+    if let Some(Ok((chain, _))) = tls.keystore.as_ref().map(kq_connect::tls::load_identity) {
         expiry(report, "this client", &chain);
     }
 }
@@ -133,7 +133,7 @@ fn broker_expiry(report: &mut Report, link: &Link) {
 fn expiry(report: &mut Report, holder: &str, chain: &[CertificateDer<'_>]) {
     let now = now_ms();
     let due_before = now.saturating_add_unsigned(RENEWAL_DAYS * 86_400_000);
-    for (subject, expires_at) in kqd::tls::expiries(chain, &report.trusted) {
+    for (subject, expires_at) in kq_connect::tls::expiries(chain, &report.trusted) {
         if expires_at < due_before && report.expiring.insert((subject.clone(), expires_at)) {
             let verb = if expires_at < now { "expired" } else { "expires" };
             let value =
@@ -150,7 +150,7 @@ fn security(report: &mut Report, link: &Link, settings: &Settings) {
         let suite =
             session.negotiated_cipher_suite().and_then(|suite| suite.suite().as_str()).unwrap_or("unknown cipher");
         let certificate = session.peer_certificates().and_then(|chain| chain.first());
-        let subject = certificate.and_then(|certificate| kqd::tls::subject(certificate)).unwrap_or_default();
+        let subject = certificate.and_then(|certificate| kq_connect::tls::subject(certificate)).unwrap_or_default();
         let value = format!("{suite}, certificate of {}", excerpt(&subject));
         if config.tls.as_ref().is_some_and(|tls| tls.verify_hostname) {
             report.pass("TLS", value);
@@ -166,7 +166,7 @@ fn security(report: &mut Report, link: &Link, settings: &Settings) {
         Credentials::DelegationToken { id, .. } => format!("{} as token {}", mechanism.name(), excerpt(id)),
         Credentials::OAuth(_) => mechanism.name().to_owned(),
         Credentials::Kerberos(login) => {
-            format!("{} as {}", mechanism.name(), kqd::kerberos::client_principal(login).unwrap_or_default())
+            format!("{} as {}", mechanism.name(), kq_connect::kerberos::client_principal(login).unwrap_or_default())
         }
     };
     if config.tls.is_none() && matches!(mechanism, Mechanism::Plain | Mechanism::OAuthBearer) {

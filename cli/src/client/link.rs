@@ -9,12 +9,12 @@ use crate::failure::{Failure, Kind};
 use crate::signal::is_stopping;
 use kq::api::Api;
 use kq::api::transfer_quorum_leader::TransferQuorumLeader;
-use kq::client::{ClientError, Connection, Handshake, Login, LoginStep, Response, frame_length};
+use kq::client::{ClientError, Connection, Login, Response, frame_length};
 use kq::wire::STRING_BYTES_MAX;
+use kq_connect::client::{ConnectError, connect, is_timeout, log_in, negotiate};
 use rustls::ClientConnection;
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
 /// The send buffer is flushed automatically at this size.
@@ -58,8 +58,8 @@ impl Link {
         // A broker allows little time for the login, so an OAuth token or a ticket is fetched before connecting.
         let sasl = settings.security.sasl_session(settings.client_id(), host);
         let login = sasl.as_ref().map(|session| session.start()).transpose()?;
-        let socket = connect(host, port, &address, settings.connect_timeout, deadline)?;
-        let _ = socket.set_nodelay(true);
+        let socket = connect((host, port), settings.connect_timeout, Some(deadline))
+            .map_err(|error| connect_failure(&address, error))?;
         let _ = socket.set_write_timeout(Some(SIGNAL_INTERVAL));
         let mut stream = Stream::new(socket, settings.security.tls_session(host)?);
         stream.sasl = sasl;
@@ -93,7 +93,7 @@ impl Link {
 
     /// Returns the TLS session, if there is one.
     pub(super) fn tls(&self) -> Option<&ClientConnection> {
-        self.reader.get_ref().tls()
+        self.reader.get_ref().transport.tls()
     }
 
     /// Returns the host and port if the broker has answered only ApiVersions, which needs no login.
@@ -236,50 +236,33 @@ impl Link {
 
     fn shake_hands(&mut self, deadline: Instant) -> Result<(), Failure> {
         let end = deadline.min(Instant::now() + self.request_timeout);
-        while self.tls().is_some_and(|session| session.is_handshaking()) {
-            if Instant::now() >= end {
-                return Err(Failure::timed_out(format!("{} did not finish the TLS handshake in time", self.address)));
+        match self.reader.get_mut().transport.finish_handshake(end) {
+            Err(error) if is_timeout(&error) => {
+                Err(Failure::timed_out(format!("{} did not finish the TLS handshake in time", self.address)))
             }
-            self.set_read_deadline(end);
-            match self.reader.get_mut().advance_handshake() {
-                Ok(()) => {}
-                Err(error) if is_timeout(&error) || error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(self.io_failure("finish the TLS handshake with", error)),
-            }
+            finished => finished.map_err(|error| self.io_failure("finish the TLS handshake with", error)),
         }
-        Ok(())
     }
 
     fn negotiate(&mut self, deadline: Instant) -> Result<(), Failure> {
-        let mut hello = self.connection.negotiate();
-        loop {
+        let exchange = |link: &mut Link, request: &[u8]| -> Result<Vec<u8>, Failure> {
             // With TLS 1.3, a broker rejects the client's certificate after the handshake. Its alert explains more
             // than the failed write.
-            let written = self.write(&hello);
-            let frame = self.response(deadline, "ApiVersions")?;
-            written?;
-            match self.connection.negotiated(frame).map_err(|error| self.protocol_failure(&error))? {
-                Handshake::Ready => return Ok(()),
-                Handshake::Again(older) => hello = older,
-            }
-        }
+            let written = link.write(request);
+            let frame = link.response(deadline, "ApiVersions")?;
+            written.map(|()| frame)
+        };
+        negotiate(self, |link| &mut link.connection, exchange)?.map_err(|error| self.protocol_failure(&error))
     }
 
-    fn log_in(&mut self, mut login: Login, deadline: Instant) -> Result<(), Failure> {
-        let mut request = login.first_frame();
-        loop {
-            self.write(&request)?;
-            let step = login.on_response(&self.frame(deadline, "the SASL login")?);
-            let Some(session) = &mut self.reader.get_mut().sasl else { return Ok(()) };
-            match step.map_err(|error| session.failure(&self.address, &error))? {
-                LoginStep::Send(next) => request = next,
-                LoginStep::Done { session_lifetime_ms } => {
-                    session.succeeded(session_lifetime_ms);
-                    tracing::trace!("{}: logged in", self.address);
-                    return Ok(());
-                }
-            }
-        }
+    fn log_in(&mut self, login: Login, deadline: Instant) -> Result<(), Failure> {
+        let outcome =
+            log_in(login, |request| self.write(request).and_then(|()| self.frame(deadline, "the SASL login")))?;
+        let session = self.reader.get_mut().sasl.as_mut().expect("a login comes from the stream's SASL session");
+        let lifetime_ms = outcome.map_err(|error| session.failure(&self.address, &error))?;
+        session.succeeded(lifetime_ms);
+        tracing::trace!("{}: logged in", self.address);
+        Ok(())
     }
 
     /// Logs in again if the session is about to expire (KIP-368). Outstanding responses are kept for
@@ -439,32 +422,15 @@ fn overlong(message: String) -> Failure {
     Failure::usage(message).hint("shorten it; this is a limit of Kafka's protocol")
 }
 
-fn is_timeout(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
-}
-
-fn connect(host: &str, port: u16, address: &str, timeout: Duration, deadline: Instant) -> Result<TcpStream, Failure> {
-    let failed = |cause: &dyn std::fmt::Display| {
-        Failure::new(UNREACHABLE, format!("cannot connect to {address}")).because(cause)
-    };
-    let found: Vec<SocketAddr> = match (host, port).to_socket_addrs() {
-        Ok(found) => found.collect(),
-        Err(error) => return Err(failed(&format!("cannot resolve the hostname: {error}"))),
-    };
-    let mut last = failed(&"the hostname has no address");
-    for socket in found {
-        let left = timeout.min(deadline.saturating_duration_since(Instant::now()));
-        if left.is_zero() {
-            return Err(Failure::timed_out(format!("timed out before connecting to {address}")));
+fn connect_failure(address: &str, error: ConnectError) -> Failure {
+    let failure = Failure::new(UNREACHABLE, format!("cannot connect to {address}"));
+    match error {
+        ConnectError::Deadline => Failure::timed_out(format!("timed out before connecting to {address}")),
+        ConnectError::Failed { error, timeout, .. } if error.kind() == io::ErrorKind::TimedOut => {
+            Failure::timed_out(format!("{address} did not accept a connection within {timeout:.1?}"))
+                .hint("a firewall may be dropping packets; run `kq doctor` to diagnose")
         }
-        match TcpStream::connect_timeout(&socket, left) {
-            Ok(stream) => return Ok(stream),
-            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                last = Failure::timed_out(format!("{address} did not accept a connection within {left:.1?}"));
-                last.hint = Some("a firewall may be dropping packets; run `kq doctor` to diagnose".into());
-            }
-            Err(error) => last = failed(&error),
-        }
+        ConnectError::Failed { error, .. } => failure.because(error),
+        unresolved => failure.because(unresolved),
     }
-    Err(last)
 }

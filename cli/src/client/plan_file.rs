@@ -11,5 +11,5 @@ const PLAN_BYTES_MAX: u64 = 64 << 20;
 /// # Errors
 /// The file cannot be read, is too large, or is not text.
 pub fn read_plan(path: &Path) -> std::io::Result<String> {
-    kqd::input::read_text(path, PLAN_BYTES_MAX, Legacy::Refuse)
+    kq_connect::input::read_text(path, PLAN_BYTES_MAX, Legacy::Refuse)
 }

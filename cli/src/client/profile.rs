@@ -105,7 +105,7 @@ impl Profiles {
     }
 
     fn load_from(path: &Path) -> Result<Self, Failure> {
-        let text = match kqd::input::read_config(path) {
+        let text = match kq_connect::input::read_config(path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Profiles::default()),
             Err(error) => return Err(Failure::usage(format!("cannot read {}", path.display())).because(error)),

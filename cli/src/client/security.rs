@@ -2,16 +2,14 @@
 
 use super::DISCONNECTED;
 use crate::failure::{Failure, Kind};
-use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use kq::client::{Login, LoginError};
 use kq::config::excerpt;
 use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
 use kq::config::text::suspicious_value;
 use kq::error::ErrorCode;
-use kq::security::sasl::scram::token_extensions;
 use kq::types::Millis;
+use kq_connect::client::{new_login, tls_session};
 use rustls::ClientConnection;
-use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -43,7 +41,7 @@ impl Security {
     /// # Errors
     /// A usage error if one of them cannot be used.
     pub fn new(config: ClientSecurity) -> Result<Security, Failure> {
-        let tls = config.tls.as_ref().map(kqd::tls::client_config).transpose();
+        let tls = config.tls.as_ref().map(kq_connect::tls::client_config).transpose();
         let tls = tls.map_err(|error| Failure::usage("cannot set up TLS").because(error))?;
         Ok(Security { config, tls, token_options: Arc::default(), token: Arc::default() })
     }
@@ -70,8 +68,7 @@ impl Security {
     pub(super) fn tls_session(&self, host: &str) -> Result<Option<ClientConnection>, Failure> {
         let Some(config) = &self.tls else { return Ok(None) };
         let failed = || unauthenticated(TLS_HANDSHAKE_FAILED, format!("cannot use TLS with {}", excerpt(host)));
-        let name = ServerName::try_from(host.to_owned()).map_err(|error| failed().because(error))?;
-        ClientConnection::new(Arc::clone(config), name).map(Some).map_err(|error| failed().because(error))
+        tls_session(config, host).map(Some).map_err(|error| failed().because(error))
     }
 
     /// Creates the SASL state of a new connection, if SASL is configured.
@@ -110,28 +107,20 @@ impl SaslSession {
     /// # Errors
     /// If no token or ticket can be obtained.
     pub fn start(&self) -> Result<Login, Failure> {
-        let mut nonce = [0; 24];
-        SystemRandom::new()
-            .fill(&mut nonce)
-            .map_err(|_| Failure::new("RANDOM", "the operating system provides no random numbers"))?;
-        let (mechanism, client_id) = (self.credentials.mechanism(), self.client_id.as_str());
-        Ok(match &self.credentials {
-            Credentials::Password { username, password, .. } => {
-                Login::new(mechanism, username, password.expose(), &[], nonce, client_id)
+        let secret = match &self.credentials {
+            Credentials::Password { password, .. } | Credentials::DelegationToken { hmac: password, .. } => {
+                password.clone()
             }
-            Credentials::DelegationToken { id, hmac, .. } => {
-                Login::new(mechanism, id, hmac.expose(), &token_extensions(), nonce, client_id)
-            }
-            Credentials::OAuth(client) => {
-                Login::new(mechanism, "", self.token(client)?.expose(), &client.extensions, nonce, client_id)
-            }
+            Credentials::OAuth(client) => self.token(client)?,
             Credentials::Kerberos(login) => {
-                kqd::kerberos::start_login(login, &self.host, client_id).map_err(|why| {
+                return kq_connect::kerberos::start_login(login, &self.host, &self.client_id).map_err(|why| {
                     let message = format!("cannot get a Kerberos ticket for {}", excerpt(&self.host));
                     explained(unauthenticated("KERBEROS_TICKET", message), &why, "check the keytab and krb5.conf")
-                })?
+                });
             }
-        })
+        };
+        new_login(&self.credentials, &secret, &self.client_id)
+            .map_err(|why| Failure::new("RANDOM", "the operating system provides no random numbers").because(why))
     }
 
     /// Records a successful login.
@@ -160,7 +149,7 @@ impl SaslSession {
             ),
             Credentials::OAuth(_) => (String::new(), "check the token's issuer, audience and expiry".to_owned()),
             Credentials::Kerberos(login) => (
-                kqd::kerberos::client_principal(login).map(|name| format!(" as {name}")).unwrap_or_default(),
+                kq_connect::kerberos::client_principal(login).map(|name| format!(" as {name}")).unwrap_or_default(),
                 "check sasl.kerberos.service.name, the hostname in the broker's principal, and its log".to_owned(),
             ),
         };
@@ -202,7 +191,7 @@ fn shared_token(
     if let Some((token, _)) = latest.as_ref().filter(|(_, fetched_at)| fetched_at.elapsed() < reuse_max) {
         return Ok(token.clone());
     }
-    let token = kqd::oauth::fetch_token_with(client, options).map_err(|error| {
+    let token = kq_connect::oauth::fetch_token_with(client, options).map_err(|error| {
         unauthenticated("OAUTH_TOKEN", "cannot get an OAuth token")
             .because(error)
             .hint("check sasl.oauthbearer.token.endpoint.url, the client id and the client secret")
@@ -219,7 +208,7 @@ pub(super) fn unauthenticated(code: &str, message: impl Into<String>) -> Failure
 /// Explains a failed TLS handshake with the broker at `address`.
 pub(super) fn handshake_failure(address: &str, error: &rustls::Error) -> Failure {
     let failure = unauthenticated(TLS_HANDSHAKE_FAILED, format!("the TLS handshake with {address} failed"));
-    explained(failure, &kqd::tls::explain(error), "check the ssl.* settings and the broker's log")
+    explained(failure, &kq_connect::tls::explain(error), "check the ssl.* settings and the broker's log")
 }
 
 /// Adds a cause in kqd's form, which may end in a hint of its own.

@@ -292,11 +292,13 @@ fn client_security(given: &[(String, Origin)]) -> Result<Security, Failure> {
         .map(|(line, (name, origin))| Entry { line, key: name.clone(), value: origin.value.clone() })
         .filter(|entry| !(is_user_replaced && entry.key == "sasl.username"))
         .collect();
-    let (config, options) = ClientSecurity::with_token_options(&entries, &kqd::input::Process).map_err(|error| {
-        let cause = error.line.and_then(|line| line.checked_sub(1)).or_else(|| last("security.protocol"));
-        let source = cause.and_then(|at| given.get(at)).map_or("security settings", |(_, origin)| origin.from.as_str());
-        invalid(source, ConfigError { line: None, ..error })
-    })?;
+    let (config, options) =
+        ClientSecurity::with_token_options(&entries, &kq_connect::input::Process).map_err(|error| {
+            let cause = error.line.and_then(|line| line.checked_sub(1)).or_else(|| last("security.protocol"));
+            let source =
+                cause.and_then(|at| given.get(at)).map_or("security settings", |(_, origin)| origin.from.as_str());
+            invalid(source, ConfigError { line: None, ..error })
+        })?;
     Ok(Security::new(config)?.with_token_options(options))
 }
 
@@ -331,10 +333,10 @@ fn invalid(location: &str, error: ConfigError) -> Failure {
 /// # Errors
 /// A usage error if the file cannot be read or a reference cannot be resolved.
 pub fn read_client_config(path: &Path) -> Result<Vec<Entry>, Failure> {
-    let mut entries = kqd::input::read_properties(path).map_err(|error| {
+    let mut entries = kq_connect::input::read_properties(path).map_err(|error| {
         Failure::usage(format!("--command-config {}: cannot read the file", path.display())).because(error)
     })?;
-    match provider::resolve(&mut entries, &kqd::input::Process, client::is_used).into_iter().next() {
+    match provider::resolve(&mut entries, &kq_connect::input::Process, client::is_used).into_iter().next() {
         Some(error) => Err(invalid(&path.display().to_string(), error)),
         None => Ok(entries),
     }

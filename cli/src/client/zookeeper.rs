@@ -49,14 +49,14 @@ pub fn bootstrap_servers(connect: &str, tls_config: Option<&Path>) -> Result<Str
 
 fn tool_security(tls_config: Option<&Path>) -> Result<ZooKeeperSecurity, Failure> {
     let read = |path: &Path| {
-        kqd::input::read_properties(path).map_err(|error| {
+        kq_connect::input::read_properties(path).map_err(|error| {
             Failure::usage(format!("--zk-tls-config-file {}: cannot read the file", path.display())).because(error)
         })
     };
     let entries = tls_config.map(read).transpose()?.unwrap_or_default();
-    KerberosLogin::for_zookeeper(&entries, &kqd::input::Process)
-        .map(kqd::kerberos::set_zookeeper_login)
-        .and_then(|()| ZooKeeperSecurity::from_entries_in(&entries, &kqd::input::Process))
+    KerberosLogin::for_zookeeper(&entries, &kq_connect::input::Process)
+        .map(kq_connect::kerberos::set_zookeeper_login)
+        .and_then(|()| ZooKeeperSecurity::from_entries_in(&entries, &kq_connect::input::Process))
         .map_err(|error| Failure::usage("the security settings for ZooKeeper are invalid").because(error))
 }
 
@@ -164,7 +164,7 @@ async fn run_in_new_session<T>(
         }
     };
     let Ok(result) = tokio::time::timeout(timeout, run).await else {
-        if let Some(why) = kqd::kerberos::zookeeper_failure() {
+        if let Some(why) = kq_connect::kerberos::zookeeper_failure() {
             return Err(Failure { kind: Kind::Unauthenticated, ..Failure::new(LOOKUP_FAILED, why) });
         }
         let message = format!("cannot reach ZooKeeper at {servers} within {} ms", timeout.as_millis());

@@ -26,7 +26,7 @@ pub fn base_offset(path: &Path) -> Result<i64, Failure> {
 
 /// Reads an index or a producer snapshot.
 fn read_side_file(path: &Path) -> Result<Vec<u8>, Failure> {
-    kqd::input::read_bytes(path, SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))
+    kq_connect::input::read_bytes(path, SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))
 }
 
 fn unreadable(path: &Path, error: &dyn std::fmt::Display) -> Failure {

@@ -51,7 +51,7 @@ impl Values {
     /// # Errors
     /// Fails if the file cannot be read or contains no values.
     pub fn of_file(path: &Path, delimiter: &str) -> Result<Values, Failure> {
-        let bytes = kqd::input::read_bytes(path, PAYLOAD_BYTES_MAX).map_err(|error| {
+        let bytes = kq_connect::input::read_bytes(path, PAYLOAD_BYTES_MAX).map_err(|error| {
             Failure::usage(format!("--payload-file {}: cannot be read", path.display())).because(error)
         })?;
         let delimiter = delimiter.replace("\\n", "\n").replace("\\t", "\t").replace("\\0", "\0").into_bytes();

@@ -92,7 +92,7 @@ impl Endpoint {
         // A host that is down must show as a failure to connect, not as a request that timed out.
         let builder = builder.connect_timeout(timeout / 2);
         if url.scheme() == "https" {
-            kqd::tls::check_cert_file_size().map_err(|why| Failure::new("HTTP", why))?;
+            kq_connect::tls::check_cert_file_size().map_err(|why| Failure::new("HTTP", why))?;
         }
         // A machine without CA certificates can still use an http URL.
         let client = if url.scheme() == "http" { builder.tls_certs_only([]).build() } else { builder.build() };
@@ -159,7 +159,7 @@ pub fn extra_headers(reporter: &dyn Reporter, flags: &[Secret], file: Option<&Pa
         add_header(&mut headers, flag.expose()).map_err(|why| Failure::usage(format!("--header: {why}")))?;
     }
     if let Some(path) = file {
-        let text = kqd::input::read_text(path, HEADER_FILE_BYTES_MAX, Legacy::Refuse)
+        let text = kq_connect::input::read_text(path, HEADER_FILE_BYTES_MAX, Legacy::Refuse)
             .map_err(|error| Failure::usage(format!("--header-file: cannot read {}", path.display())).because(error))?;
         if text.trim().is_empty() {
             reporter.warn(&format!("--header-file: {} is empty", path.display()));
@@ -205,7 +205,7 @@ pub fn signing_key(
     variable: Option<&str>,
 ) -> Result<Option<hmac::Key>, Failure> {
     let secret = match (file, variable) {
-        (Some(path), _) => kqd::input::read_secret(path)
+        (Some(path), _) => kq_connect::input::read_secret(path)
             .map_err(|error| Failure::usage(format!("--hmac-file: cannot use {}", path.display())).because(error))?,
         (None, Some(name)) => {
             // The name is not shown, in case it is the key itself.
@@ -213,7 +213,7 @@ pub fn signing_key(
                 Failure::usage("--hmac-env: no environment variable has this name")
                     .hint("pass the name of the variable, not its value")
             })?;
-            kqd::input::read_secret_from(value.as_bytes())
+            kq_connect::input::read_secret_from(value.as_bytes())
                 .map_err(|error| Failure::usage("--hmac-env: cannot use the variable").because(error))?
         }
         (None, None) => return Ok(None),

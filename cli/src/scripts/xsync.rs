@@ -76,7 +76,7 @@ fn default_hosts(ui: &Ui, installation: &Installation) -> Result<Vec<String>, Fa
         Failure::usage(format!("no hosts were given, and {} names no other host", file.display()))
             .hint(format!("set zookeeper.connect there, pass --hosts a,b,c, or export {HOSTS_VARIABLE}=a,b,c"))
     };
-    let entries = kqd::input::read_properties(&file).map_err(|error| no_hosts().because(error))?;
+    let entries = kq_connect::input::read_properties(&file).map_err(|error| no_hosts().because(error))?;
     let own_name = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let (setting, hosts) = other_hosts(&entries, &own_name).ok_or_else(no_hosts)?;
     ui.note(format!("copying to {} (from {setting} in {})", hosts.join(", "), file.display()));

@@ -3,14 +3,14 @@
 //! Events of libraries (Raft, the ZooKeeper client) are logged at DEBUG with their target, whatever their own level:
 //! kqd reports the conditions that an operator must act on itself.
 
-mod limit;
 mod line;
 mod panic;
 
-pub(crate) use limit::LogLimit;
+pub(crate) use kq_connect::logging::{LogLimit, emit};
 
 use crate::runtime::clock::wall_us;
 use kq::event::Level;
+use kq_connect::logging::{AUDIT, suppressed_messages};
 use line::{Line, level_name};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fmt::Write as _;
@@ -24,15 +24,11 @@ use tracing::subscriber::Interest;
 use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
-/// The target of audit entries, which are logged whatever the level is.
-const AUDIT: &str = "kqd::audit";
-
 static LOGGER: Mutex<Option<Logger>> = Mutex::new(None);
 /// The lowest level that is logged, as the discriminant of [`Level`].
 static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
 static WARNINGS: AtomicU64 = AtomicU64::new(0);
 static ERRORS: AtomicU64 = AtomicU64::new(0);
-static SUPPRESSED: AtomicU64 = AtomicU64::new(0);
 
 /// Numbers of messages since startup.
 pub(crate) struct MessageCounts {
@@ -43,8 +39,8 @@ pub(crate) struct MessageCounts {
 }
 
 pub(crate) fn message_counts() -> MessageCounts {
-    let [warnings, errors, suppressed] = [&WARNINGS, &ERRORS, &SUPPRESSED].map(|count| count.load(Ordering::Relaxed));
-    MessageCounts { warnings, errors, suppressed }
+    let [warnings, errors] = [&WARNINGS, &ERRORS].map(|count| count.load(Ordering::Relaxed));
+    MessageCounts { warnings, errors, suppressed: suppressed_messages() }
 }
 
 fn count(level: Level) {
@@ -76,23 +72,10 @@ pub(crate) fn set_level(level: Level) {
     }
 }
 
-/// Logs an event of the core.
-pub(crate) fn emit(level: Level, message: &str) {
-    let is_audit = message.starts_with("audit: ");
-    match level {
-        Level::Debug | Level::Info if is_audit => tracing::info!(target: AUDIT, "{message}"),
-        Level::Warn if is_audit => tracing::warn!(target: AUDIT, "{message}"),
-        Level::Debug => tracing::debug!("{message}"),
-        Level::Info => tracing::info!("{message}"),
-        Level::Warn => tracing::warn!("{message}"),
-        Level::Error => tracing::error!("{message}"),
-    }
-}
-
 struct ServerLog;
 
 fn is_own(metadata: &Metadata<'_>) -> bool {
-    metadata.target().split("::").next() == Some("kqd")
+    matches!(metadata.target().split("::").next(), Some("kqd" | "kq_connect"))
 }
 
 fn level_of(metadata: &Metadata<'_>) -> Option<Level> {

@@ -10,5 +10,6 @@ pub mod network;
 pub mod outbound;
 pub mod peers;
 pub mod processor;
-pub mod sources;
+#[cfg(test)]
+mod tls_tests;
 pub mod transport;

@@ -7,7 +7,9 @@
 
 use kq::types::Millis;
 use rustix::time::{ClockId, clock_gettime};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
+
+pub use kq_connect::clock::wall_us;
 
 const JUMP_US: i64 = 365 * 24 * 3_600_000_000;
 /// The wall clock is trusted once it has been ahead for this long.
@@ -95,11 +97,6 @@ pub fn since_boot_us() -> u64 {
 fn since_boot() -> Duration {
     let time = clock_gettime(ClockId::Boottime);
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0))
-}
-
-/// The wall clock, in microseconds since the Unix epoch.
-pub fn wall_us() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as i64)
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! TLS and SASL for connections to ZooKeeper, and the ACLs of kq's znodes.
 
-use crate::net::peers::blocking;
 use crate::{kerberos, tls};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,9 +7,9 @@ use futures::future::join_all;
 use kq::config::ZooKeeperSettings;
 use kq::config::security::{TlsSettings, ZooKeeperSecurity};
 use kq::meta::zookeeper::CLUSTER_ID;
+use kq_connect::client;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
-use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions, TlsOptions};
 
@@ -95,14 +94,16 @@ fn pem(label: &str, der: &[u8]) -> String {
 /// The reason why the TLS handshake with the first reachable server fails, if it does. The library reports only a lost
 /// connection.
 pub fn tls_failure(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -> Option<String> {
-    let connector = blocking::Connector::with_tls(tls::webpki_client_config(security.tls.as_ref()?).ok()?);
-    let (server, tcp) = settings.servers.iter().find_map(|server| {
-        let address = server.to_socket_addrs().ok()?.next()?;
-        Some((server, TcpStream::connect_timeout(&address, DIAGNOSIS_TIMEOUT).ok()?))
-    })?;
-    tcp.set_read_timeout(Some(DIAGNOSIS_TIMEOUT)).ok()?;
+    let connector = client::Connector::with_tls(tls::webpki_client_config(security.tls.as_ref()?).ok()?);
+    let (server, tcp) = settings
+        .servers
+        .iter()
+        .find_map(|server| Some((server, client::connect(server, DIAGNOSIS_TIMEOUT, None).ok()?)))?;
     let host = server.rsplit_once(':')?.0;
-    connector.authenticate(tcp, host).err().map(|why| format!("cannot connect to ZooKeeper at {server}: {why}"))
+    connector
+        .authenticate(tcp, host, DIAGNOSIS_TIMEOUT)
+        .err()
+        .map(|why| format!("cannot connect to ZooKeeper at {server}: {why}"))
 }
 
 /// The error, with a hint if the security settings are its cause.

@@ -25,7 +25,7 @@ impl Properties {
         if let Some(path) = file {
             let unreadable =
                 |error: std::io::Error| Failure::usage(format!("{}: cannot be read", path.display())).because(error);
-            for entry in kqd::input::read_properties(path).map_err(unreadable)? {
+            for entry in kq_connect::input::read_properties(path).map_err(unreadable)? {
                 properties.unescaped.insert(entry.key.clone(), entry.value.clone().into_bytes());
                 properties.by_name.insert(entry.key, entry.value);
             }

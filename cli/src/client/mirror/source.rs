@@ -105,7 +105,7 @@ pub fn inline_security(settings: &Settings) -> Result<BTreeMap<String, Secret>, 
             }
             Credentials::OAuth(client) => all.extend(inline_oauth(settings, client)?),
             Credentials::Kerberos(login) => {
-                let options = kqd::kerberos::inline_options(login).map_err(|why| {
+                let options = kq_connect::kerberos::inline_options(login).map_err(|why| {
                     Failure::usage("a mirror cannot use this Kerberos login")
                         .because(why)
                         .hint("set useKeyTab=true, keyTab and principal in sasl.jaas.config")
@@ -141,15 +141,15 @@ fn inline_oauth(settings: &Settings, client: &OAuthClient) -> Result<Vec<(String
 }
 
 fn inline_stores(tls: &TlsSettings) -> Result<Vec<(String, String)>, Failure> {
-    let failed = |error: kqd::tls::TlsError| Failure::usage("cannot set up TLS for the source").because(error);
+    let failed = |error: kq_connect::tls::TlsError| Failure::usage("cannot set up TLS for the source").because(error);
     let certificates = |all: &[CertificateDer<'_>]| all.iter().map(|der| pem("CERTIFICATE", der)).collect::<String>();
     let mut all = Vec::new();
     if let Some(store) = &tls.truststore {
-        let trusted = kqd::tls::load_trusted(Some(store)).map_err(failed)?;
+        let trusted = kq_connect::tls::load_trusted(Some(store)).map_err(failed)?;
         all.extend([pair("ssl.truststore.type", "PEM"), pair("ssl.truststore.certificates", &certificates(&trusted))]);
     }
     if let Some(store) = &tls.keystore {
-        let (chain, key) = kqd::tls::load_identity(store).map_err(failed)?;
+        let (chain, key) = kq_connect::tls::load_identity(store).map_err(failed)?;
         let label = match key {
             PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
             PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
@@ -238,6 +238,6 @@ mod tests {
         );
         let tls = both(&lines).unwrap().1.tls.unwrap();
         assert_eq!((&tls.truststore, tls.verify_hostname), (&Some(TrustStore::Pem(certificate)), false));
-        assert!(matches!(tls.keystore, Some(KeyStore::Pem { .. })) && kqd::tls::client_config(&tls).is_ok());
+        assert!(matches!(tls.keystore, Some(KeyStore::Pem { .. })) && kq_connect::tls::client_config(&tls).is_ok());
     }
 }

@@ -194,7 +194,7 @@ fn tls_config(settings: &Settings) -> Result<rustls::ClientConfig, Failure> {
         let password = settings.get("schema.registry.ssl.truststore.password").map(Secret::new);
         tls.truststore = Some(TrustStore::File { path: path.to_owned(), password });
     }
-    let config = kqd::tls::client_config(&tls);
+    let config = kq_connect::tls::client_config(&tls);
     config
         .map(Arc::unwrap_or_clone)
         .map_err(|error| Failure::usage("cannot set up TLS for the schema registry").because(error))

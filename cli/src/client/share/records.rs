@@ -6,11 +6,14 @@ use crate::client::consumer::output::OutputRecord;
 use crate::failure::Failure;
 use kq::api::share_fetch::AcquiredRecords;
 use kq::record::{batches, decode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use std::collections::VecDeque;
-use std::fmt::{self, Write};
+use std::fmt;
 
 /// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
+/// All bytes but the unreserved characters of RFC 3986.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// Identifies one delivery of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -40,35 +43,23 @@ impl ShareRecord<'_> {
     /// The key is percent-encoded. The headers have the form of a query string, in which a null value has no `=`.
     pub fn metadata(&self) -> [(&'static str, Option<String>); 8] {
         let record = self.data.record;
+        let encode = |bytes: &[u8]| percent_encode(bytes, ESCAPED).to_string();
         let header = |(name, value): (&[u8], Option<&[u8]>)| match value {
-            Some(value) => format!("{}={}", percent_encode(name), percent_encode(value)),
-            None => percent_encode(name),
+            Some(value) => format!("{}={}", encode(name), encode(value)),
+            None => encode(name),
         };
         let headers: Vec<String> = record.headers.clone().map(header).collect();
         [
             ("delivery-count", Some(self.delivery_count.to_string())),
             ("headers", (!headers.is_empty()).then(|| headers.join("&"))),
-            ("key", record.key.map(percent_encode)),
+            ("key", record.key.map(encode)),
             ("offset", Some(record.offset.to_string())),
             ("partition", Some(self.data.partition.to_string())),
             ("timestamp", Some(record.timestamp.to_string())),
             ("tombstone", record.value.is_none().then(|| "true".to_owned())),
-            ("topic", Some(percent_encode(self.data.topic.as_bytes()))),
+            ("topic", Some(encode(self.data.topic.as_bytes()))),
         ]
     }
-}
-
-/// Escapes all bytes but the unreserved characters of RFC 3986.
-fn percent_encode(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    for &byte in bytes {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            text.push(char::from(byte));
-        } else {
-            let _ = write!(text, "%{byte:02X}");
-        }
-    }
-    text
 }
 
 /// One partition's part of a ShareFetch response.

@@ -38,7 +38,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let (key, remark) = match given.parse::<Key>() {
         Ok(key) => (key, "by hand".to_owned()),
         Err(failure) => {
-            let text = kqd::input::read_config(given.as_ref())
+            let text = kq_connect::input::read_config(given.as_ref())
                 .map_err(|error| failure.clone().because(format!("{given}: {error}")))?;
             (text.trim().parse().map_err(|_| failure)?, format!("from {given}"))
         }

@@ -102,7 +102,7 @@ impl FileArgs {
 fn read_schema(file: &Path, schema_type: Option<SchemaType>) -> Result<Schema, Failure> {
     let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
     // UTF-16 takes twice the bytes, and other registries have other limits.
-    let text = kqd::input::read_text(path, 8 * SCHEMA_BYTES_MAX as u64, Legacy::Refuse)
+    let text = kq_connect::input::read_text(path, 8 * SCHEMA_BYTES_MAX as u64, Legacy::Refuse)
         .map_err(|error| Failure::usage(format!("cannot read {}", file.display())).because(error))?;
     if text.trim().is_empty() {
         return Err(Failure::usage(format!("{} is empty", file.display())));

@@ -56,7 +56,7 @@ impl ReadDiagnostic {
             }
             ReadDiagnostic::Settings(deployment) => {
                 let path = deployment.config();
-                let entries = kqd::input::read_properties(&path).map_err(|error| cannot_read(&path, error))?;
+                let entries = kq_connect::input::read_properties(&path).map_err(|error| cannot_read(&path, error))?;
                 settings::without_secrets(&entries)
             }
             ReadDiagnostic::Metrics(Some(deployment)) => {

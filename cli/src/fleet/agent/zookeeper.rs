@@ -43,7 +43,7 @@ impl AgentRequest for ReadOwner {
 /// The node's security settings for ZooKeeper. Its Kerberos login becomes that of this process.
 fn load_security(node: NodeSettings) -> Result<ZooKeeperSecurity, Failure> {
     let settings = node.load()?;
-    kqd::kerberos::set_zookeeper_login(settings.zookeeper_kerberos());
+    kq_connect::kerberos::set_zookeeper_login(settings.zookeeper_kerberos());
     Ok(settings.security.zookeeper)
 }
 

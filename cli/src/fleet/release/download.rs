@@ -21,7 +21,7 @@ const FILE_MAX: u64 = 4 << 30;
 const TRIES: u32 = 4;
 
 fn client(url: &str) -> Result<Client, Failure> {
-    kqd::tls::check_cert_file_size().map_err(|why| Failure::new("HTTP", why))?;
+    kq_connect::tls::check_cert_file_size().map_err(|why| Failure::new("HTTP", why))?;
     let builder = || {
         Client::builder()
             .http1_only()

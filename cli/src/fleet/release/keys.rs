@@ -106,7 +106,7 @@ impl Keys {
 
     fn secret(&self) -> Result<Ed25519KeyPair, Failure> {
         let path = self.secret_path();
-        let text = kqd::input::read_secret(&path).map_err(|error| cannot("read", &path, &error))?;
+        let text = kq_connect::input::read_secret(&path).map_err(|error| cannot("read", &path, &error))?;
         let seed = unhex(text.expose().trim()).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
         seed.and_then(|seed| Ed25519KeyPair::from_seed_unchecked(&seed).ok()).ok_or_else(|| {
             Failure::new("KEY", format!("{} is not a valid private key", path.display()))
@@ -151,7 +151,7 @@ impl Keys {
     /// The file cannot be read or contains an invalid key.
     pub fn trusted(&self) -> Result<Vec<(Key, String)>, Failure> {
         let path = self.trusted_path();
-        let text = match kqd::input::read_config(&path) {
+        let text = match kq_connect::input::read_config(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             text => text.map_err(|error| cannot("read", &path, &error))?,
         };

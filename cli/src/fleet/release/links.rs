@@ -62,7 +62,7 @@ pub fn listed(dir: &Path, manifest: &Manifest) -> Result<Vec<String>, Failure> {
         return Ok(Vec::new());
     }
     let file = dir.join(FILE);
-    let list = kqd::input::read_bytes(&file, BYTES_MAX).map_err(|error| cannot("read", &file, &error))?;
+    let list = kq_connect::input::read_bytes(&file, BYTES_MAX).map_err(|error| cannot("read", &file, &error))?;
     let is_plain = |name: &str| {
         name.starts_with(|c: char| c.is_ascii_alphanumeric())
             && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b))

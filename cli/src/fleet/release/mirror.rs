@@ -68,7 +68,7 @@ impl Mirror {
     /// The mirror is unreachable or has no list.
     pub fn offers(&self, target: &str) -> Result<Vec<Offer>, Failure> {
         let text = match self {
-            Mirror::Directory(dir) => kqd::input::read_config(&dir.join(LIST)).map_err(|error| {
+            Mirror::Directory(dir) => kq_connect::input::read_config(&dir.join(LIST)).map_err(|error| {
                 cannot("read", &dir.join(LIST), &error).hint("`kq release pack --to DIR` packs a release and lists it")
             })?,
             Mirror::Web(url) => download::text(&format!("{url}/{LIST}"))?,

@@ -42,7 +42,7 @@ impl Pull<'_> {
     /// The host has no revision, or the file describes another cluster or cannot be written.
     pub fn run(&self) -> Result<Pulled, Failure> {
         let name = self.path.display().to_string();
-        let before = match kqd::input::read_config(self.path) {
+        let before = match kq_connect::input::read_config(self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
             text => text.map_err(|error| Failure::usage(format!("cannot read {name}")).because(error))?,
         };

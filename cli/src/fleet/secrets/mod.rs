@@ -118,7 +118,7 @@ impl Secrets {
     /// The file is missing or invalid.
     pub fn admin_password(&self) -> Result<Secret, Failure> {
         let failed = |why: &dyn Display| self.unusable(ADMIN_FILE, why);
-        let entries = kqd::input::read_properties(&self.admin_file()).map_err(|error| failed(&error))?;
+        let entries = kq_connect::input::read_properties(&self.admin_file()).map_err(|error| failed(&error))?;
         match ClientSecurity::from_entries(&entries).map_err(|error| failed(&error))?.sasl {
             Some(Credentials::Password { username, password, .. }) if username == ADMIN => Ok(password),
             _ => Err(failed(&format!("it has no password for the user {ADMIN}"))),
@@ -126,7 +126,7 @@ impl Secrets {
     }
 
     fn read(&self, name: &str) -> Result<String, Failure> {
-        kqd::input::read_config(&self.0.join(name)).map_err(|why| self.unusable(name, &why))
+        kq_connect::input::read_config(&self.0.join(name)).map_err(|why| self.unusable(name, &why))
     }
 
     fn key(&self, name: &str) -> Result<KeyPair, Failure> {

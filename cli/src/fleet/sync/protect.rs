@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 /// Whether `dir` is a log directory of kqd or of Kafka.
 pub fn is_data_dir(dir: &Path) -> bool {
     let names_a_broker = |meta: &Path| {
-        let entries = kqd::input::read_properties(meta).unwrap_or_default();
+        let entries = kq_connect::input::read_properties(meta).unwrap_or_default();
         entries.iter().any(|entry| ["node.id", "broker.id"].contains(&entry.key.as_str()))
     };
     let meta = dir.join(META_PROPERTIES);

@@ -35,7 +35,7 @@ impl NodeSettings {
     pub fn resolve_providers(&self) -> Result<NodeSettings, Failure> {
         let mut entries = self.entries();
         let is_needed = |name: &str| name.starts_with("remote.") || name.starts_with("rsm.");
-        match provider::resolve(&mut entries, &kqd::input::Process, is_needed).into_iter().next() {
+        match provider::resolve(&mut entries, &kq_connect::input::Process, is_needed).into_iter().next() {
             Some(error) => Err(Failure::usage(error.message)),
             None => Ok(NodeSettings(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())),
         }

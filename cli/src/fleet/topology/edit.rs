@@ -135,7 +135,7 @@ fn unwritable(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    kqd::input::read_config(path)
+    kq_connect::input::read_config(path)
         .map_err(|error| Failure::usage(format!("cannot read {}", path.display())).because(error))
 }
 

@@ -36,7 +36,7 @@ const MORE_ERRORS_MAX: usize = 10;
 /// # Errors
 /// The file is unreadable, or has a setting that kqd refuses or that does not fit the hosts. The error gives its line.
 pub fn import(path: &Path, starter: &mut Starter) -> Result<Vec<String>, Failure> {
-    let entries = kqd::input::read_properties(path)
+    let entries = kq_connect::input::read_properties(path)
         .map_err(|error| Failure::usage(format!("cannot read {}", path.display())).because(error))?;
     let located = |problem: &ConfigError| match problem.line {
         Some(line) => format!("{}:{line}: {}", path.display(), problem.message),

@@ -160,7 +160,7 @@ impl Topology {
     /// A usage failure with the file, the line and the problem.
     pub fn load(flag: Option<&Path>, cluster: Option<&str>) -> Result<Topology, Failure> {
         let path = find(flag, cluster)?;
-        let text = kqd::input::read_config(&path).map_err(|error| {
+        let text = kq_connect::input::read_config(&path).map_err(|error| {
             let hint = (error.kind() == std::io::ErrorKind::NotFound)
                 .then(|| "give the topology's path with --topology, or create one with `kq cluster init`".to_owned());
             Failure { hint, ..Failure::usage(format!("cannot read {}", path.display())).because(error) }

@@ -200,7 +200,7 @@ impl Options {
         let set: BTreeMap<String, String> = match (&self.add_config, &self.add_config_file) {
             (Some(list), _) => parse_config_list(list)?,
             (None, Some(path)) => {
-                let entries = kqd::input::read_properties(path).map_err(|error| {
+                let entries = kq_connect::input::read_properties(path).map_err(|error| {
                     Failure::usage(format!("--add-config-file {}: cannot read the file", path.display())).because(error)
                 })?;
                 entries.into_iter().map(|entry| (entry.key, entry.value)).collect()

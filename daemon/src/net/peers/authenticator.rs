@@ -2,14 +2,11 @@
 
 use crate::kerberos;
 use crate::oauth::Tokens;
-use crate::random::Random;
 use kq::client::{Connection, Login, LoginError, LoginStep};
-use kq::config::security::{ClientSecurity, Credentials, Secret};
-use kq::security::sasl::scram::token_extensions;
+use kq::config::security::{ClientSecurity, Credentials};
 use kq::types::Millis;
+use kq_connect::client::{NODE_CLIENT_ID, new_login};
 
-/// The client id of a node's login requests.
-pub(super) const CLIENT_ID: &str = "kqd";
 /// A session is used for this share of its lifetime. The rest allows for frames that are still in transit.
 const SESSION_PERCENT: i64 = 85;
 /// A broker closes a connection that re-authenticates more than once a second.
@@ -205,21 +202,6 @@ impl Authenticator {
     }
 }
 
-/// Creates the client side of a login whose `secret` is a password or a token.
-///
-/// # Errors
-/// Fails if no random nonce is available.
-pub fn new_login(credentials: &Credentials, secret: &Secret) -> Result<Login, String> {
-    let (username, extensions) = match credentials {
-        Credentials::Password { username, .. } => (username.as_str(), Vec::new()),
-        Credentials::DelegationToken { id, .. } => (id.as_str(), token_extensions()),
-        Credentials::OAuth(client) => ("", client.extensions.clone()),
-        Credentials::Kerberos(_) => unreachable!("a Kerberos login has no secret"),
-    };
-    let nonce = Random::open()?.bytes::<24>()?;
-    Ok(Login::new(credentials.mechanism(), username, secret.expose(), &extensions, nonce, CLIENT_ID))
-}
-
 fn start(
     now: Millis,
     credentials: Option<&Credentials>,
@@ -228,17 +210,17 @@ fn start(
     out: &mut Vec<Vec<u8>>,
 ) -> Result<Phase, String> {
     let Some(credentials) = credentials else {
-        send(out, Connection::new(CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION"))).negotiate());
+        send(out, Connection::new(NODE_CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION"))).negotiate());
         return Ok(Phase::AwaitingApiVersions);
     };
     let login = match credentials {
         Credentials::Password { password, .. } | Credentials::DelegationToken { hmac: password, .. } => {
-            Some(new_login(credentials, password)?)
+            Some(new_login(credentials, password, NODE_CLIENT_ID)?)
         }
         Credentials::OAuth(client) => {
-            tokens.current(client)?.map(|token| new_login(credentials, &token)).transpose()?
+            tokens.current(client)?.map(|token| new_login(credentials, &token, NODE_CLIENT_ID)).transpose()?
         }
-        Credentials::Kerberos(login) => kerberos::poll_login(login, host, CLIENT_ID)?,
+        Credentials::Kerberos(login) => kerberos::poll_login(login, host, NODE_CLIENT_ID)?,
     };
     let Some(mut login) = login.map(Box::new) else { return Ok(Phase::Due { at: now + TOKEN_POLL_MS }) };
     send(out, login.first_frame());

@@ -5,7 +5,6 @@
 //! each disconnect is reported once. This module handles reconnects and backoff, so the core may send at any time.
 
 mod authenticator;
-pub mod blocking;
 mod connection;
 mod outage;
 #[cfg(test)]

@@ -2,7 +2,6 @@
 //! broker may have no credentials for itself, so there it gets a connection from the event loop.
 
 use crate::event_loop::EventLoop;
-use crate::net::peers::blocking::{Connector, Stream, exchange};
 use crate::runtime::clock::wall_us;
 use crate::services::calls::LoopHandle;
 use kq::api::Api;
@@ -14,17 +13,17 @@ use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::{
     CONDITIONAL_ACKS, CONDITIONAL_CLIENT, PartitionProduceData, Produce, ProduceRequest, TopicProduceData,
 };
-use kq::client::{ClientError, Cluster, Connection, Handshake, Response};
+use kq::client::{ClientError, Cluster, Response};
 use kq::config::BrokerSettings;
 use kq::error::ErrorCode;
 use kq::node::Node;
 use kq::record::{Builder, Codec};
 use kq::types::{Epoch, Offset, TopicId};
 use kq::wire::Records;
+use kq_connect::client::{CallError, Client, ConnectError, Connector, Stream, connect};
 use kq_registry::store::Record;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,16 +90,11 @@ pub enum Batch {
     Truncated,
 }
 
-struct Link {
-    stream: Box<dyn Stream>,
-    connection: Connection,
-}
-
 pub struct Topic {
     settings: TopicSettings,
     event_loop: LoopHandle,
     runtime: &'static Runtime,
-    links: BTreeMap<Address, Link>,
+    links: BTreeMap<Address, Client>,
 }
 
 impl Topic {
@@ -304,52 +298,47 @@ impl Topic {
             Some(link) => link,
             None => self.connect(address)?,
         };
-        let frame = link.connection.request::<A>(request)?;
-        let frame = exchange(&mut *link.stream, &frame).map_err(|why| unreachable_broker(address, why))?;
-        let response = link.connection.answer::<A>(frame)?;
+        let response = link.call::<A>(request).map_err(|error| failed_call(address, error))?;
         self.links.insert(address.clone(), link);
         Ok(response)
     }
 
-    fn connect(&self, address: &Address) -> Result<Link, Failure> {
+    fn connect(&self, address: &Address) -> Result<Client, Failure> {
         if self.runtime.block_on(self.event_loop.ask(|event_loop| event_loop.is_serving())) != Ok(true) {
             return Err(Failure::NotServing);
         }
-        let stream = if self.settings.broker.cluster.is_cluster() {
-            self.connect_to_broker(address)
+        let opened = if self.settings.broker.cluster.is_cluster() {
+            self.connect_to_broker(address).map(|stream| Client::open(stream, CONDITIONAL_CLIENT))
         } else {
-            self.connect_locally()
+            self.connect_locally().map(|stream| Client::open(stream, CONDITIONAL_CLIENT))
         };
-        let mut stream = stream.map_err(|why| unreachable_broker(address, why))?;
-        let mut connection = Connection::new(CONDITIONAL_CLIENT, ("kqd", env!("CARGO_PKG_VERSION")));
-        let mut hello = connection.negotiate();
-        loop {
-            let frame = exchange(&mut *stream, &hello).map_err(|why| unreachable_broker(address, why))?;
-            match connection.negotiated(frame)? {
-                Handshake::Again(next) => hello = next,
-                Handshake::Ready => return Ok(Link { stream, connection }),
-            }
-        }
+        opened.map_err(|why| unreachable_broker(address, why))?.map_err(|error| failed_call(address, error))
     }
 
-    fn connect_to_broker(&self, (host, port): &Address) -> Result<Box<dyn Stream>, String> {
-        let mut addresses = (host.as_str(), *port).to_socket_addrs().map_err(|error| error.to_string())?;
-        let tcp = addresses.find_map(|address| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).ok());
-        let tcp = tcp.ok_or("it accepts no connection")?;
-        let limited = tcp.set_read_timeout(Some(SOCKET_TIMEOUT)).and(tcp.set_write_timeout(Some(SOCKET_TIMEOUT)));
-        limited.and(tcp.set_nodelay(true)).map_err(|error| error.to_string())?;
+    fn connect_to_broker(&self, (host, port): &Address) -> Result<Stream, String> {
+        let socket = connect((host.as_str(), *port), CONNECT_TIMEOUT, None).map_err(|error| match error {
+            ConnectError::Unresolved(error) => error.to_string(),
+            _ => "it accepts no connection".to_owned(),
+        })?;
         // Stores and tokens change, so each connection loads them.
         let settings = &self.settings.broker;
-        Connector::for_node(settings, &settings.security.inter_broker)?.authenticate(tcp, host)
+        Connector::for_node(settings, &settings.security.inter_broker)?.authenticate(socket, host, SOCKET_TIMEOUT)
     }
 
-    fn connect_locally(&self) -> Result<Box<dyn Stream>, String> {
+    fn connect_locally(&self) -> Result<UnixStream, String> {
         let (ours, theirs) = UnixStream::pair().map_err(|error| error.to_string())?;
         let limited = ours.set_read_timeout(Some(SOCKET_TIMEOUT)).and(ours.set_write_timeout(Some(SOCKET_TIMEOUT)));
         limited.and(theirs.set_nonblocking(true)).map_err(|error| error.to_string())?;
         let admit = move |event_loop: &mut EventLoop| event_loop.admit_own_connection(theirs.into());
         self.runtime.block_on(self.event_loop.ask(admit)).map_err(|why| why.to_string())?;
-        Ok(Box::new(ours))
+        Ok(ours)
+    }
+}
+
+fn failed_call(address: &Address, error: CallError) -> Failure {
+    match error {
+        CallError::Io(why) => unreachable_broker(address, why),
+        CallError::Protocol(error) => error.into(),
     }
 }
 

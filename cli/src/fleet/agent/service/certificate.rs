@@ -137,7 +137,7 @@ impl AgentRequest for AwaitCertificate {
             verify_hostname: false,
             ..TlsSettings::default()
         };
-        let config = kqd::tls::client_config(&client).map_err(|error| unusable(error.to_string()))?;
+        let config = kq_connect::tls::client_config(&client).map_err(|error| unusable(error.to_string()))?;
         let (settings, deadline) = (http::settings(&self.deployment)?, Instant::now() + self.within);
         let listeners = settings.listeners.iter().chain(&settings.cluster.controller_listeners);
         let mut names = Vec::new();
@@ -174,7 +174,7 @@ fn check(authority: &str, key_store: &str, names: &BTreeSet<String>) -> Result<(
         let trusted = CertificateDer::pem_slice_iter(authority.as_bytes()).map_while(Result::ok).collect();
         let names = names.iter().map(|name| ServerName::try_from(name.as_str())).collect::<Result<Vec<_>, _>>()?;
         let time = UnixTime::since_unix_epoch(Duration::from_secs(UnixTime::now().as_secs() + days * 86_400));
-        kqd::tls::verify_server_certificate(&der, trusted, &names, time).map_err(Into::into)
+        kq_connect::tls::verify_server_certificate(&der, trusted, &names, time).map_err(Into::into)
     };
     verify_after(0).map_err(|error| format!("the certificate is not valid: {error}"))?;
     verify_after(RENEWAL_DAYS).map_err(|_| format!("the certificate expires within {RENEWAL_DAYS} days"))

@@ -28,7 +28,7 @@ pub fn settings(deployment: &Deployment) -> Result<BrokerSettings, Failure> {
             .because(why)
             .hint("`kq cluster apply` rewrites the file")
     };
-    let entries = kqd::input::read_properties(&path).map_err(|error| wrong(&error))?;
+    let entries = kq_connect::input::read_properties(&path).map_err(|error| wrong(&error))?;
     let report = BrokerSettings::check(&entries, |_| true);
     report.settings.ok_or_else(|| wrong(&report.errors[0]))
 }

@@ -112,7 +112,7 @@ fn is_locked_by(dir: &Path, pid: Pid) -> bool {
 
 /// The data directories in the deployed configuration.
 pub(super) fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
-    let entries = kqd::input::read_properties(&deployment.config()).unwrap_or_default();
+    let entries = kq_connect::input::read_properties(&deployment.config()).unwrap_or_default();
     let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
     dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect()
 }

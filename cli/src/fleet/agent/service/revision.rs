@@ -69,7 +69,7 @@ impl AgentRequest for ReadSecrets {
     type Response = BTreeMap<String, String>;
 
     fn handle(self, _: &mut Link) -> Result<Self::Response, Failure> {
-        let entries = kqd::input::read_properties(&self.deploy_dir.join(CONFIG)).unwrap_or_default();
+        let entries = kq_connect::input::read_properties(&self.deploy_dir.join(CONFIG)).unwrap_or_default();
         let values = entries.into_iter().map(|entry| (placeholder(&self.key, &entry.value), entry.value));
         Ok(values.filter(|(placeholder, _)| self.placeholders.contains(placeholder)).collect())
     }

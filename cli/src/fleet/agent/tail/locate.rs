@@ -53,7 +53,7 @@ fn open_log(process: &Path) -> Option<PathBuf> {
 }
 
 fn recorded_log() -> Option<PathBuf> {
-    let dir = kqd::input::read_config(&std::env::home_dir()?.join(RECORD)).ok()?;
+    let dir = kq_connect::input::read_config(&std::env::home_dir()?.join(RECORD)).ok()?;
     Some(Path::new(dir.trim_end_matches('\n')).join(SERVER_LOG))
 }
 

@@ -1,7 +1,7 @@
 //! Tests of connections to a node with a TLS listener.
 
 use super::{Harness, frame, listener, reply};
-use crate::tls::tests::trusting_node;
+use crate::net::tls_tests::trusting_node;
 use kq::event::{DisconnectReason, Level, PeerChannel};
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{ErrorKind, Read};

@@ -1,12 +1,13 @@
-//! The tickets with which this process logs in. A thread fetches a ticket when a login finds it missing or due, and
-//! logins use the old one while it is valid, so that they outlast an outage of the KDC.
+//! The tickets with which this process logs in. The runtime's blocking pool fetches a ticket when a login finds it
+//! missing or due, and logins use the old one while it is valid, so that they outlast an outage of the KDC.
 
 use super::context::{Context, Credential};
 use super::keytab::Keytab;
 use super::krb5_conf::Krb5Conf;
 use super::principal::Principal;
 use super::{kdc, lock, ticket_cache, wall_clock};
-use crate::runtime::clock::wall_us;
+use crate::clock::wall_us;
+use crate::tasks;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kq::client::Login;
@@ -123,8 +124,9 @@ impl Identity {
             || ticket.credential.as_ref().is_none_or(|credential| credential.is_due(now, self.login.renewal_percent));
         if is_due && !ticket.is_fetching && ticket.fetched_at.is_none_or(|at| at.elapsed() >= FETCH_INTERVAL_MIN) {
             let identity = Arc::clone(self);
-            let spawned = thread::Builder::new().name("kqd-kerberos".to_owned()).spawn(move || identity.refresh(host));
-            spawned.map_err(|error| format!("cannot start the thread that asks the KDC: {error}"))?;
+            let runtime =
+                tasks::runtime().map_err(|error| format!("cannot start the thread that asks the KDC: {error}"))?;
+            runtime.spawn_blocking(move || identity.refresh(host));
             ticket.is_fetching = true;
         }
         match (&ticket.credential, &ticket.fetch_error) {

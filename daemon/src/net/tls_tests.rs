@@ -1,16 +1,18 @@
-//! Tests of the session of an accepted connection.
+//! Tests of the TLS session of an accepted connection.
 
-use super::trusting_node;
 use crate::disk::RealDisk;
 use crate::net::budget::{Account, MemoryBudget};
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool};
 use crate::net::inbound::{Inbound, NextFrame, READ_BYTES_MAX, ReadEnd};
 use crate::net::outbound::{FilePart, Outbound, Part, WriteEnd};
 use crate::net::transport::Transport;
-use crate::tls::{Session, Target};
+use crate::tls::{Contexts, Session, client_config};
+use kq::config::BrokerSettings;
+use kq::config::security::{ClientAuth, KeyStore, ListenerSecurity, Secret, TlsSettings, TrustStore};
 use kq::log::{Disk, DiskFile};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustls::{ClientConnection, StreamOwned};
+use rustls::{ClientConnection, ServerConfig, StreamOwned};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
@@ -22,11 +24,33 @@ struct Server {
     buffers: BufferPool,
 }
 
+/// A node that has a certificate for `host` and trusts its issuer: its settings, its contexts, and the configuration of
+/// its listener.
+pub fn trusting_node(host: &str) -> (BrokerSettings, Contexts, Arc<ServerConfig>) {
+    let (ca_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let (mut ca, mut own) = (CertificateParams::default(), CertificateParams::new(vec![host.to_owned()]).unwrap());
+    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    ca.distinguished_name.push(DnType::CommonName, "ca");
+    own.distinguished_name.push(DnType::CommonName, "node");
+    let truststore = Some(TrustStore::Pem(ca.self_signed(&ca_key).unwrap().pem()));
+    let chain = own.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap().pem();
+    let keystore = Some(KeyStore::Pem { key: Secret::new(key.serialize_pem()), chain, key_password: None });
+    let tls = Some(TlsSettings { keystore, truststore, client_auth: ClientAuth::Required, ..TlsSettings::default() });
+    let mut settings = BrokerSettings::default();
+    settings.cluster.roles.controller = false;
+    settings.security.listeners = vec![ListenerSecurity { tls: tls.clone(), ..ListenerSecurity::default() }];
+    settings.security.inter_broker.tls = tls;
+    let contexts = Contexts::load(&settings).unwrap();
+    let server = contexts.server(0).unwrap();
+    (settings, contexts, server)
+}
+
 /// Returns a blocking client that expects a certificate for `host`, and the accepted connection.
 fn connected(host: &'static str) -> (StreamOwned<ClientConnection, TcpStream>, Server) {
-    let contexts = trusting_node("a").1;
+    let (settings, contexts, _) = trusting_node("a");
+    let config = client_config(settings.security.inter_broker.tls.as_ref().unwrap()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let tls = ClientConnection::new(contexts.client(Target::InterBroker).unwrap(), host.try_into().unwrap()).unwrap();
+    let tls = ClientConnection::new(config, host.try_into().unwrap()).unwrap();
     let client = StreamOwned::new(tls, TcpStream::connect(listener.local_addr().unwrap()).unwrap());
     let incoming = listener.accept().unwrap().0;
     incoming.set_nonblocking(true).unwrap();

@@ -7,6 +7,7 @@ use super::krb5_conf::Krb5Conf;
 use super::messages::{decode, has_flag, millis, number};
 use super::principal::Principal;
 use super::{clock_skew, lock};
+use crate::tasks;
 use aws_lc_rs::digest::{SHA256, digest};
 use kq::config::BrokerSettings;
 use kq::config::security::KerberosListener;
@@ -17,9 +18,9 @@ use picky_krb::constants::key_usages::{AP_REQ_AUTHENTICATOR, TICKET_REP};
 use picky_krb::data_types::{Authenticator, EncTicketPart, EncTicketPartInner, TicketInner};
 use picky_krb::messages::ApReq;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use std::{fmt, thread};
 
 /// Twice the largest token of Active Directory. It bounds the work of the event loop for one login.
 const TOKEN_BYTES_MAX: usize = 128 << 10;
@@ -75,23 +76,25 @@ impl Acceptor {
         Ok(Acceptor { listeners, replays: Mutex::default() })
     }
 
-    /// Like [`Acceptor::load`]. If a listener has GSSAPI, a thread follows the keytabs until the acceptor is dropped.
+    /// Like [`Acceptor::load`]. If a listener has GSSAPI, a task follows the keytabs until the acceptor is dropped.
     pub fn start(settings: &BrokerSettings) -> Result<Arc<Acceptor>, String> {
         let acceptor = Arc::new(Acceptor::load(settings)?);
         let weak = Arc::downgrade(&acceptor);
-        let follow = move || {
+        let follow = async move {
             let mut logged = Vec::new();
-            while let Some(failures) = weak.upgrade().map(|acceptor| acceptor.reload()) {
+            while let Some(acceptor) = weak.upgrade() {
+                let failures = tasks::blocking(move || acceptor.reload()).await;
                 for why in failures.iter().filter(|why| !logged.contains(*why)) {
                     tracing::warn!("keeping the previous Kerberos keys: {why}");
                 }
                 logged = failures;
-                thread::sleep(RELOAD_INTERVAL);
+                tokio::time::sleep(RELOAD_INTERVAL).await;
             }
         };
         if !acceptor.listeners.is_empty() {
-            let spawned = thread::Builder::new().name("kqd-keytab".to_owned()).spawn(follow);
-            spawned.map_err(|error| format!("cannot start the thread that reads the keytabs: {error}"))?;
+            let runtime =
+                tasks::runtime().map_err(|error| format!("cannot start the thread that reads the keytabs: {error}"))?;
+            runtime.spawn(follow);
         }
         Ok(acceptor)
     }

@@ -137,7 +137,7 @@ fn wait_until(mut is_done: impl FnMut() -> bool) {
         }
         thread::sleep(Duration::from_millis(5));
     }
-    panic!("the background thread delivered no result");
+    panic!("the background task delivered no result");
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Reads an identity provider's `https:`, `http:` or `file:` URL, with limits on size and time.
 
-use crate::input::{read_bytes, read_limited};
+use crate::input::{read_bytes, too_large};
+use crate::tasks;
 use kq::config::security::EndpointOptions;
 use kq::config::text::{Legacy, decode, with_pasted_cause};
-use reqwest::blocking::{Client, RequestBuilder};
 use reqwest::redirect::Policy;
-use reqwest::{StatusCode, Url};
+use reqwest::{Client, ClientBuilder, RequestBuilder, Response, StatusCode, Url};
 use serde_json::Value;
 use std::error::Error;
 use std::path::PathBuf;
@@ -21,6 +21,7 @@ const READ_TIMEOUT_MS: u64 = 10_000;
 const BACKOFF_MS_MIN: u64 = 10;
 
 /// The location of a key set or of tokens. It is displayed without credentials and query.
+#[derive(Clone)]
 pub enum Endpoint {
     File(PathBuf),
     Http(Url),
@@ -55,7 +56,7 @@ impl Endpoint {
     }
 
     /// Returns the content of the file, or the body of the response to `request`. It makes one attempt, and reads the
-    /// stores each time, so that a renewed CA needs no restart.
+    /// stores each time, so that a renewed CA needs no restart. It blocks while the runtime performs the request.
     pub fn read(
         &self,
         options: &EndpointOptions,
@@ -67,21 +68,11 @@ impl Endpoint {
             }
             Endpoint::Http(url) => url,
         };
-        let client = http_client(url, options).map_err(ReadError::permanent)?;
+        let client = async_http_client(url, options).map_err(ReadError::permanent)?;
         let timeout_ms = options.read_timeout_ms.unwrap_or(READ_TIMEOUT_MS);
         let timeout = Duration::from_millis(timeout_ms.saturating_add(options.connect_timeout_ms.unwrap_or(0)));
-        let sent = request(&client, url.clone()).timeout(timeout).send();
-        let response = sent.map_err(|error| connection_failure(&error.without_url()))?;
-        let status = response.status();
-        let body = read_limited(response, BODY_BYTES_MAX);
-        if !status.is_success() {
-            let message = describe_failure(status, &body.unwrap_or_default());
-            return Err(ReadError { message, is_temporary: is_temporary(status) });
-        }
-        body.map_err(|error| match error.kind() {
-            io::ErrorKind::FileTooLarge => ReadError::permanent(format!("cannot read the response: {error}")),
-            _ => connection_failure(&error),
-        })
+        let sent = tasks::wait_for(send(request(&client, url.clone()).timeout(timeout)));
+        sent.map_err(|error| ReadError::permanent(error.to_string()))?
     }
 }
 
@@ -115,15 +106,27 @@ pub fn parse_json(bytes: &[u8]) -> Result<Value, String> {
     })
 }
 
-pub fn http_client(url: &Url, options: &EndpointOptions) -> Result<Client, String> {
+/// A client for tasks of the runtime. Creating it reads the stores.
+pub fn async_http_client(url: &Url, options: &EndpointOptions) -> Result<Client, String> {
+    client_builder(url, options)?.build().map_err(|error| with_causes(&error))
+}
+
+/// Like [`async_http_client`], but blocking. The client has a thread of its own.
+pub fn http_client(url: &Url, options: &EndpointOptions) -> Result<reqwest::blocking::Client, String> {
+    reqwest::blocking::ClientBuilder::from(client_builder(url, options)?).build().map_err(|error| with_causes(&error))
+}
+
+fn client_builder(url: &Url, options: &EndpointOptions) -> Result<ClientBuilder, String> {
     // Credentials go to the configured host only, and a redirect cannot downgrade https to http.
-    let builder = Client::builder()
+    let mut builder = Client::builder()
         .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
         .redirect(Policy::none())
         .no_proxy()
-        .http1_only()
-        .connect_timeout(options.connect_timeout_ms.map(Duration::from_millis));
-    let builder = match &options.tls {
+        .http1_only();
+    if let Some(timeout_ms) = options.connect_timeout_ms {
+        builder = builder.connect_timeout(Duration::from_millis(timeout_ms));
+    }
+    Ok(match &options.tls {
         // A machine without CA certificates can still use an http URL.
         _ if url.scheme() == "http" => builder.tls_certs_only([]),
         Some(settings) => {
@@ -135,8 +138,29 @@ pub fn http_client(url: &Url, options: &EndpointOptions) -> Result<Client, Strin
             crate::tls::check_cert_file_size()?;
             builder
         }
-    };
-    builder.build().map_err(|error| with_causes(&error))
+    })
+}
+
+async fn send(request: RequestBuilder) -> Result<Vec<u8>, ReadError> {
+    let response = request.send().await.map_err(|error| connection_failure(&error.without_url()))?;
+    let status = response.status();
+    let body = read_body(response).await;
+    if !status.is_success() {
+        let message = describe_failure(status, &body.unwrap_or_default());
+        return Err(ReadError { message, is_temporary: is_temporary(status) });
+    }
+    body
+}
+
+async fn read_body(mut response: Response) -> Result<Vec<u8>, ReadError> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(|error| connection_failure(&error.without_url()))? {
+        body.extend_from_slice(&chunk);
+        if body.len() as u64 > BODY_BYTES_MAX {
+            return Err(ReadError::permanent(format!("cannot read the response: {}", too_large(BODY_BYTES_MAX))));
+        }
+    }
+    Ok(body)
 }
 
 /// Kafka's client retries every status but the ones that it knows to be final. Redirects are not followed.

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 static LOGIN: Mutex<Option<KerberosLogin>> = Mutex::new(None);
 static FAILURE: Mutex<Option<String>> = Mutex::new(None);
 
-/// Sets the Kerberos login of the connectors that [`crate::zookeeper_connector`] creates from now on.
+/// Sets the Kerberos login of the connectors that `kqd::zookeeper_connector` creates from now on.
 pub fn set_zookeeper_login(login: Option<KerberosLogin>) {
     *lock(&LOGIN) = login;
     *lock(&FAILURE) = None;

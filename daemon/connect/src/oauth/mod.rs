@@ -11,6 +11,9 @@ mod validator;
 
 pub use client::{fetch_token, fetch_token_with};
 
-pub(crate) use client::Tokens;
-pub(crate) use endpoint::{http_client, with_causes};
-pub(crate) use validator::start_validator;
+#[doc(hidden)]
+pub use client::Tokens;
+#[doc(hidden)]
+pub use endpoint::{async_http_client, http_client, with_causes};
+#[doc(hidden)]
+pub use validator::start_validator;

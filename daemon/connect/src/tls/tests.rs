@@ -1,6 +1,5 @@
 //! Tests of stores as `keytool` and `openssl` write them, certificate checks and reloads.
 
-mod connections;
 mod shapes;
 
 use super::store::{StoreFiles, Stores};
@@ -70,15 +69,14 @@ fn node(listener: TlsSettings, client: Option<TlsSettings>) -> BrokerSettings {
     settings
 }
 
-/// A node that has a certificate for `host` and trusts its issuer: its settings, its contexts, and the configuration of
-/// its listener.
-pub fn trusting_node(host: &str) -> (BrokerSettings, Contexts, Arc<ServerConfig>) {
+/// A node that has a certificate for `host` and trusts its issuer: its settings, and the configuration of its listener.
+pub fn trusting_node(host: &str) -> (BrokerSettings, Arc<ServerConfig>) {
     let ca = new_ca("ca");
     let tls = inline(Some(&issue(params("node", &[host]), Some(&ca))), &ca);
     let settings = node(tls.clone(), Some(tls));
     let contexts = Contexts::load(&settings).unwrap();
     let server = contexts.server(0).unwrap();
-    (settings, contexts, server)
+    (settings, server)
 }
 
 #[track_caller]

@@ -2,12 +2,13 @@
 
 use super::store::{StoreFiles, Stores};
 use super::{TlsError, certificate, config};
+use crate::tasks;
 use kq::config::BrokerSettings;
 use kq::config::security::TlsSettings;
 use rustls::{ClientConfig, ServerConfig};
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use std::{io, thread};
 
 /// Interval between checks for changed store files.
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
@@ -98,17 +99,17 @@ impl Contexts {
         self.contexts.iter().find(|context| context.usage.targets.contains(&target))?.current().client.clone()
     }
 
-    /// Starts the `kqd-stores` thread, which reloads changed store files, if there are any files.
+    /// Starts a task that reloads changed store files, if there are any files.
     pub fn watch(self: &Arc<Self>) -> io::Result<()> {
         if self.contexts.iter().any(|context| !context.current().files.paths().is_empty()) {
             let contexts = Arc::downgrade(self);
-            thread::Builder::new().name("kqd-stores".into()).spawn(move || {
+            tasks::runtime()?.spawn(async move {
                 loop {
-                    thread::sleep(WATCH_INTERVAL);
+                    tokio::time::sleep(WATCH_INTERVAL).await;
                     let Some(contexts) = contexts.upgrade() else { return };
-                    contexts.reload();
+                    tasks::blocking(move || contexts.reload()).await;
                 }
-            })?;
+            });
         }
         Ok(())
     }

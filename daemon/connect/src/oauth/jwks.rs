@@ -1,17 +1,18 @@
-//! An identity provider's signing keys, which a thread refreshes.
+//! An identity provider's signing keys, which a task refreshes.
 
 use super::endpoint::{Endpoint, backoff};
 use super::jwk::{self, SigningKey};
+use crate::tasks;
 use jsonwebtoken::{DecodingKey, Header};
 use kq::config::security::EndpointOptions;
 use kq::types::Millis;
 use reqwest::header::ACCEPT;
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
+use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::time::{sleep, timeout};
 
 /// How long the same key id or token cannot force another refresh, as in Kafka.
 const SAME_CAUSE_MS: u64 = 60_000;
@@ -24,25 +25,22 @@ const REFRESH_MS_MIN: u64 = 1000;
 #[derive(Debug)]
 pub struct KeySet {
     keys: Arc<Mutex<Vec<SigningKey>>>,
-    /// Wakes the thread, which ends when this sender is dropped.
-    refresh: SyncSender<()>,
+    /// Wakes the task, which ends when this sender is dropped.
+    refresh: Sender<()>,
     /// The hash and the time of each recent cause of a forced refresh, oldest first.
     causes: Mutex<VecDeque<(u64, Millis)>>,
     hasher: RandomState,
 }
 
 impl KeySet {
-    /// Loads the keys, and starts the thread that refreshes them. As in Kafka, the first load is not retried.
+    /// Loads the keys, and starts the task that refreshes them. As in Kafka, the first load is not retried.
     pub fn start(url: &str, refresh_ms: Millis, options: EndpointOptions) -> Result<KeySet, String> {
         let endpoint = Endpoint::parse("sasl.oauthbearer.jwks.endpoint.url", url)?;
         let keys = Arc::new(Mutex::new(load(&endpoint, &options)?));
-        let (refresh, requests) = sync_channel(1);
+        let (refresh, requests) = channel(1);
         let interval = Duration::from_millis(refresh_ms.unsigned_abs().max(REFRESH_MS_MIN));
-        let shared = Arc::clone(&keys);
-        thread::Builder::new()
-            .name("kqd-jwks".to_owned())
-            .spawn(move || keep_fresh(&endpoint, &options, interval, &requests, &shared))
-            .map_err(|e| format!("cannot start the thread for the JWKS: {e}"))?;
+        let runtime = tasks::runtime().map_err(|e| format!("cannot start the thread for the JWKS: {e}"))?;
+        runtime.spawn(keep_fresh(endpoint, options, interval, requests, Arc::clone(&keys)));
         Ok(KeySet { keys, refresh, causes: Mutex::default(), hasher: RandomState::new() })
     }
 
@@ -68,26 +66,32 @@ impl KeySet {
     }
 }
 
-fn keep_fresh(
-    endpoint: &Endpoint,
-    options: &EndpointOptions,
+async fn keep_fresh(
+    endpoint: Endpoint,
+    options: EndpointOptions,
     interval: Duration,
-    requests: &Receiver<()>,
-    keys: &Mutex<Vec<SigningKey>>,
+    mut requests: Receiver<()>,
+    keys: Arc<Mutex<Vec<SigningKey>>>,
 ) {
     let (mut failures, mut next_forced) = (0_u32, Instant::now());
     loop {
-        match requests.recv_timeout(if failures == 0 { interval } else { backoff(options, failures).min(interval) }) {
-            Ok(()) => {
+        let delay = if failures == 0 { interval } else { backoff(&options, failures).min(interval) };
+        let request = timeout(delay, requests.recv()).await;
+        match request {
+            Ok(Some(())) => {
                 // A request is delayed and never dropped. One load serves all that arrive before it starts.
-                thread::sleep(next_forced.saturating_duration_since(Instant::now()));
+                sleep(next_forced.saturating_duration_since(Instant::now())).await;
                 let _ = requests.try_recv();
                 next_forced = Instant::now() + Duration::from_millis(REFRESH_MS_MIN);
             }
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => return,
+            Err(_elapsed) => {}
+            Ok(None) => return,
         }
-        match load(endpoint, options) {
+        let loaded = {
+            let (endpoint, options) = (endpoint.clone(), options.clone());
+            tasks::blocking(move || load(&endpoint, &options)).await
+        };
+        match loaded {
             Ok(loaded) => {
                 *keys.lock().unwrap_or_else(PoisonError::into_inner) = loaded;
                 if failures > 0 {

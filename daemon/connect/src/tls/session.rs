@@ -91,6 +91,7 @@ impl Session {
         self.failure.as_deref()
     }
 
+    #[inline]
     pub fn is_handshaking(&self) -> bool {
         self.tls.is_handshaking()
     }
@@ -185,6 +186,7 @@ impl Session {
         Ok(())
     }
 
+    #[inline]
     pub fn has_unsent(&self) -> bool {
         self.tls.wants_write()
     }

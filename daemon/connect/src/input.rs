@@ -25,13 +25,14 @@ pub fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Like [`read_bytes`], for a stream.
-pub(crate) fn read_limited(input: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+#[doc(hidden)]
+pub fn read_limited(input: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     input.take(bytes_max + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > bytes_max { Err(too_large(bytes_max)) } else { Ok(bytes) }
 }
 
-fn too_large(bytes_max: u64) -> io::Error {
+pub(crate) fn too_large(bytes_max: u64) -> io::Error {
     let limit = match bytes_max.trailing_zeros() {
         20.. => format!("{} MiB", bytes_max >> 20),
         10.. => format!("{} KiB", bytes_max >> 10),

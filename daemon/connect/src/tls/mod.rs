@@ -25,8 +25,12 @@ pub use config::client_config;
 pub use error::{TlsError, explain};
 pub use verifier::verify_server_certificate;
 
-pub(crate) use config::webpki_client_config;
-pub(crate) use contexts::{Contexts, Target};
-pub(crate) use session::{Received, Session, failed_handshakes};
-pub(crate) use store::webpki_roots;
+#[doc(hidden)]
+pub use config::webpki_client_config;
+#[doc(hidden)]
+pub use contexts::{Contexts, Target};
+#[doc(hidden)]
+pub use session::{Received, Session, failed_handshakes};
+#[doc(hidden)]
+pub use store::webpki_roots;
 pub use store::{check_cert_file_size, load_identity, load_trusted};

@@ -1,7 +1,8 @@
 //! Obtains tokens with the client credentials grant (RFC 6749, section 4.4), and keeps a node's own tokens fresh.
 
 use super::endpoint::{Endpoint, ReadError, backoff, parse_json};
-use crate::runtime::clock::wall_us;
+use crate::clock::wall_us;
+use crate::tasks;
 use kq::config::BrokerSettings;
 use kq::config::security::{Credentials, EndpointOptions, OAuthClient, Secret};
 use kq::config::text::{decode_secret, suspicious_value};
@@ -115,7 +116,7 @@ fn form_encode(mut url: Url, text: &str) -> String {
 /// The newest token, or the reason why there is none. `None` until the first request ends.
 type Latest = Mutex<Option<Result<Secret, String>>>;
 
-/// The tokens with which this node logs in to other nodes. Each OAuth client has a thread, which starts on first use.
+/// The tokens with which this node logs in to other nodes. Each OAuth client has a task, which starts on first use.
 #[derive(Debug, Default)]
 pub struct Tokens {
     options: Vec<(OAuthClient, EndpointOptions)>,
@@ -144,21 +145,22 @@ impl Tokens {
         let (settings, shared) = (client.clone(), Arc::downgrade(&latest));
         let options = self.options.iter().find(|(known, _)| known == client);
         let options = options.map(|(_, options)| options.clone()).unwrap_or_default();
-        thread::Builder::new()
-            .name("kqd-token".to_owned())
-            .spawn(move || refresh(&settings, &options, &shared))
-            .map_err(|e| format!("cannot start the thread for OAuth tokens: {e}"))?;
+        let runtime = tasks::runtime().map_err(|e| format!("cannot start the thread for OAuth tokens: {e}"))?;
+        runtime.spawn(refresh(settings, options, shared));
         self.clients.push((client.clone(), latest));
         Ok(None)
     }
 }
 
 /// Replaces the token before it expires, until [`Tokens`] is dropped.
-fn refresh(client: &OAuthClient, options: &EndpointOptions, latest: &Weak<Latest>) {
+async fn refresh(client: OAuthClient, options: EndpointOptions, latest: Weak<Latest>) {
     let millis = |ms: Millis| Duration::from_millis(ms.unsigned_abs());
     let (mut valid_until, mut failures) = (Millis::MIN, 0_u32);
     while let Some(shared) = latest.upgrade() {
-        let fetched = request_token(client, options);
+        let fetched = {
+            let (client, options) = (client.clone(), options.clone());
+            tasks::blocking(move || request_token(&client, &options)).await
+        };
         let now = wall_us() / 1000;
         let delay = match &fetched {
             Ok(token) => {
@@ -170,14 +172,14 @@ fn refresh(client: &OAuthClient, options: &EndpointOptions, latest: &Weak<Latest
                     tracing::warn!("{}; trying again", error.message);
                 }
                 failures = failures.saturating_add(1);
-                backoff(options, failures).max(millis(if error.is_temporary { 0 } else { REFRESH_MS_MIN }))
+                backoff(&options, failures).max(millis(if error.is_temporary { 0 } else { REFRESH_MS_MIN }))
             }
         };
         if fetched.is_ok() || now >= valid_until {
             *shared.lock().unwrap_or_else(PoisonError::into_inner) = Some(fetched.map_err(|error| error.message));
         }
         drop(shared);
-        thread::sleep(delay);
+        tokio::time::sleep(delay).await;
     }
 }
 

@@ -1,26 +1,51 @@
 //! A rate limit for log messages that a client can cause, so that they cannot push other messages out of `server.log`.
 
-use super::{SUPPRESSED, emit};
 use kq::event::Level;
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+/// The target of audit entries, which are logged whatever the level is.
+pub const AUDIT: &str = "kqd::audit";
+/// The target of other messages. A program that embeds kqd may filter by it.
+const TARGET: &str = "kqd::logging";
 /// A message is logged once per interval.
 const INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of different messages per interval.
 const MESSAGES_MAX: usize = 20;
 
-/// The limit for one kind of message. Each kind has its own, so that a client cannot hide one by causing another.
-pub(crate) struct LogLimit(Mutex<Window>);
+static SUPPRESSED: AtomicU64 = AtomicU64::new(0);
 
+/// The limit for one kind of message. Each kind has its own, so that a client cannot hide one by causing another.
+#[derive(Default)]
+pub struct LogLimit(Mutex<Window>);
+
+#[derive(Default)]
 struct Window {
     /// The times and hashes of the messages that were logged in the last interval, oldest first.
     logged: VecDeque<(Instant, u64)>,
     /// Messages suppressed since the last one that was logged.
     suppressed: u64,
+}
+
+/// Logs a message whose level is known only at run time, such as an event of the core.
+pub fn emit(level: Level, message: &str) {
+    let is_audit = message.starts_with("audit: ");
+    match level {
+        Level::Debug | Level::Info if is_audit => tracing::info!(target: AUDIT, "{message}"),
+        Level::Warn if is_audit => tracing::warn!(target: AUDIT, "{message}"),
+        Level::Debug => tracing::debug!(target: TARGET, "{message}"),
+        Level::Info => tracing::info!(target: TARGET, "{message}"),
+        Level::Warn => tracing::warn!(target: TARGET, "{message}"),
+        Level::Error => tracing::error!(target: TARGET, "{message}"),
+    }
+}
+
+/// The number of messages that a [`LogLimit`] has lowered to DEBUG.
+pub fn suppressed_messages() -> u64 {
+    SUPPRESSED.load(Ordering::Relaxed)
 }
 
 impl LogLimit {

@@ -7,7 +7,7 @@ use super::krb5_conf::Krb5Conf;
 use super::messages::{VERSION, decode, encode, flags, integer, millis, number, some, split_value, time};
 use super::principal::Principal;
 use super::{clock_skew, lock, wall_clock};
-use crate::runtime::clock::wall_us;
+use crate::clock::wall_us;
 use kq::config::excerpt;
 use picky_asn1::wrapper::{Asn1SequenceOf, OctetStringAsn1, Optional};
 use picky_krb::constants::key_usages::{

@@ -22,10 +22,13 @@ mod tests;
 mod ticket_cache;
 mod zookeeper;
 
-pub(crate) use acceptor::Acceptor;
-pub(crate) use initiator::poll_login;
+#[doc(hidden)]
+pub use acceptor::Acceptor;
+#[doc(hidden)]
+pub use initiator::poll_login;
 pub use initiator::{client_principal, inline_options, start_login};
-pub(crate) use zookeeper::has_zookeeper_login;
+#[doc(hidden)]
+pub use zookeeper::has_zookeeper_login;
 pub use zookeeper::{set_zookeeper_login, zookeeper_failure};
 
 use base64::Engine;
@@ -68,7 +71,7 @@ fn variable(name: &str) -> Option<String> {
 }
 
 fn wall_clock() -> Millis {
-    crate::runtime::clock::wall_us() / 1000
+    crate::clock::wall_us() / 1000
 }
 
 /// Explains that the client's clock is `ahead_ms` ahead of that of `other`.

@@ -1,0 +1,22 @@
+//! What kqd and the CLI both need to reach a broker. This crate is no interface, and may change in any release. Only
+//! the documented items that kqd re-exports are released.
+//!
+//! ```text
+//! client            connects, negotiates versions and logs in
+//! oauth, kerberos   gets and checks tokens and tickets
+//! tls               stores, certificate checks and encryption
+//! tasks             the tokio runtime
+//! input             reads users' files
+//! logging           a rate limit for log messages
+//! clock, random     the wall clock; random numbers and ids
+//! ```
+
+pub mod client;
+pub mod clock;
+pub mod input;
+pub mod kerberos;
+pub mod logging;
+pub mod oauth;
+pub mod random;
+pub mod tasks;
+pub mod tls;
