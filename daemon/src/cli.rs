@@ -102,7 +102,7 @@ pub fn parse_in(
     args: impl IntoIterator<Item = OsString>,
     environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Options, clap::Error> {
-    let mut command = crate::command();
+    let mut command = <Options as clap::CommandFactory>::command();
     let matches = command.try_get_matches_from_mut(args)?;
     let mut options = <Options as clap::FromArgMatches>::from_arg_matches(&matches)?;
     let mut files = options.file.iter().chain(&options.config_flags);

@@ -1,7 +1,7 @@
 //! Settings from `KAFKA_*` environment variables, by the rules of Apache Kafka's container image, and from the
 //! Java system properties in `KAFKA_OPTS`.
 
-use crate::format::named_id;
+use crate::disk::format::named_id;
 use crate::input;
 use kq::config::setting::list;
 use kq::config::{Entry, excerpt, jaas};

@@ -1,50 +1,48 @@
 //! kqd, the I/O layer around the core. It owns the sockets, files, threads and clock, and the core makes all decisions.
 //!
+//! # Layers
+//!
+//! A module never imports from a higher layer, and the imports within a layer form no cycle (`tests/tidy` checks this):
+//!
 //! ```text
-//! cli, startup, bootstrap   from the command line to a running broker
-//! environment               settings from KAFKA_* variables
-//! event_loop                wait, take the requests, step, execute
-//! executor                  carries out the core's effects
-//! net                       listeners, and the processors that own connections
-//! disk                      the real disk, directory locks, and the threads that run storage jobs
-//! remote                    the object store
-//! admin                     HTTP: health checks, probes and metrics
-//! services                  the tokio runtime, the HTTP server and the schema registry
-//! telemetry                 forwards clients' metrics to a collector
-//! runtime                   clock, timers, thread pool and completions
-//! tls, oauth                stores and encryption; OAuth tokens and keys. Both are also for the CLI
-//! kerberos                  checks and gets Kerberos tickets, also for the CLI
-//! logging, zookeeper        server.log; the ZooKeeper session
-//! recovery                  reads stored metadata, also for the CLI; rebuilds a lost quorum
-//! input                     reads users' files, also for the CLI
-//! internal                  items for the CLI that are no interface
-//! deprecated                old names of public items
+//!  7  compat                              released names that the product does not use
+//!  6  startup  ports                      from the settings to a running broker
+//!  6  bootstrap  recovery                 finds a running cluster; reads stored metadata and rebuilds a lost quorum
+//!  5  event_loop                          wait, take the requests and completions, step the core, execute its effects
+//!  4  admin  registry                     HTTP routes: health checks, probes, metrics and reloads; the schema registry
+//!  4  remote  telemetry                   clients of the object store and of the collector for clients' metrics
+//!  4  zookeeper  mirror_sources           clients of ZooKeeper and of the mirrors' sources
+//!  3  cli  environment                    settings from the command line, files and KAFKA_* variables
+//!  2  net  disk  http                     connections and network threads; files and storage workers; the HTTP server
+//!  1  logging  metrics                    server.log; counters and their text format
+//!  0  runtime  internal                   clock, timers, epoll, mailbox and thread pools; items for the CLI
 //! ```
 
 mod admin;
 mod bootstrap;
 mod cli;
-mod deprecated;
+mod compat;
 mod disk;
 mod environment;
 mod event_loop;
-mod executor;
+mod http;
 #[doc(hidden)]
 pub mod internal;
 pub mod logging;
+pub mod metrics;
 mod mirror_sources;
 mod net;
+mod ports;
 pub mod recovery;
+mod registry;
 pub mod remote;
 mod runtime;
-mod services;
 mod startup;
 mod telemetry;
 mod zookeeper;
 
-pub use admin::metrics;
 #[allow(deprecated, reason = "the released path")]
-pub use deprecated::note;
+pub use compat::note;
 pub use disk::{format, refuse_foreign};
 pub use kq_connect::{input, kerberos, oauth, tls};
 pub use zookeeper::zookeeper_connector;

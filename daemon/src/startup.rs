@@ -3,20 +3,19 @@
 use crate::bootstrap::{discover_cluster_id, is_broker_running, is_signalled};
 use crate::cli::{LoadedConfig, Options};
 use crate::disk::{self, LogDirs, StorageWorkers, StoredCluster};
-use crate::event_loop::{EventLoop, ListenSocket, LoopExit, SIGNAL_DEBOUNCE};
-use crate::executor::EffectExecutor;
+use crate::event_loop::{Completion, EffectExecutor, EventLoop, ListenSocket, LoopExit, SIGNAL_DEBOUNCE};
+use crate::http::calls::LoopHandle;
 use crate::kerberos::{self, Acceptor};
 use crate::logging;
 use crate::logging::Logger;
 use crate::net::listener::{SocketSizes, bind_all};
 use crate::net::network::{self, Network, THREAD_CORES_MIN};
 use crate::oauth;
+use crate::ports::Ports;
 use crate::random::Random;
 use crate::remote::RemoteWorkers;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::poller::Poller;
-use crate::services::calls::LoopHandle;
-use crate::services::ports::Ports;
 use crate::telemetry::Exporter;
 use crate::tls::Contexts;
 use crate::zookeeper;
@@ -89,10 +88,12 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     };
     logging::install(open_logger(options, &settings)?);
     let mut warnings = loaded.warnings;
-    let outcome = RemoteWorkers::start(&settings, &mailbox).and_then(|remote| {
+    let remote_results = mailbox.sender(Completion::or_fatal(Completion::Remote));
+    let outcome = RemoteWorkers::start(&settings, remote_results).and_then(|remote| {
         let (sockets, ports, endpoints, addresses) = bind(&settings, &mut warnings)?;
         let validator = start_security(&settings, &tls, &dirs)?;
-        let servers = ports.serve(&settings, &endpoints, (&tls, validator.as_ref()), &LoopHandle::new(mailbox.clone()));
+        let event_loop = LoopHandle::new(mailbox.sender(Completion::Call));
+        let servers = ports.serve(&settings, &endpoints, (&tls, validator.as_ref()), &event_loop);
         Ok((remote, sockets, servers.map_err(|e| format!("cannot serve HTTP: {e}"))?, endpoints, addresses, validator))
     });
     let (remote, sockets, servers, endpoints, addresses, validator) = match outcome {
@@ -129,13 +130,15 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     node.set_log_dirs(ids);
     node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
     let cores = network::cores();
-    let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox, (cores / 2).clamp(2, WRITERS_MAX))?;
+    let storage_results = mailbox.sender(Completion::Storage);
+    let workers = StorageWorkers::start(loaded.len(), &settings, &storage_results, (cores / 2).clamp(2, WRITERS_MAX))?;
     let unusable = unusable.into_iter().map(|(path, _)| path).collect();
     let mut storage = LogManager::new(loaded, unusable, real_paths, &settings);
     if cores >= THREAD_CORES_MIN {
         storage.use_writers();
     }
-    let network = Network::new(cores, poller.epoll(), Arc::clone(&settings), mailbox.clone());
+    let network_events = mailbox.sender(Completion::or_fatal(Completion::Network));
+    let network = Network::new(cores, poller.epoll(), Arc::clone(&settings), network_events);
     let mut executor = EffectExecutor::new(storage, workers, network, mailbox, settings, options.clone(), tls);
     executor.placeholders = placeholders;
     executor.remote = remote;

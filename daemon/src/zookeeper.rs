@@ -1,34 +1,35 @@
-//! The ZooKeeper client for metadata storage. One worker thread maintains the session, sends the core's requests and
+//! The ZooKeeper client for metadata storage. One task maintains the session, sends the core's requests and
 //! posts responses and events.
 //!
 //! Requests are sent in order. An expired session is replaced by a new one, and requests made in between are dropped.
 
 mod old_tools;
+mod order;
 mod security;
 
 pub use security::zookeeper_connector;
 
 use crate::disk::StoredCluster;
-use crate::runtime::completion::Completion;
-use crate::runtime::mailbox::Mailbox;
-use futures::future::{AbortHandle, Abortable};
+use crate::runtime::mailbox::Sender;
+use futures::future::{AbortHandle, Abortable, BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kq::config::ZooKeeperSettings;
 use kq::config::security::ZooKeeperSecurity;
 use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 use kq::meta::zookeeper::{CLUSTER_ID, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 use kq::types::{NodeId, Uuid};
+use order::after_earlier_responses;
 use security::{acls, explain, restrict_znodes, tls_failure};
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::{Pin, pin};
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use zookeeper_client::{
-    Acls, Client, CreateMode, Error, MultiWriteError, OneshotWatcher, SessionInfo, SessionState, StateWatcher,
+    Acls, Client, Connector, CreateMode, Error, MultiWriteError, OneshotWatcher, SessionInfo, SessionState,
+    StateWatcher,
 };
 
 /// Delay before retrying a failed connection attempt.
@@ -51,29 +52,29 @@ enum ZkCommand {
     Close(mpsc::Sender<()>),
 }
 
-/// Handle to the ZooKeeper thread, which starts on the first request.
+/// Handle to the ZooKeeper task, which starts on the first request.
 pub struct ZooKeeper {
     settings: ZooKeeperSettings,
     security: ZooKeeperSecurity,
-    mailbox: Mailbox<Completion>,
+    mailbox: Sender<ZkEvent>,
     commands: Option<UnboundedSender<ZkCommand>>,
 }
 
 impl ZooKeeper {
-    pub fn new(settings: ZooKeeperSettings, security: ZooKeeperSecurity, mailbox: Mailbox<Completion>) -> ZooKeeper {
+    pub fn new(settings: ZooKeeperSettings, security: ZooKeeperSecurity, mailbox: Sender<ZkEvent>) -> ZooKeeper {
         ZooKeeper { settings, security, mailbox, commands: None }
     }
 
     /// Sends a request.
     ///
     /// # Errors
-    /// Fails if the thread cannot be started.
+    /// Fails if the runtime cannot be started.
     pub fn request(&mut self, request: ZkRequest) -> Result<(), String> {
         let commands = match &self.commands {
             Some(commands) => commands,
             None => self.commands.insert(start(self.settings.clone(), self.security.clone(), self.mailbox.clone())?),
         };
-        // The thread exits only on a close command.
+        // The task ends only on a close command.
         let _ = commands.send(ZkCommand::Request(request));
         Ok(())
     }
@@ -238,36 +239,34 @@ async fn find_id(
     }
 }
 
-fn runtime() -> Result<Runtime, String> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()
-        .map_err(|e| format!("cannot set up the connection to ZooKeeper: {e}"))
+fn runtime() -> Result<&'static Runtime, String> {
+    kq_connect::tasks::runtime().map_err(|e| format!("cannot set up the connection to ZooKeeper: {e}"))
 }
 
 fn start(
     settings: ZooKeeperSettings,
     security: ZooKeeperSecurity,
-    mailbox: Mailbox<Completion>,
+    mailbox: Sender<ZkEvent>,
 ) -> Result<UnboundedSender<ZkCommand>, String> {
     let (sender, mut commands) = unbounded_channel();
-    let runtime = runtime()?;
-    thread::Builder::new()
-        .name("kqd-zookeeper".to_owned())
-        .spawn(move || {
-            // The client library may panic on a malformed response.
-            while let Err(panic) = catch_unwind(AssertUnwindSafe(|| {
-                runtime.block_on(serve(&settings, &security, &mut commands, &mailbox));
-            })) {
-                drop(panic);
-                let message = "cannot parse a response from ZooKeeper: starting a new session".to_owned();
-                tracing::error!("{message}");
-                mailbox.post(Completion::ZooKeeper(ZkEvent::Expired));
-                thread::sleep(RETRY_BACKOFF);
-            }
-        })
-        .map_err(|e| format!("cannot start the thread for ZooKeeper: {e}"))?;
+    runtime()?.spawn(async move {
+        // The client library may panic on a malformed response.
+        while AssertUnwindSafe(serve(&settings, &security, &mut commands, &mailbox)).catch_unwind().await.is_err() {
+            tracing::error!("cannot parse a response from ZooKeeper: starting a new session");
+            mailbox.post(ZkEvent::Expired);
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+    });
     Ok(sender)
+}
+
+/// Reads the TLS stores, if there are any, on the blocking pool.
+async fn load_connector(security: &ZooKeeperSecurity) -> Result<Connector, String> {
+    if security.tls.is_none() {
+        return zookeeper_connector(security);
+    }
+    let security = security.clone();
+    kq_connect::tasks::blocking(move || zookeeper_connector(&security)).await
 }
 
 /// Connects, resuming the `former` session if there is one, and creates the chroot. The TLS stores are read each time,
@@ -278,7 +277,7 @@ async fn connect_to(
     former: Option<SessionInfo>,
 ) -> Result<Client, Error> {
     let session_timeout = Duration::from_millis(settings.session_timeout_ms.max(1).unsigned_abs());
-    let connector = zookeeper_connector(security).map_err(Error::UnexpectedError)?;
+    let connector = load_connector(security).await.map_err(Error::UnexpectedError)?;
     // Fail fast: the caller retries at a fixed interval, whereas the library would back off.
     let connector = connector.with_session_timeout(session_timeout).with_fail_eagerly();
     // Allows several attempts within one session timeout, even though an unresponsive server is tried twice.
@@ -316,7 +315,7 @@ async fn serve(
     settings: &ZooKeeperSettings,
     security: &ZooKeeperSecurity,
     commands: &mut UnboundedReceiver<ZkCommand>,
-    mailbox: &Mailbox<Completion>,
+    mailbox: &Sender<ZkEvent>,
 ) {
     let connect = settings.connect();
     let mut last_logged = String::new();
@@ -335,7 +334,7 @@ async fn serve(
                 // The server has confirmed the expiry.
                 former = None;
                 tracing::warn!("ZooKeeper at {connect}: the session expired");
-                mailbox.post(Completion::ZooKeeper(ZkEvent::Expired));
+                mailbox.post(ZkEvent::Expired);
                 continue;
             }
             Err(error) => {
@@ -361,12 +360,12 @@ async fn serve(
                 // Only the client library has expired the session. A restarted ensemble keeps every session and its
                 // ephemeral znodes for another full timeout, so try to resume it.
                 former = Some(client.session().clone());
-                mailbox.post(Completion::ZooKeeper(ZkEvent::Silence));
+                mailbox.post(ZkEvent::Silence);
             }
             None => {
                 former = None;
                 tracing::warn!("ZooKeeper at {connect}: session {} ended", client.session_id());
-                mailbox.post(Completion::ZooKeeper(ZkEvent::Expired));
+                mailbox.post(ZkEvent::Expired);
             }
         }
     }
@@ -383,8 +382,6 @@ async fn wait_for_close(commands: &mut UnboundedReceiver<ZkCommand>) -> mpsc::Se
     }
 }
 
-type LocalFuture<'c, T> = Pin<Box<dyn Future<Output = T> + 'c>>;
-
 /// The result of a request, and the watch that it set, if any.
 struct RequestOutcome {
     id: u64,
@@ -397,37 +394,44 @@ async fn run_session(
     client: &Client,
     acls: Acls<'static>,
     commands: &mut UnboundedReceiver<ZkCommand>,
-    mailbox: &Mailbox<Completion>,
+    mailbox: &Sender<ZkEvent>,
 ) -> Option<mpsc::Sender<()>> {
-    let notify = |notify: ZkEvent| mailbox.post(Completion::ZooKeeper(notify));
     let session = ZkEvent::Session { id: client.session_id().0 };
     let mut state: StateWatcher = client.state_watcher();
-    let mut answers: FuturesUnordered<LocalFuture<'_, RequestOutcome>> = FuturesUnordered::new();
-    let mut watches: FuturesUnordered<Abortable<LocalFuture<'_, String>>> = FuturesUnordered::new();
+    let mut answers: FuturesUnordered<BoxFuture<'_, RequestOutcome>> = FuturesUnordered::new();
+    let mut watches: FuturesUnordered<Abortable<BoxFuture<'_, String>>> = FuturesUnordered::new();
     let mut watched: BTreeMap<String, AbortHandle> = BTreeMap::new();
     let mut old_tools = pin!(old_tools::watch(client));
-    notify(session.clone());
+    mailbox.post(session.clone());
+    // The library's task runs in parallel, and the watcher reports only later changes.
+    match state.state() {
+        SessionState::SyncConnected => {}
+        SessionState::Disconnected | SessionState::ConnectedReadOnly => mailbox.post(ZkEvent::Silence),
+        _ => return None,
+    }
     loop {
         tokio::select! {
             () = &mut old_tools => {}
             state = state.changed() => match state {
-                SessionState::SyncConnected => notify(session.clone()),
-                SessionState::Disconnected | SessionState::ConnectedReadOnly => notify(ZkEvent::Silence),
+                SessionState::SyncConnected => mailbox.post(session.clone()),
+                SessionState::Disconnected | SessionState::ConnectedReadOnly => mailbox.post(ZkEvent::Silence),
                 _ => return None,
             },
             command = commands.recv() => match command {
-                Some(ZkCommand::Request(request)) => answers.extend(send(client, acls, request)),
+                Some(ZkCommand::Request(request)) => {
+                    answers.extend(send(client, acls, request).map(after_earlier_responses));
+                }
                 Some(ZkCommand::Close(done)) => return Some(done),
                 None => return Some(mpsc::channel().0),
             },
             Some(RequestOutcome { id, result, watch }) = answers.next() => {
-                notify(ZkEvent::Answer { id, result: result.map_err(fault) });
+                mailbox.post(ZkEvent::Answer { id, result: result.map_err(fault) });
                 if let Some((path, watcher)) = watch {
                     let (handle, registration) = AbortHandle::new_pair();
                     if let Some(before) = watched.insert(path.clone(), handle) {
                         before.abort();
                     }
-                    let changed: LocalFuture<'_, String> = Box::pin(async move {
+                    let changed: BoxFuture<'_, String> = Box::pin(async move {
                         watcher.changed().await;
                         path
                     });
@@ -436,14 +440,14 @@ async fn run_session(
             }
             Some(changed) = watches.next() => if let Ok(path) = changed {
                 watched.remove(&path);
-                notify(ZkEvent::Changed { path });
+                mailbox.post(ZkEvent::Changed { path });
             },
         }
     }
 }
 
 /// Sends a request immediately and returns a future for its response.
-fn send<'c>(client: &'c Client, acls: Acls<'static>, request: ZkRequest) -> Option<LocalFuture<'c, RequestOutcome>> {
+fn send<'c>(client: &'c Client, acls: Acls<'static>, request: ZkRequest) -> Option<BoxFuture<'c, RequestOutcome>> {
     Some(match request {
         ZkRequest::Begin => return None,
         ZkRequest::Read { id, path } => {

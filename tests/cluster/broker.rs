@@ -21,7 +21,7 @@ pub struct Broker {
     child: Child,
     /// The client listener.
     pub address: SocketAddr,
-    /// The listener for health checks and metrics.
+    /// The listener for health checks and metrics. Its port is 0 if it is off.
     pub http: SocketAddr,
     /// The complete `READY` line.
     pub ready_line: String,
@@ -98,6 +98,7 @@ impl Broker {
         let (listeners, http) = rest.trim().split_once(" http=").unwrap();
         let address = listeners.split(',').next().unwrap().split_once("://").unwrap().1;
         let address = address.replace("localhost", "127.0.0.1").parse().unwrap();
+        let http = if http == "off" { "127.0.0.1:0" } else { http };
         Broker { child, address, http: http.parse().unwrap(), dir: dir.to_owned(), ready_line: ready_line.clone() }
     }
 

@@ -256,6 +256,8 @@ fn a_store_that_cannot_fence_is_refused() {
 
     // Without a store, nothing runs for it.
     let broker = Broker::start(dir.path(), &[]);
-    assert!(broker.threads("kqd-remote").is_empty());
     assert_eq!(broker.metric("kqd_remote_store_healthy"), None);
+    assert!(!broker.threads("kqd-services").is_empty(), "the HTTP port uses the runtime");
+    assert_eq!(broker.stop(), Some(0));
+    assert!(Broker::start(dir.path(), &["http.listener="]).threads("kqd-services").is_empty());
 }

@@ -1,12 +1,24 @@
-//! In `src/`, imports only go down. The layers are read from the table in `src/lib.rs`, so that it stays true.
+//! In `src` and `daemon/src`, imports only go down, and nothing uses `compat`. The layers are read from the table in
+//! each `lib.rs`, so that it stays true.
 //! In `cli/src`, front ends import libraries, and libraries know no terminal.
 
 use crate::none;
-use crate::tree::{code, root, rust};
+use crate::tree::{File, code, root, rust};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The layer of the state machines, which do not import each other.
-const MACHINES: u32 = 3;
+/// A crate with a table of layers, and its rules for imports within a layer.
+struct Layered {
+    source: &'static str,
+    /// The layer of the state machines, which do not import each other.
+    machines: Option<u32>,
+    allows_cycles: bool,
+}
+
+const CORE: Layered = Layered { source: "src/", machines: Some(3), allows_cycles: true };
+const DAEMON: Layered = Layered { source: "daemon/src/", machines: None, allows_cycles: false };
+
+/// The adapters for released items. They may import anything.
+const COMPAT: &str = "compat";
 
 /// The modules of `cli/src` that every other may import, and that import only each other.
 const CLI_BASE: [&str; 8] = ["diff", "failure", "password", "pattern", "report", "signal", "time", "units"];
@@ -20,8 +32,8 @@ const CLI_IMPORTS: [(&str, &str); 12] = [
     ("output", "client log_files"),
     ("input", "client output"),
     ("args", "client output"),
-    ("fleet", "client output"),
-    ("perf", "client output"),
+    ("fleet", "client"),
+    ("perf", "client"),
     ("web", "client output"),
     ("cmd", "args client fleet input output perf playground push web"),
     ("scripts", "args client cmd fleet input output perf"),
@@ -35,8 +47,8 @@ const TERMINAL: [&str; 9] =
 const DATA_SOURCES: [&str; 5] = ["Kafka", "Sampler", "std::fs", "kqd::input", "kq_connect"];
 
 /// The layer of each module, from lines like ` 6  node  client      entry points`.
-fn layers() -> BTreeMap<String, u32> {
-    let map = std::fs::read_to_string(root().join("src/lib.rs")).expect("the table");
+fn layers(source: &str) -> BTreeMap<String, u32> {
+    let map = std::fs::read_to_string(root().join(source).join("lib.rs")).expect("the table");
     let mut layers = BTreeMap::new();
     for line in map.lines().filter_map(|line| line.strip_prefix("//!  ")) {
         let Some((layer, rest)) = line.split_once("  ") else { continue };
@@ -89,25 +101,87 @@ fn named(code: &str) -> BTreeSet<String> {
     modules
 }
 
-#[test]
-fn imports_only_go_down() {
-    let layers = layers();
-    let mut wrong = Vec::new();
-    for file in rust() {
-        let Some(module) = module("src/", &file.path) else { continue };
+/// `code` without the statements that keep an adapter at its released path.
+fn without_compat_exports(code: &str) -> String {
+    let mut pieces = code.split("pub use crate::compat::");
+    let first = pieces.next();
+    first.into_iter().chain(pieces.map(|piece| piece.split_once(';').map_or(piece, |(_, rest)| rest))).collect()
+}
+
+/// Whether a chain of imports leads from one module to another.
+fn reaches(imports: &BTreeSet<(String, String)>, from: &str, to: &str) -> bool {
+    let (mut seen, mut pending) = (BTreeSet::new(), vec![from]);
+    while let Some(module) = pending.pop() {
+        if seen.insert(module) {
+            pending.extend(imports.iter().filter(|import| import.0 == module).map(|import| import.1.as_str()));
+        }
+    }
+    seen.contains(to)
+}
+
+/// The rules that the files of a crate break.
+fn violations(rules: &Layered, layers: &BTreeMap<String, u32>, files: &[File]) -> Vec<String> {
+    let source = rules.source;
+    let (mut wrong, mut within_layers) = (Vec::new(), BTreeSet::new());
+    for File { path, text } in files.iter().filter(|file| file.path.starts_with(source)) {
+        let module = module(source, path);
+        if module == Some(COMPAT) {
+            continue;
+        }
+        let mut imports = named(&without_compat_exports(&code(text)));
+        if imports.remove(COMPAT) {
+            wrong.push(format!("{path}: uses compat outside a `pub use`"));
+        }
+        let Some(module) = module else { continue };
         let Some(layer) = layers.get(module) else {
-            wrong.push(format!("{}: the module {module} has no layer in src/lib.rs", file.path));
+            wrong.push(format!("{path}: the module {module} has no layer in {source}lib.rs"));
             continue;
         };
-        for other in named(&code(&file.text)) {
+        imports.remove(module);
+        for other in imports {
             let Some(other_layer) = layers.get(&other) else { continue };
-            let same = other == module;
-            if other_layer > layer || (!same && other_layer == layer && *layer == MACHINES) {
-                wrong.push(format!("{}: {module} (layer {layer}) imports {other} (layer {other_layer})", file.path));
+            if other_layer > layer || (other_layer == layer && rules.machines == Some(*layer)) {
+                wrong.push(format!("{path}: {module} (layer {layer}) imports {other} (layer {other_layer})"));
+            } else if other_layer == layer && !rules.allows_cycles {
+                within_layers.insert((module.to_owned(), other));
             }
         }
     }
+    for (module, other) in &within_layers {
+        if reaches(&within_layers, other, module) {
+            wrong.push(format!("{source}{module} imports {other} in a cycle"));
+        }
+    }
+    wrong
+}
+
+#[test]
+fn imports_only_go_down() {
+    let files = rust();
+    let wrong = [CORE, DAEMON].map(|rules| violations(&rules, &layers(rules.source), &files)).concat();
     none(&wrong, "move the code down a layer, or let the caller pass what is needed");
+}
+
+#[test]
+fn broken_layers_are_found() {
+    let rules = Layered { source: "", machines: Some(1), allows_cycles: false };
+    let layers = [("a", 0), ("b", 0), ("c", 0), ("m", 1), ("n", 1)].map(|(name, layer)| (name.to_owned(), layer));
+    let layers: BTreeMap<String, u32> = layers.into();
+    for (path, text, expected) in [
+        ("m.rs", "use crate::{a, m::X};", ""),
+        ("a.rs", "use crate::m;", "a.rs: a (layer 0) imports m (layer 1)"),
+        ("m.rs", "use crate::n;", "m.rs: m (layer 1) imports n (layer 1)"),
+        ("c.rs", "use crate::a;", "a imports b in a cycle; b imports c in a cycle; c imports a in a cycle"),
+        ("a.rs", "pub use crate::compat::a::{\n X,\n};", ""),
+        ("a.rs", "pub use crate::compat::X; crate::compat::f();", "a.rs: uses compat outside a `pub use`"),
+        ("lib.rs", "pub(crate) use crate::compat::X;", "lib.rs: uses compat outside a `pub use`"),
+        ("compat/a.rs", "use crate::{compat::X, m};", ""),
+        ("x.rs", "", "x.rs: the module x has no layer in lib.rs"),
+    ] {
+        let files = [("a/x.rs", "use crate::b;"), ("b/x.rs", "use crate::c;"), (path, text)];
+        let files = files.map(|(path, text)| File { path: path.to_owned(), text: text.to_owned() });
+        assert_eq!(violations(&rules, &layers, &files).join("; "), expected);
+    }
 }
 
 /// The rules that `code` breaks in a module of `cli/src`.
@@ -145,6 +219,7 @@ fn broken_cli_layers_are_found() {
         ("client", "use crate::output::Ui; eprintln!();", "client imports output; client uses println!"),
         ("failure", "use crate::output::Ui;", "failure imports output"),
         ("fleet", "crate::scripts::dispatch()", "fleet imports scripts"),
+        ("perf", "use crate::output::Ui;", "perf imports output"),
         ("output", "use crate::client::Kafka;", "output uses Kafka"),
         ("other", "", "the module other is not in tests/tidy/layers.rs"),
     ] {
@@ -154,8 +229,9 @@ fn broken_cli_layers_are_found() {
 
 #[test]
 fn the_table_can_be_read() {
-    let layers = layers();
-    assert_eq!(layers.get("node"), Some(&6));
+    assert_eq!(layers(DAEMON.source).get("event_loop"), Some(&5));
+    let layers = layers(CORE.source);
+    assert_eq!(layers.get("client"), Some(&6));
     assert_eq!(layers.get("replica"), Some(&3));
     assert_eq!(layers.get("error"), Some(&0));
     assert!(layers.len() >= 17, "{layers:?}");

@@ -25,8 +25,7 @@ pub fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Like [`read_bytes`], for a stream.
-#[doc(hidden)]
-pub fn read_limited(input: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+fn read_limited(input: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     input.take(bytes_max + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > bytes_max { Err(too_large(bytes_max)) } else { Ok(bytes) }

@@ -2,17 +2,13 @@
 //! `/config/reload`. The event loop builds every answer, so none succeeds while it is stuck.
 
 use crate::admin::reload;
-use crate::event_loop::EventLoop;
-use crate::services::calls::{LoopHandle, Unresponsive};
-use crate::services::http::{Authenticator, Client, Limits};
-use axum::body::Bytes;
+use crate::http::calls::{HttpRoute, LocalNode, LoopHandle, Unresponsive};
+use crate::http::{Authenticator, Client, Limits, Page};
 use axum::extract::State;
-use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, Method, StatusCode};
+use axum::http::{HeaderMap, Method};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
-use hyper::ext::ReasonPhrase;
 use kq::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,50 +18,9 @@ pub const LIMITS: Limits = Limits { connections_max: 32, time_max: Duration::fro
 
 const NOT_FOUND: &str = "try /healthz, /readyz, /metrics, /probe/pre-restart or /probe/post-restart\n";
 
-/// Status line, content type and body of a response.
-pub type HttpResponse = (&'static str, &'static str, String);
-
-/// The requested endpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HttpRoute {
-    /// Whether the process is alive.
-    Health,
-    /// Whether the broker is serving clients.
-    Ready,
-    /// Metrics in the Prometheus text format.
-    Metrics,
-    /// Whether the broker can be stopped safely.
-    PreRestart,
-    /// Whether the broker has caught up since it started.
-    PostRestart,
-}
-
-/// A response that the requests of one scrape can share.
-#[derive(Clone)]
-pub struct Page {
-    status: &'static str,
-    content_type: &'static str,
-    body: Bytes,
-}
-
-impl From<HttpResponse> for Page {
-    fn from((status, content_type, body): HttpResponse) -> Page {
-        Page { status, content_type, body: body.into() }
-    }
-}
-
 impl From<Unresponsive> for Page {
     fn from(why: Unresponsive) -> Page {
         text("503 Service Unavailable", &format!("{why}\n"))
-    }
-}
-
-impl IntoResponse for Page {
-    fn into_response(self) -> Response {
-        let (code, reason) = self.status.split_once(' ').expect("a status line has a code and a reason");
-        let status = StatusCode::from_bytes(code.as_bytes()).expect("a status line starts with a code");
-        let reason = ReasonPhrase::from_static(reason.as_bytes());
-        (status, Extension(reason), [(CONTENT_TYPE, self.content_type)], self.body).into_response()
     }
 }
 
@@ -93,7 +48,7 @@ pub fn router(event_loop: LoopHandle, logins: Option<Authenticator>) -> Router {
                             headers: HeaderMap| async move {
             match admin.refusal(&client, &headers, route).await {
                 Some(refusal) => refusal,
-                None => answer(admin.event_loop.begin(move |event_loop, reply| event_loop.serve(route, reply)).await),
+                None => answer(admin.event_loop.begin(move |node, reply| node.serve(route, reply)).await),
             }
         };
         router = router.route(path, get(handler).fallback(unknown));
@@ -116,7 +71,7 @@ async fn unknown(method: Method) -> Page {
 
 async fn reload_config(State(admin): State<Arc<Admin>>, Extension(client): Extension<Client>) -> Response {
     match client.is_on_this_host {
-        true => answer(admin.event_loop.begin(EventLoop::begin_reload).await),
+        true => answer(admin.event_loop.begin(|node, reply| node.begin_reload(reply)).await),
         false => answer(Ok(reload::forbidden().into())),
     }
 }
@@ -131,7 +86,7 @@ impl Admin {
             Err(refusal) => return Some(refusal.respond(format!("{}\n", refusal.message()))),
         };
         let (host, right) = (client.ip.to_string(), (Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME));
-        let check = move |event_loop: &mut EventLoop| event_loop.authorize((&principal, &host), right, Some("HTTP"));
+        let check = move |node: &mut dyn LocalNode| node.authorize((&principal, &host), right, Some("HTTP"));
         let page = match self.event_loop.ask(check).await {
             Ok(Some(true)) => return None,
             Ok(Some(false)) => text("403 Forbidden", "this needs the right to describe the cluster\n"),
@@ -145,8 +100,9 @@ impl Admin {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::Server;
+    use crate::http::calls::LoopCall;
     use crate::runtime::mailbox::Mailbox;
-    use crate::services::http::Server;
     use std::io::{Read, Write};
     use std::net::{SocketAddr, TcpListener, TcpStream};
 
@@ -155,7 +111,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let address = listener.local_addr().unwrap();
-        let stuck = LoopHandle::with_timeout(Mailbox::new().unwrap(), Duration::from_millis(20));
+        let calls = Mailbox::new().unwrap().sender(|call: LoopCall| call);
+        let stuck = LoopHandle::with_timeout(calls, Duration::from_millis(20));
         (Server::start(vec![listener.into()], router(stuck, None), limits, None).unwrap(), address)
     }
 

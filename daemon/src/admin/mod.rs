@@ -1,9 +1,6 @@
 //! The HTTP port: health checks, restart probes, metrics and configuration reloads.
 
-pub mod histogram;
 pub mod http;
-pub mod metrics;
-pub mod page;
 pub mod probes;
 pub mod reload;
 pub mod resources;

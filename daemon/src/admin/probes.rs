@@ -1,6 +1,6 @@
 //! JSON responses of the rolling restart probes: 200 if the restart may proceed, or 503 with the reasons to wait.
 
-use crate::admin::http::HttpResponse;
+use crate::http::HttpResponse;
 use kq::broker::{AfterRestart, BeforeRestart, PartitionSample};
 use serde_json::{Value, json};
 

@@ -1,15 +1,13 @@
 //! `POST /config/reload`: reads the configuration and the TLS stores again on a worker thread, and builds the
 //! responses.
 
-use crate::admin::http::{HttpResponse, Page};
 use crate::cli::{self, Options};
-use crate::runtime::completion::Completion;
-use crate::runtime::mailbox::Mailbox;
+use crate::http::{HttpResponse, Page};
+use crate::runtime::mailbox::Sender;
 use crate::runtime::thread_pool::ThreadPool;
 use crate::tls::Contexts;
 use kq::config::{BrokerSettings, Reload};
 use serde_json::json;
-use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -35,12 +33,12 @@ pub struct ConfigReader {
 
 impl ConfigReader {
     pub fn new(options: Options, tls: Arc<Contexts>) -> ConfigReader {
-        let thread = ThreadPool::new("kqd-config", 1);
+        let thread = ThreadPool::on_runtime(1);
         ConfigReader { options, tls, thread, in_progress: 0, finished: Vec::new() }
     }
 
     /// Starts a read, whose result is posted to `mailbox`, or refuses the request if too many are in progress.
-    pub fn start(&mut self, reply: oneshot::Sender<Page>, mailbox: Mailbox<Completion>) {
+    pub fn start(&mut self, reply: oneshot::Sender<Page>, mailbox: Sender<ConfigRead>) {
         if self.in_progress >= READS_MAX {
             let _ = reply.send(unavailable("earlier reloads are still reading the configuration").into());
             return;
@@ -52,7 +50,7 @@ impl ConfigReader {
                 let problems = tls.reload();
                 if problems.is_empty() { Ok(settings) } else { Err(problems) }
             });
-            mailbox.post(Completion::Config(ConfigRead { reply, settings }));
+            mailbox.post(ConfigRead { reply, settings });
         });
     }
 
@@ -73,11 +71,6 @@ fn read(options: &Options) -> Result<Box<BrokerSettings>, Vec<String>> {
         return Err(vec![format!("cannot read {} again: it is not a regular file", file.display())]);
     }
     cli::settings(options).map(|loaded| Box::new(loaded.settings))
-}
-
-/// Whether a connection comes from this host. The port may be open for metrics, and need no login.
-pub fn is_same_host(peer: IpAddr, own: IpAddr) -> bool {
-    peer.to_canonical().is_loopback() || peer.to_canonical() == own.to_canonical()
 }
 
 /// Logs a successful reload and builds its response. Values are left out, because they may be secrets.
@@ -112,20 +105,6 @@ fn errors(status: &'static str, lines: &[String]) -> HttpResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_this_host_may_reload() {
-        for (peer, own, expected) in [
-            ("127.0.0.1", "127.0.0.2", true),
-            ("::1", "::1", true),
-            ("::ffff:127.0.0.1", "::ffff:192.0.2.1", true),
-            ("192.0.2.1", "192.0.2.1", true),
-            ("192.0.2.2", "192.0.2.1", false),
-            ("::ffff:192.0.2.2", "::ffff:192.0.2.1", false),
-        ] {
-            assert_eq!(is_same_host(peer.parse().unwrap(), own.parse().unwrap()), expected, "{peer} to {own}");
-        }
-    }
 
     #[test]
     fn only_a_regular_file_is_read_again() {

@@ -1,7 +1,7 @@
 //! Metrics that the operating system supplies: the process's CPU time, memory and descriptors, and free disk space.
 //! Reading them may block, so it must not happen on the event loop.
 
-use crate::admin::page::Page;
+use crate::metrics::page::Page;
 use crate::runtime::thread_pool::ThreadPool;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -37,7 +37,7 @@ pub fn add_process_metrics(page: &mut Page) {
     }
 }
 
-/// Reads the free space of log directories on a thread of its own, so that a hung disk cannot stop scrapes.
+/// Reads the free space of log directories on another thread, so that a hung disk cannot stop scrapes.
 #[derive(Clone)]
 pub struct DiskSpace {
     thread: ThreadPool,
@@ -46,7 +46,7 @@ pub struct DiskSpace {
 
 impl DiskSpace {
     pub fn new() -> DiskSpace {
-        DiskSpace { thread: ThreadPool::new("kqd-statfs", 1), is_reading: Arc::default() }
+        DiskSpace { thread: ThreadPool::on_runtime(1), is_reading: Arc::default() }
     }
 
     /// Adds the series of `dirs`. They are missing while an earlier read hangs.

@@ -1,11 +1,12 @@
 //! One scrape of `/metrics`. The event loop samples the core and the logs in short slices, and a worker thread encodes
 //! the page.
 
-use crate::admin::histogram::Histogram;
-use crate::admin::metrics::{LogMetrics, Metrics, MetricsSnapshot};
-use crate::admin::page::Page;
 use crate::admin::resources::{DiskSpace, add_process_metrics};
 use crate::disk::RealDisk;
+use crate::metrics::histogram::Histogram;
+use crate::metrics::page::Page;
+use crate::metrics::{LogMetrics, Metrics, MetricsSnapshot};
+use crate::remote::WithSentRequests;
 use kq::node::Node;
 use kq::storage::LogManager;
 use kq::types::{LogId, Millis};
@@ -121,7 +122,7 @@ impl Scrape {
                     self.phase = Phase::Core(Box::default());
                 }
             }
-            Phase::Core(cursor) => match node.collect_metrics(now, cursor, core) {
+            Phase::Core(cursor) => match node.collect_metrics(now, cursor, &mut WithSentRequests(core)) {
                 Some(at) => self.due = at,
                 None => self.phase = Phase::Complete,
             },

@@ -19,4 +19,4 @@ pub use initial_users::read_initial_users;
 pub use lock::refuse_foreign;
 pub use log_dirs::{LogDirs, Placeholders, StoredCluster, lock_one, open_all};
 pub use real::{RealDisk, RealFile};
-pub use workers::StorageWorkers;
+pub use workers::{StorageResult, StorageWorkers};

@@ -1,19 +1,20 @@
-//! The threads that run the log manager's jobs and post the results to the event loop.
+//! The threads that run the log manager's jobs and post the results.
 
 use super::RealDisk;
 use super::writers::{Write, Writers};
-use crate::runtime::completion::Completion;
-use crate::runtime::mailbox::Mailbox;
+use crate::runtime::mailbox::Sender;
 use crate::runtime::thread_pool::ThreadPool;
 use kq::config::BrokerSettings;
-use kq::storage::{Job, Worker};
+use kq::storage::{Job, JobResult, Worker};
 use kq::types::META_LOG;
 use std::cell::RefCell;
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::{self, channel};
 use std::thread::JoinHandle;
 
 /// The number of requests that are decompressed at once. Each may use twice the maximum batch size in memory.
 const VALIDATORS: usize = 2;
+
+pub type StorageResult = Box<JobResult<RealDisk>>;
 
 pub struct StorageWorkers {
     dirs: Vec<DirWorkers>,
@@ -24,7 +25,7 @@ pub struct StorageWorkers {
     cleaner: ThreadPool,
     readers: ThreadPool,
     validators: ThreadPool,
-    mailbox: Mailbox<Completion>,
+    mailbox: Sender<StorageResult>,
 }
 
 #[derive(Default)]
@@ -35,7 +36,7 @@ struct Collected {
 
 struct DirWorkers {
     writers: Writers<Job<RealDisk>>,
-    flush_queue: Sender<Job<RealDisk>>,
+    flush_queue: mpsc::Sender<Job<RealDisk>>,
     flusher: JoinHandle<()>,
     roller: ThreadPool,
     recovery: ThreadPool,
@@ -44,14 +45,14 @@ struct DirWorkers {
 }
 
 impl Write for Job<RealDisk> {
-    type Result = Completion;
+    type Result = StorageResult;
 
     fn bytes(&self) -> usize {
         self.as_write().map_or(0, |write| write.bytes)
     }
 
-    fn run(self) -> Completion {
-        Completion::Storage(Box::new(Job::run(self)))
+    fn run(self) -> StorageResult {
+        Box::new(Job::run(self))
     }
 }
 
@@ -60,7 +61,7 @@ impl StorageWorkers {
     pub fn start(
         dirs: usize,
         settings: &BrokerSettings,
-        mailbox: &Mailbox<Completion>,
+        mailbox: &Sender<StorageResult>,
         writers_per_dir: usize,
     ) -> Result<Self, String> {
         let recovery_threads = usize::try_from(settings.num_recovery_threads_per_data_dir).unwrap_or(1);
@@ -71,7 +72,7 @@ impl StorageWorkers {
             // Group commit: each round takes everything that was queued during the previous one.
             let flush = move || {
                 while let Ok(first) = jobs.recv() {
-                    mailbox.post(Completion::Storage(Box::new(jobs.try_iter().fold(first, Job::merge).run())));
+                    mailbox.post(Box::new(jobs.try_iter().fold(first, Job::merge).run()));
                 }
             };
             let flusher = std::thread::Builder::new().name(format!("kqd-flush-{dir}")).spawn(flush);
@@ -143,7 +144,7 @@ impl StorageWorkers {
             Worker::Validator => &self.validators,
         };
         let mailbox = self.mailbox.clone();
-        pool.run(move || mailbox.post(Completion::Storage(Box::new(job.run()))));
+        pool.run(move || mailbox.post(Box::new(job.run())));
     }
 
     /// Waits for the writes, and for the jobs that [block shutdown](Worker::blocks_shutdown).

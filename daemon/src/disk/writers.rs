@@ -5,7 +5,7 @@
 //! standby, nothing is left behind a write: the next job gets a thread, and the earlier results are posted.
 
 use super::handle::lock;
-use crate::runtime::mailbox::Mailbox;
+use crate::runtime::mailbox::Sender;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -29,7 +29,7 @@ pub(super) struct Writers<W: Write>(Arc<Shared<W>>);
 struct Shared<W: Write> {
     name: String,
     threads_max: usize,
-    mailbox: Mailbox<W::Result>,
+    mailbox: Sender<W::Result>,
     state: Mutex<State<W>>,
     work: Condvar,
     drained: Condvar,
@@ -53,7 +53,7 @@ struct State<W: Write> {
 }
 
 impl<W: Write> Writers<W> {
-    pub fn new(name: String, threads_max: usize, mailbox: Mailbox<W::Result>) -> Self {
+    pub fn new(name: String, threads_max: usize, mailbox: Sender<W::Result>) -> Self {
         let state = Mutex::new(State {
             jobs: VecDeque::new(),
             queued_bytes: 0,
@@ -197,6 +197,7 @@ impl<W: Write> Shared<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runtime::mailbox::Mailbox;
     use crate::runtime::poller::Poller;
     use std::sync::mpsc::{Receiver, channel};
 
@@ -233,7 +234,7 @@ mod tests {
     #[test]
     fn no_job_or_result_waits_behind_a_blocked_write() {
         let mailbox = Mailbox::new().unwrap();
-        let writers = Writers::new("test".to_owned(), 2, mailbox.clone());
+        let writers = Writers::new("test".to_owned(), 2, mailbox.sender(|number: u32| number));
         for _ in 0..50 {
             let (opener, gate) = channel();
             writers.run_all(&mut vec![Gated(0, None), Gated(1, Some(gate)), Gated(2, None)]);
@@ -249,7 +250,7 @@ mod tests {
     fn finish_waits_for_every_write() {
         for threads in [1, 4] {
             let mailbox = Mailbox::new().unwrap();
-            let writers = Writers::new("test".to_owned(), threads, mailbox.clone());
+            let writers = Writers::new("test".to_owned(), threads, mailbox.sender(|number: u32| number));
             (0..1000).for_each(|n| writers.run_all(&mut vec![Gated(n, None)]));
             let shared = Arc::clone(&writers.0);
             writers.finish().unwrap();

@@ -2,6 +2,7 @@
 
 use super::{EventLoop, KIND_LISTENER, ListenSocket, Timer};
 use crate::logging::LogLimit;
+use crate::net::fd_reserve::{is_reserved_for_logs, reserved_for_logs};
 use crate::net::listener::begin_listening;
 use crate::net::peers::configure_peer_socket;
 use crate::net::processor::Connection;
@@ -9,7 +10,7 @@ use kq::config::BrokerSettings;
 use kq::event::Level;
 use kq::types::ConnId;
 use rustix::event::epoll::{self, EventData, EventFlags};
-use rustix::fd::{AsRawFd, OwnedFd};
+use rustix::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::sockopt::{set_socket_keepalive, set_tcp_congestion, set_tcp_nodelay};
 use rustix::net::{SocketFlags, acceptfrom_with};
@@ -20,10 +21,6 @@ use std::net::{IpAddr, SocketAddr};
 const ACCEPTS_MAX: usize = 64;
 /// Connections that may use the file descriptors reserved for logs, so that an administrator can still delete topics.
 const CONNECTIONS_GUARANTEED: usize = 64;
-/// The file descriptor limit divided by this number is reserved for logs.
-const LOG_FD_RESERVE_DIVISOR: u64 = 8;
-/// Maximum number of file descriptors reserved for logs.
-const LOG_FD_RESERVE_MAX: u64 = 4_096;
 /// Nodes and clients look alike on a listener for nodes, so it refuses neither. The log reserve divided by this number
 /// is how many connections it keeps beyond the limits.
 const EXCESS_DIVISOR: u64 = 4;
@@ -155,7 +152,7 @@ impl EventLoop {
     }
 
     fn limit_excess(&mut self, id: ConnId) {
-        let reserve = getrlimit(Resource::Nofile).current.map_or(LOG_FD_RESERVE_MAX, log_reserve);
+        let reserve = reserved_for_logs();
         let connections = &mut self.executor.connections;
         let Some(displaced) = connections.mark_excess(id, (reserve / EXCESS_DIVISOR) as usize) else { return };
         if let Some(client) = connections.peek(displaced) {
@@ -185,14 +182,4 @@ impl ListenerKind {
             _ => ListenerKind::Controller,
         }
     }
-}
-
-/// Whether the socket got one of the descriptors reserved for logs. The kernel assigns the lowest free number.
-pub fn is_reserved_for_logs(client: &impl AsRawFd) -> bool {
-    let Some(limit) = getrlimit(Resource::Nofile).current else { return false };
-    u64::try_from(client.as_raw_fd()).is_ok_and(|number| number >= limit - log_reserve(limit))
-}
-
-fn log_reserve(limit: u64) -> u64 {
-    (limit / LOG_FD_RESERVE_DIVISOR).min(LOG_FD_RESERVE_MAX)
 }

@@ -34,8 +34,8 @@ impl EventLoop {
         self.evict(evicted);
     }
 
-    /// Admits a connection from a service of this process to a standalone node, without TLS or a login.
-    pub fn admit_own_connection(&mut self, socket: OwnedFd) {
+    /// Admits a connection without TLS or a login.
+    pub(super) fn admit_trusted(&mut self, socket: OwnedFd) {
         let executor = &mut self.executor;
         let id = executor.connections.insert(Ipv4Addr::UNSPECIFIED.into(), 0);
         executor.network.add(Connection::accepted(id, socket, 0, &executor.settings, &executor.network.budget));

@@ -1,13 +1,15 @@
-//! The functions that the HTTP services [run on the loop](crate::services::calls).
+//! The functions that the HTTP services [run on the loop](crate::http::calls).
 
 use super::EventLoop;
-use crate::admin::http::{HttpRoute, Page};
+use crate::http::Page;
+use crate::http::calls::{HttpRoute, LocalNode};
 use kq::config::security::Mechanism;
 use kq::event::Input;
 use kq::node::Node;
 use kq::security::acl::{Operation, ResourceKind};
 use kq::security::principal::Principal;
 use kq::security::sasl::scram::ScramCredential;
+use rustix::fd::OwnedFd;
 use tokio::sync::oneshot;
 
 impl EventLoop {
@@ -16,26 +18,33 @@ impl EventLoop {
             call(self);
         }
     }
+}
 
-    /// Whether the node serves clients and has not been asked to stop.
-    pub fn is_serving(&self) -> bool {
+impl LocalNode for EventLoop {
+    fn is_serving(&self) -> bool {
         self.executor.ready && self.signals_seen == 0
     }
 
-    pub fn node(&self) -> &Node {
+    fn node(&self) -> &Node {
         &self.node
     }
 
-    /// Answers a request to `http.listener`.
-    pub fn serve(&mut self, route: HttpRoute, reply: oneshot::Sender<Page>) {
+    fn serve(&mut self, route: HttpRoute, reply: oneshot::Sender<Page>) {
         match self.executor.http_response(route, &self.node) {
             Some(response) => _ = reply.send(response.into()),
             None => self.request_scrape(reply),
         }
     }
 
-    /// A user's credential for each mechanism, or `None` while the metadata is being loaded.
-    pub fn scram_credentials(
+    fn begin_reload(&mut self, reply: oneshot::Sender<Page>) {
+        self.request_reload(reply);
+    }
+
+    fn admit_own_connection(&mut self, socket: OwnedFd) {
+        self.admit_trusted(socket);
+    }
+
+    fn scram_credentials(
         &self,
         user: &str,
         mechanisms: &[Mechanism],
@@ -44,13 +53,12 @@ impl EventLoop {
         self.executor.ready.then(|| mechanisms.iter().map(credential).collect())
     }
 
-    pub fn record_failed_login(&mut self, user: &str, host: &str, port: &str, scheme: &str, reason: &str) {
+    fn record_failed_login(&mut self, user: &str, host: &str, port: &str, scheme: &str, reason: &str) {
         self.node.record_failed_login(self.executor.now, user, host, port, scheme, reason);
         self.step(Input::Tick);
     }
 
-    /// See [`kq::node::Node::authorize`].
-    pub fn authorize(
+    fn authorize(
         &mut self,
         caller: (&Principal, &str),
         right: (Operation, ResourceKind, &str),

@@ -1,17 +1,18 @@
 //! Serves `POST /config/reload`. A worker thread reads the configuration, and the loop applies it.
 
-use super::EventLoop;
-use crate::admin::http::Page;
+use super::{Completion, EventLoop};
 use crate::admin::reload::{self, ConfigRead};
+use crate::http::Page;
+use crate::http::calls::LocalNode;
 use tokio::sync::oneshot;
 
 const NOT_SERVING: &str = "kqd is starting or stopping";
 
 impl EventLoop {
     /// Starts reading the configuration, or refuses the request.
-    pub fn begin_reload(&mut self, reply: oneshot::Sender<Page>) {
+    pub(super) fn request_reload(&mut self, reply: oneshot::Sender<Page>) {
         if self.is_serving() {
-            self.executor.config_reader.start(reply, self.executor.mailbox.clone());
+            self.executor.config_reader.start(reply, self.executor.mailbox.sender(Completion::Config));
         } else {
             let _ = reply.send(reload::unavailable(NOT_SERVING).into());
         }

@@ -4,20 +4,21 @@
 mod acceptor;
 mod admission;
 mod calls;
+mod completion;
 mod config_reload;
+mod executor;
 mod peers;
 mod requests;
 mod scrapes;
 mod slow_steps;
 mod startup_topics;
 
-pub use acceptor::is_reserved_for_logs;
+pub use completion::Completion;
+pub use executor::EffectExecutor;
 
-use crate::executor::EffectExecutor;
 use crate::net::admission::PendingConnections;
 use crate::net::processor::{Action, Event};
 use crate::runtime::clock::Clock;
-use crate::runtime::completion::Completion;
 use crate::runtime::poller::Poller;
 use crate::runtime::timers::Timers;
 use kq::event::{Effect, Input};

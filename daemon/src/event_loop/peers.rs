@@ -1,12 +1,10 @@
 //! Event loop handling of connections to other nodes ([`crate::net::peers`]): requests, responses and disconnects.
 
 use super::slow_steps::StepTimer;
-use super::{EventLoop, PEER};
-use crate::executor::EffectExecutor;
+use super::{Completion, EffectExecutor, EventLoop, PEER};
 use crate::net::network::Network;
 use crate::net::peers::{PeerContext, Peers};
 use crate::net::processor::{Check, Frames};
-use crate::runtime::completion::Completion;
 use kq::event::{Input, PeerChannel};
 use kq::storage::Pass;
 use kq::types::{Millis, NodeId};

@@ -1,11 +1,10 @@
 //! Serves `GET /metrics`. One scrape runs at a time. Requests that arrive meanwhile share the next scrape, so
 //! that no response holds values from before its request.
 
-use super::EventLoop;
-use crate::admin::http::Page;
+use super::{Completion, EventLoop};
 use crate::admin::resources::DiskSpace;
 use crate::admin::scrape::{PassTimes, Scrape};
-use crate::runtime::completion::Completion;
+use crate::http::Page;
 use crate::runtime::thread_pool::ThreadPool;
 use kq::types::Millis;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -29,7 +28,7 @@ impl Scrapes {
             served: Vec::new(),
             waiting: Vec::new(),
             sampling: None,
-            encoder: ThreadPool::new("kqd-metrics", 1),
+            encoder: ThreadPool::on_runtime(1),
             disk_space: DiskSpace::new(),
         }
     }

@@ -268,7 +268,7 @@ fn numbered(path: &Path, n: usize) -> PathBuf {
 }
 
 #[allow(deprecated, reason = "the released path")]
-pub use crate::deprecated::Notes;
+pub use crate::compat::Notes;
 
 #[cfg(test)]
 mod tests {

@@ -4,6 +4,7 @@ pub mod admission;
 pub mod budget;
 pub mod buffer_pool;
 pub mod clients;
+pub mod fd_reserve;
 pub mod inbound;
 pub mod listener;
 pub mod network;

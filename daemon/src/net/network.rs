@@ -4,14 +4,13 @@
 //! logs in on the loop. It then moves to a `kqd-net` thread for good: at once on a machine with cores to spare, and
 //! otherwise when it carries bulk data.
 
-use crate::admin::metrics::Metrics;
 use crate::logging::LogLimit;
+use crate::metrics::Metrics;
 use crate::net::admission::Admission;
 use crate::net::budget::MemoryBudget;
-use crate::net::processor::thread::ProcessorThread;
+use crate::net::processor::thread::{ProcessorThread, Report};
 use crate::net::processor::{Action, Command, Connection, Event, Place, Processor};
-use crate::runtime::completion::Completion;
-use crate::runtime::mailbox::Mailbox;
+use crate::runtime::mailbox::Sender;
 use kq::config::BrokerSettings;
 use kq::event::Level;
 use kq::types::{ConnId, Millis};
@@ -53,7 +52,7 @@ pub struct Network {
     /// The events that the loop has not taken yet, in order for each connection.
     events: Vec<Event>,
     settings: Arc<BrokerSettings>,
-    mailbox: Mailbox<Completion>,
+    mailbox: Sender<Report>,
     cores: usize,
     /// The processors of threads that have exited.
     stopped: Vec<Processor>,
@@ -67,7 +66,7 @@ pub fn cores() -> usize {
 
 impl Network {
     /// `epoll` and `mailbox` are the event loop's.
-    pub fn new(cores: usize, epoll: Arc<OwnedFd>, settings: Arc<BrokerSettings>, mailbox: Mailbox<Completion>) -> Self {
+    pub fn new(cores: usize, epoll: Arc<OwnedFd>, settings: Arc<BrokerSettings>, mailbox: Sender<Report>) -> Self {
         let budget = MemoryBudget::new(settings.queued_max_request_bytes);
         Network {
             inline: Processor::new(Place::Inline { cores }, epoll, Arc::clone(&settings), Arc::clone(&budget)),

@@ -10,17 +10,16 @@ mod directory;
 mod tests;
 mod transport;
 
-pub(crate) use transport::sent_requests;
+pub(crate) use transport::WithSentRequests;
 
-use crate::runtime::completion::Completion;
-use crate::runtime::mailbox::Mailbox;
-use crate::runtime::thread_pool::ThreadPool;
+use crate::runtime::mailbox::Sender;
+use crate::runtime::thread_pool::{ThreadPool, spawn_blocking};
 use check::CheckError;
 use client::Client;
 use cloud::CloudStore;
 use directory::DirectoryStore;
 use kq::config::{BrokerSettings, RemoteSettings, StoreKind, StoreSettings};
-use kq::node::RemoteJob;
+use kq::node::{RemoteJob, RemoteResult};
 use kq::remote::Store;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
@@ -31,6 +30,12 @@ use tokio::runtime::Runtime;
 /// How long a store that does not respond delays the start.
 const START_WAIT: Duration = Duration::from_secs(5);
 const CHECK_WAIT: Duration = Duration::from_secs(20);
+/// The most jobs at once, whatever the core's limits: half of the runtime's blocking threads. A job waits for hostname
+/// lookups and cache writes, which need such threads too.
+const JOBS_MAX: usize = 256;
+
+/// A job's result, or the reason why the broker must exit.
+type JobOutcome = Result<Box<RemoteResult>, String>;
 
 /// Checks that this machine can write, read, list and delete objects in the configured store, and that the store
 /// enforces conditional writes. It blocks for at most 20 s.
@@ -47,11 +52,11 @@ pub(crate) fn check_settings(settings: &BrokerSettings) -> Result<(), String> {
     RemoteSettings::of(settings).map_or(Ok(()), |remote| Backend::open(&remote.store).map(drop))
 }
 
-/// Runs each remote job on a thread of its own, because a job reads local files and computes checksums.
+/// Runs each remote job on the runtime's blocking pool, because a job reads local files and computes checksums.
 pub(crate) struct RemoteWorkers {
     backend: Backend,
     threads: ThreadPool,
-    mailbox: Mailbox<Completion>,
+    mailbox: Sender<JobOutcome>,
 }
 
 impl RemoteWorkers {
@@ -59,7 +64,7 @@ impl RemoteWorkers {
     ///
     /// # Errors
     /// The store's settings are wrong, or it cannot fence a deposed leader.
-    pub fn start(settings: &BrokerSettings, mailbox: &Mailbox<Completion>) -> Result<Option<RemoteWorkers>, String> {
+    pub fn start(settings: &BrokerSettings, mailbox: Sender<JobOutcome>) -> Result<Option<RemoteWorkers>, String> {
         let Some(remote) = RemoteSettings::of(settings) else { return Ok(None) };
         let (backend, url) = (Backend::open(&remote.store)?, remote.store.url());
         match backend.check(START_WAIT) {
@@ -67,19 +72,15 @@ impl RemoteWorkers {
             Err(error @ CheckError::CannotFence(_)) => return Err(error.describe(&url)),
             Err(error) => tracing::warn!("{}; uploads begin once the check passes", error.describe(&url)),
         }
-        // The core limits the number of jobs.
-        let threads = ThreadPool::new("kqd-remote", usize::MAX);
-        Ok(Some(RemoteWorkers { backend, threads, mailbox: mailbox.clone() }))
+        Ok(Some(RemoteWorkers { backend, threads: ThreadPool::on_runtime(JOBS_MAX), mailbox }))
     }
 
     pub fn run(&self, job: RemoteJob) {
         let (backend, mailbox) = (self.backend.clone(), self.mailbox.clone());
         self.threads.run(move || {
             let name = job.name();
-            mailbox.post(match catch_unwind(AssertUnwindSafe(|| backend.runtime.block_on(job.run(backend.store())))) {
-                Ok(result) => Completion::Remote(Box::new(result)),
-                Err(_) => Completion::Fatal(format!("the remote job \"{name}\" panicked")),
-            });
+            let result = catch_unwind(AssertUnwindSafe(|| backend.runtime.block_on(job.run(backend.store()))));
+            mailbox.post(result.map(Box::new).map_err(|_| format!("the remote job \"{name}\" panicked")));
         });
     }
 }
@@ -100,7 +101,7 @@ enum AnyStore {
 impl Backend {
     fn open(settings: &StoreSettings) -> Result<Backend, String> {
         let runtime =
-            crate::services::runtime().map_err(|e| format!("cannot start the threads for the remote store: {e}"))?;
+            kq_connect::tasks::runtime().map_err(|e| format!("cannot start the threads for the remote store: {e}"))?;
         let store = match settings.kind {
             StoreKind::Directory => AnyStore::Directory(DirectoryStore::new(settings)),
             _ => AnyStore::Cloud(CloudStore::new(Client::new(settings)?, settings)),
@@ -124,8 +125,7 @@ impl Backend {
                 AnyStore::Directory(store) => backend.runtime.block_on(check::run(store)),
             });
         };
-        let started = std::thread::Builder::new().name("kqd-remote".to_owned()).spawn(check);
-        started.map_err(|e| CheckError::Unavailable(format!("cannot start a thread: {e}")))?;
+        spawn_blocking(check).map_err(|e| CheckError::Unavailable(format!("cannot start a thread: {e}")))?;
         let timed_out = |_| Err(CheckError::Unavailable(format!("no response within {} s", wait.as_secs())));
         receiver.recv_timeout(wait).unwrap_or_else(timed_out)
     }

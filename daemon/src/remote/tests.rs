@@ -34,7 +34,7 @@ fn settings(properties: &str) -> StoreSettings {
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {
-    crate::services::runtime().unwrap().block_on(future)
+    kq_connect::tasks::runtime().unwrap().block_on(future)
 }
 
 fn kind<T>(result: StoreResult<T>) -> Option<StoreErrorKind> {
@@ -473,8 +473,8 @@ fn the_request_metric_counts_http_requests_and_their_retries() {
     let _ = block_on(store.get("0.segment"));
     let metric = kq::metrics::ALL.iter().copied().find(|metric| metric.name == "kqd_remote_requests_total").unwrap();
     for (operation, requests) in [("copy", "2"), ("fetch", "1")] {
-        let mut page = crate::admin::page::Page::default();
-        page.sample(metric, &[("operation", operation)], 99.0);
+        let mut page = crate::metrics::page::Page::default();
+        super::WithSentRequests(&mut page).sample(metric, &[("operation", operation)], 99.0);
         let text = page.encode();
         let value = text.lines().find_map(|line| line.split_once("\"} ")).unwrap().1;
         assert_eq!(value.trim_end_matches(".0"), requests, "{text}");

@@ -5,6 +5,7 @@ use futures::future::BoxFuture;
 use hyper::body::Body;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Method, StatusCode};
+use kq::metrics::{Metric, Sink};
 use object_store::ClientOptions;
 use object_store::azure::{AzureAuthorizer, AzureCredential};
 use object_store::client::{
@@ -24,8 +25,20 @@ const BYTES_PER_TIMEOUT: usize = 512 << 10;
 const OPERATIONS: [&str; 4] = ["copy", "fetch", "delete", "metadata"];
 static REQUESTS: [AtomicU64; 4] = [const { AtomicU64::new(0) }; 4];
 
+/// Passes the core's samples on, with the number of HTTP requests. The core knows only its jobs, each of which takes
+/// any number of requests.
+pub(crate) struct WithSentRequests<'a, S>(pub &'a mut S);
+
+impl<S: Sink> Sink for WithSentRequests<'_, S> {
+    fn sample(&mut self, metric: &'static Metric, labels: &[(&'static str, &str)], value: f64) {
+        let operation = labels.first().filter(|_| metric.name == "kqd_remote_requests_total");
+        let sent = operation.and_then(|(_, operation)| sent_requests(operation));
+        self.0.sample(metric, labels, sent.map_or(value, |sent| sent as f64));
+    }
+}
+
 /// The HTTP requests of one operation, retries included. `None` for a directory, which takes none.
-pub(crate) fn sent_requests(operation: &str) -> Option<u64> {
+fn sent_requests(operation: &str) -> Option<u64> {
     let counts = REQUESTS.each_ref().map(|count| count.load(Ordering::Relaxed));
     OPERATIONS.iter().position(|known| *known == operation).filter(|_| counts != [0; 4]).map(|index| counts[index])
 }

@@ -28,6 +28,28 @@ struct Queue<T> {
     needs_wakeup: bool,
 }
 
+/// Posts one kind of message to a [`Mailbox`], without knowing the type of its items.
+pub struct Sender<M>(Arc<PostAll<M>>);
+
+type PostAll<M> = dyn Fn(&mut dyn Iterator<Item = M>) + Send + Sync;
+
+impl<M> Clone for Sender<M> {
+    fn clone(&self) -> Self {
+        Sender(Arc::clone(&self.0))
+    }
+}
+
+impl<M> Sender<M> {
+    pub fn post(&self, message: M) {
+        self.post_all(std::iter::once(message));
+    }
+
+    /// Adds messages, taking the lock and waking the receiver once.
+    pub fn post_all(&self, mut messages: impl Iterator<Item = M>) {
+        (self.0)(&mut messages);
+    }
+}
+
 impl<T> Clone for Mailbox<T> {
     fn clone(&self) -> Self {
         Mailbox { shared: Arc::clone(&self.shared) }
@@ -50,6 +72,15 @@ impl<T> Mailbox<T> {
     pub fn register(&self, epoll: &OwnedFd, token: u64) -> io::Result<()> {
         // With edge triggering, each write is an event, and the counter need not be read.
         Ok(epoll::add(epoll, &self.shared.wake, EventData::new_u64(token), EventFlags::IN | EventFlags::ET)?)
+    }
+
+    /// A sender whose messages `wrap` turns into items. `wrap` may run under the queue's lock.
+    pub fn sender<M: 'static>(&self, wrap: impl Fn(M) -> T + Send + Sync + 'static) -> Sender<M>
+    where
+        T: Send + 'static,
+    {
+        let mailbox = self.clone();
+        Sender(Arc::new(move |messages: &mut dyn Iterator<Item = M>| mailbox.post_all(messages.map(&wrap))))
     }
 
     pub fn post(&self, item: T) {
@@ -125,5 +156,17 @@ mod tests {
         out.clear();
         mailbox.take(&mut out);
         assert!(out.is_empty());
+    }
+
+    #[test]
+    fn senders_of_different_messages_share_one_order() {
+        let mailbox = Mailbox::<Result<u32, char>>::new().unwrap();
+        let (numbers, letters) = (mailbox.sender(Ok), mailbox.sender(Err));
+        numbers.post_all(1..3);
+        letters.post('a');
+        numbers.post(3);
+        let mut out = Vec::new();
+        mailbox.take(&mut out);
+        assert_eq!(out, [Ok(1), Ok(2), Err('a'), Ok(3)]);
     }
 }

@@ -1,7 +1,6 @@
-//! The clock, timers, worker threads, and the mailbox through which they report to the event loop.
+//! The clock, timers, worker threads, and the mailbox through which they report.
 
 pub mod clock;
-pub mod completion;
 pub mod mailbox;
 pub mod poller;
 pub mod thread_pool;

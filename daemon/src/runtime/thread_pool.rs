@@ -1,6 +1,11 @@
 //! A thread pool for blocking work. Threads start on demand and exit after an idle period.
+//!
+//! Storage work has threads of its own. Other work borrows them from the tokio runtime's blocking pool, where the limit
+//! of each kind keeps one that hangs from taking the threads of the others.
 
 use std::collections::VecDeque;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -17,7 +22,8 @@ pub struct ThreadPool {
 }
 
 struct Shared {
-    name: String,
+    /// The name of the threads, or `None` if they are borrowed.
+    name: Option<String>,
     threads_max: AtomicUsize,
     state: Mutex<State>,
     work: Condvar,
@@ -41,8 +47,17 @@ impl Shared {
 impl ThreadPool {
     /// Creates a pool with no threads yet. `name` is the thread name shown by `top -H`.
     pub fn new(name: &str, threads_max: usize) -> ThreadPool {
+        ThreadPool::with_name(Some(name.to_owned()), threads_max)
+    }
+
+    /// Creates a pool that borrows the tokio runtime's blocking threads. The first job starts the runtime.
+    pub fn on_runtime(threads_max: usize) -> ThreadPool {
+        ThreadPool::with_name(None, threads_max)
+    }
+
+    fn with_name(name: Option<String>, threads_max: usize) -> ThreadPool {
         let shared = Shared {
-            name: name.to_owned(),
+            name,
             threads_max: AtomicUsize::new(threads_max.max(1)),
             state: Mutex::default(),
             work: Condvar::new(),
@@ -68,7 +83,10 @@ impl ThreadPool {
         state.threads += 1;
         drop(state);
         let shared = Arc::clone(&self.shared);
-        let started = thread::Builder::new().name(self.shared.name.clone()).spawn(move || work(&shared));
+        let started = match &self.shared.name {
+            Some(name) => thread::Builder::new().name(name.clone()).spawn(move || work(&shared)).map(drop),
+            None => spawn_blocking(move || work(&shared)),
+        };
         if started.is_err() {
             let mut state = self.shared.lock();
             state.threads -= 1;
@@ -91,6 +109,30 @@ impl ThreadPool {
     }
 }
 
+/// Runs `job` on the tokio runtime's blocking pool. The process does not wait for it when it exits.
+///
+/// # Errors
+/// The runtime or a thread cannot be started. The job then never runs.
+pub fn spawn_blocking(job: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    fn take<T>(slot: &Mutex<Option<T>>) -> Option<T> {
+        slot.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    let slot = Arc::new(Mutex::new(Some(job)));
+    let queued = Arc::clone(&slot);
+    let run = move || {
+        if let Some(job) = take(&queued) {
+            job();
+        }
+    };
+    let spawn = || kq_connect::tasks::runtime().map(|runtime| drop(runtime.spawn_blocking(run)));
+    // If the system refuses a thread, tokio panics and leaves the task in its queue.
+    catch_unwind(AssertUnwindSafe(spawn)).unwrap_or_else(|_| match take(&slot) {
+        Some(_) => Err(io::Error::other("the limit on threads or memory is reached")),
+        None => Ok(()),
+    })
+}
+
 fn work(shared: &Shared) {
     let mut state = shared.lock();
     loop {
@@ -98,13 +140,18 @@ fn work(shared: &Shared) {
             state.running += 1;
             drop(state);
             // Catch panics so that the thread and job counts stay correct.
-            let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(job));
+            let _ = catch_unwind(AssertUnwindSafe(job));
             state = shared.lock();
             state.running -= 1;
             if state.running == 0 && state.jobs.is_empty() {
                 shared.idle.notify_all();
             }
             continue;
+        }
+        // The runtime keeps its idle threads itself.
+        if shared.name.is_none() {
+            state.threads -= 1;
+            return;
         }
         state.waiting += 1;
         let (back, waited) = shared.work.wait_timeout(state, LINGER).unwrap_or_else(PoisonError::into_inner);
@@ -136,5 +183,23 @@ mod tests {
         }
         helpers.drain();
         assert_eq!(count.load(Ordering::SeqCst), 49);
+    }
+
+    #[test]
+    fn one_borrowed_thread_keeps_the_order_and_delays_no_other_pool() {
+        let (pool, other) = (ThreadPool::on_runtime(1), ThreadPool::on_runtime(1));
+        for _ in 0..3 {
+            let (opener, gate) = std::sync::mpsc::channel::<()>();
+            let (sender, results) = std::sync::mpsc::channel::<u32>();
+            pool.run(move || gate.recv().expect("a job that fails (expected in this test)"));
+            for i in 0..20 {
+                let sender = sender.clone();
+                pool.run(move || sender.send(i).unwrap());
+            }
+            assert!(results.try_recv().is_err());
+            other.run(move || drop(opener));
+            pool.drain();
+            assert!(results.try_iter().eq(0..20));
+        }
     }
 }

@@ -7,6 +7,7 @@ use kq::config::security::KerberosLogin;
 use kq::security::sasl::GssContext;
 use libgssapi::Initiator;
 use std::sync::{Arc, Mutex};
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 static LOGIN: Mutex<Option<KerberosLogin>> = Mutex::new(None);
 static FAILURE: Mutex<Option<String>> = Mutex::new(None);
@@ -29,7 +30,11 @@ pub fn zookeeper_failure() -> Option<String> {
 
 fn start(host: &str) -> Result<(Box<dyn Initiator>, Vec<u8>), String> {
     let login = lock(&LOGIN).clone().ok_or("no Kerberos login is configured")?;
-    let started = wait_for_context(&login, host);
+    // The library calls this from its session's task, and the other tasks of that worker must not wait for the KDC.
+    let started = match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(|| wait_for_context(&login, host)),
+        _ => wait_for_context(&login, host),
+    };
     *lock(&FAILURE) = started.as_ref().err().map(|why| format!("cannot get a Kerberos ticket for ZooKeeper: {why}"));
     let (context, token) = started?;
     let context: Box<dyn Initiator> = Box::new(context);

@@ -111,11 +111,6 @@ pub fn async_http_client(url: &Url, options: &EndpointOptions) -> Result<Client,
     client_builder(url, options)?.build().map_err(|error| with_causes(&error))
 }
 
-/// Like [`async_http_client`], but blocking. The client has a thread of its own.
-pub fn http_client(url: &Url, options: &EndpointOptions) -> Result<reqwest::blocking::Client, String> {
-    reqwest::blocking::ClientBuilder::from(client_builder(url, options)?).build().map_err(|error| with_causes(&error))
-}
-
 fn client_builder(url: &Url, options: &EndpointOptions) -> Result<ClientBuilder, String> {
     // Credentials go to the configured host only, and a redirect cannot downgrade https to http.
     let mut builder = Client::builder()

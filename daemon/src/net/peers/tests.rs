@@ -4,7 +4,7 @@ mod tls;
 
 use super::*;
 use crate::net::processor::Event;
-use crate::runtime::completion::Completion;
+use crate::net::processor::thread::Report;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::poller::Poller;
 use kq::config::security::{Credentials, Mechanism, Secret, TlsSettings};
@@ -22,7 +22,7 @@ struct Harness {
     poller: Poller,
     epoll: Arc<OwnedFd>,
     network: Network,
-    mailbox: Mailbox<Completion>,
+    mailbox: Mailbox<Report>,
     settings: BrokerSettings,
     tls: Contexts,
     now: Millis,
@@ -37,7 +37,7 @@ impl Harness {
         mailbox.register(&poller.epoll(), MAILBOX).unwrap();
         Harness {
             peers: Peers::default(),
-            network: Network::new(1, poller.epoll(), Arc::default(), mailbox.clone()),
+            network: Network::new(1, poller.epoll(), Arc::default(), mailbox.sender(|report: Report| report)),
             epoll: poller.epoll(),
             poller,
             mailbox,
@@ -87,8 +87,8 @@ impl Harness {
         }
         let (mut mail, mut events) = (Vec::new(), Vec::new());
         mailbox.take(&mut mail);
-        for completion in mail {
-            let Completion::Network(event) = completion else { panic!("a network thread has failed") };
+        for report in mail {
+            let Ok(event) = report else { panic!("a network thread has failed") };
             network.on_event(event);
         }
         network.receive(&mut events);

@@ -15,7 +15,7 @@ pub mod thread;
 pub use connection::{Connection, Role};
 pub use message::{Action, Check, CloseReason, Command, Event, Frames};
 
-use crate::admin::metrics::Metrics;
+use crate::metrics::Metrics;
 use crate::net::admission::Admission;
 use crate::net::budget::MemoryBudget;
 use crate::net::buffer_pool::BufferPool;

@@ -1,26 +1,27 @@
 //! Runs a processor on a thread of its own. Each pass takes all commands and posts all events at once, so the cost of
 //! a hand-over falls as the load rises.
 
-use super::{Command, Place, Processor};
-use crate::admin::metrics::Metrics;
+use super::{Command, Event, Place, Processor};
+use crate::metrics::Metrics;
 use crate::net::budget::MemoryBudget;
-use crate::runtime::completion::Completion;
-use crate::runtime::mailbox::Mailbox;
+use crate::runtime::mailbox::{Mailbox, Sender};
 use crate::runtime::poller::Poller;
 use kq::config::BrokerSettings;
 use kq::types::ConnId;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 
 /// The epoll token of the thread's mailbox. No connection has this id.
 const MAILBOX: u64 = u64::MAX;
 
+/// An event, or the reason why the thread has ended and the broker must exit.
+pub type Report = Result<Event, String>;
+
 enum Mail {
     Command(Command),
     /// The processor is sent back, so that its sockets stay open until the process exits.
-    ShutDown(Sender<Processor>),
+    ShutDown(mpsc::Sender<Processor>),
 }
 
 /// The event loop's handle to a processor's thread.
@@ -40,7 +41,7 @@ impl ProcessorThread {
         name: String,
         settings: Arc<BrokerSettings>,
         budget: Arc<MemoryBudget>,
-        events: Mailbox<Completion>,
+        events: Sender<Report>,
     ) -> io::Result<ProcessorThread> {
         let (poller, mailbox) = (Poller::new()?, Mailbox::new()?);
         mailbox.register(&poller.epoll(), MAILBOX)?;
@@ -53,7 +54,7 @@ impl ProcessorThread {
                 Ok(Err(e)) => format!("the thread {name} failed: {e}"),
                 Err(_) => format!("the thread {name} panicked"),
             };
-            events.post(Completion::Fatal(why));
+            events.post(Err(why));
         })?;
         Ok(handle)
     }
@@ -70,7 +71,7 @@ impl ProcessorThread {
     }
 
     /// Asks the thread to [shut its connections down](Processor::shut_down), send its processor to `done`, and exit.
-    pub fn shut_down(&mut self, done: Sender<Processor>) {
+    pub fn shut_down(&mut self, done: mpsc::Sender<Processor>) {
         self.outbox.push(Mail::ShutDown(done));
         self.flush();
     }
@@ -80,7 +81,7 @@ fn run(
     mut processor: Processor,
     mut poller: Poller,
     mailbox: &Mailbox<Mail>,
-    events: &Mailbox<Completion>,
+    events: &Sender<Report>,
 ) -> io::Result<()> {
     let mut mail = Vec::new();
     loop {
@@ -104,9 +105,9 @@ fn run(
         // Responses go first, so that their clients can prepare the next requests meanwhile.
         processor.flush();
         while processor.receive() {
-            events.post_all(processor.take_events().map(Completion::Network));
+            events.post_all(processor.take_events().map(Ok));
         }
         processor.flush();
-        events.post_all(processor.take_events().map(Completion::Network));
+        events.post_all(processor.take_events().map(Ok));
     }
 }

@@ -1,22 +1,22 @@
-//! The results that worker threads post to the event loop.
+//! The results that threads and tasks post to the event loop. A lower layer gets a
+//! [`Sender`](crate::runtime::mailbox::Sender) for its own variant.
 
-use crate::admin::http::HttpResponse;
 use crate::admin::reload::ConfigRead;
-use crate::disk::RealDisk;
+use crate::disk::StorageResult;
+use crate::http::HttpResponse;
+use crate::http::calls::LoopCall;
+use crate::mirror_sources::SourceResult;
 use crate::net::peers::LoginResult;
 use crate::net::processor::Event;
-use crate::net::sources::SourceResult;
-use crate::services::calls::LoopCall;
 use kq::event::{PeerChannel, ZkEvent};
 use kq::log::DiskError;
 use kq::node::RemoteResult;
-use kq::storage::JobResult;
 use kq::types::{ConnId, NodeId};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 pub enum Completion {
-    Storage(Box<JobResult<RealDisk>>),
+    Storage(StorageResult),
     Remote(Box<RemoteResult>),
     Network(Event),
     /// The file range that a connection waits for is in the page cache, or cannot be read.
@@ -43,4 +43,11 @@ pub enum Completion {
     Call(LoopCall),
     /// A thread has failed, and the broker must exit for this reason.
     Fatal(String),
+}
+
+impl Completion {
+    /// Wraps the results of a worker whose failure is fatal.
+    pub fn or_fatal<M>(wrap: impl Fn(M) -> Completion) -> impl Fn(Result<M, String>) -> Completion {
+        move |result| result.map_or_else(Completion::Fatal, &wrap)
+    }
 }

@@ -1,8 +1,10 @@
-//! The `kqd-registry` thread, which replays the registry's topic and appends to it.
+//! Replays the registry's topic and appends to it. This occupies one of the runtime's blocking threads until the
+//! `Store` is dropped.
 
 use super::topic::{Batch, Failure, Leader, Topic, TopicSettings};
+use crate::http::calls::LoopHandle;
 use crate::logging::LogLimit;
-use crate::services::calls::LoopHandle;
+use crate::runtime::thread_pool::spawn_blocking;
 use kq::event::Level;
 use kq::log_message::LogMessage;
 use kq::record::batch::UNPACKED_BYTES_MAX;
@@ -80,8 +82,8 @@ impl Store {
     pub fn start(settings: TopicSettings, event_loop: LoopHandle) -> io::Result<Store> {
         let (jobs, queue) = mpsc::channel();
         let store = Store { jobs, status: Arc::default() };
-        let (status, runtime) = (Arc::clone(&store.status), crate::services::runtime()?);
-        std::thread::Builder::new().name("kqd-registry".into()).spawn(move || {
+        let (status, runtime) = (Arc::clone(&store.status), kq_connect::tasks::runtime()?);
+        spawn_blocking(move || {
             let topic = Topic::new(settings, event_loop, runtime);
             Follower { topic, status, replay: Replay::default(), attempt: None, reached_at: Instant::now() }
                 .run(&queue);

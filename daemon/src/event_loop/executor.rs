@@ -1,24 +1,24 @@
 //! Executes the core's effects. Storage effects go to the log manager, whose immediate results are fed back to the core
 //! until it emits no more effects.
 
-use crate::admin::http::{HttpResponse, HttpRoute};
-use crate::admin::metrics::{Metrics, MetricsSnapshot};
+use super::Completion;
 use crate::admin::probes;
 use crate::admin::reload::ConfigReader;
 use crate::cli::Options;
 use crate::disk::{Placeholders, RealDisk, RealFile, StorageWorkers};
+use crate::http::HttpResponse;
+use crate::http::calls::{HttpRoute, LoopCall};
 use crate::logging::{self, LogLimit};
+use crate::metrics::{Metrics, MetricsSnapshot};
+use crate::mirror_sources::{SourceResult, Sources};
 use crate::net::clients::{ClientConnection, ClientConnections};
 use crate::net::network::Network;
 use crate::net::outbound::{FilePart, Part};
 use crate::net::peers::Peers;
 use crate::net::processor::Action;
-use crate::net::sources::{SourceResult, Sources};
 use crate::remote::RemoteWorkers;
-use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
-use crate::services::calls::LoopCall;
 use crate::telemetry::Exporter;
 use crate::tls::Contexts;
 use crate::zookeeper::ZooKeeper;
@@ -102,12 +102,15 @@ impl EffectExecutor {
         options: Options,
         tls: Arc<Contexts>,
     ) -> EffectExecutor {
-        let connect = |ensemble| ZooKeeper::new(ensemble, settings.security.zookeeper.clone(), mailbox.clone());
+        let connect = |ensemble| {
+            ZooKeeper::new(ensemble, settings.security.zookeeper.clone(), mailbox.sender(Completion::ZooKeeper))
+        };
         let zookeeper = settings.cluster.zookeeper.clone().map(connect);
+        let source_results = mailbox.sender(Completion::Source);
         EffectExecutor {
             connections: ClientConnections::default(),
             peers: Peers::new(&settings),
-            sources: Sources::default(),
+            sources: Sources::new(move |result| source_results.post(result)),
             network,
             tls: Arc::clone(&tls),
             zookeeper,
@@ -127,8 +130,8 @@ impl EffectExecutor {
             ready: false,
             stopped: false,
             fatal: None,
-            resolvers: ThreadPool::new("kqd-names", RESOLVERS),
-            logins: ThreadPool::new("kqd-login", 1),
+            resolvers: ThreadPool::on_runtime(RESOLVERS),
+            logins: ThreadPool::on_runtime(1),
             is_container: options.container,
             config_reader: ConfigReader::new(options, tls),
             started_seconds: crate::runtime::clock::wall_us() as f64 / 1e6,
@@ -200,7 +203,7 @@ impl EffectExecutor {
                 break;
             }
         }
-        node.take_source_requests().into_iter().for_each(|request| self.sources.perform(request, &self.mailbox));
+        node.take_source_requests().into_iter().for_each(|request| self.sources.perform(request));
         if let Some(exporter) = &self.telemetry {
             node.take_telemetry().into_iter().for_each(|push| exporter.export(push));
         }

@@ -2,8 +2,8 @@
 //! OAUTHBEARER, or the client's certificate on a listener without SASL.
 
 use super::{Client, lock};
+use crate::http::calls::{LoopHandle, Unresponsive};
 use crate::runtime::clock::wall_us;
-use crate::services::calls::{LoopHandle, Unresponsive};
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -147,7 +147,7 @@ impl Authenticator {
             return Ok(false);
         }
         let user = user.to_owned();
-        let stored = self.event_loop.ask(move |event_loop| event_loop.scram_credentials(&user, &mechanisms)).await?;
+        let stored = self.event_loop.ask(move |node| node.scram_credentials(&user, &mechanisms)).await?;
         let stored = stored.ok_or(Refusal::Unavailable)?;
         let proof = |credential: &ScramCredential| {
             digest(&SHA256, &[credential.stored_key.as_slice(), password.as_bytes()].concat()).as_ref().to_vec()
@@ -181,9 +181,7 @@ impl Authenticator {
         reason: &str,
     ) -> Result<Principal, Refusal> {
         let (user, host, port, reason) = (user.to_owned(), client.ip.to_string(), self.port, reason.to_owned());
-        self.event_loop
-            .ask(move |event_loop| event_loop.record_failed_login(&user, &host, port, scheme, &reason))
-            .await?;
+        self.event_loop.ask(move |node| node.record_failed_login(&user, &host, port, scheme, &reason)).await?;
         tokio::time::sleep(self.failure_delay).await;
         Err(Refusal::Failed)
     }

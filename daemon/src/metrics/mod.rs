@@ -1,7 +1,10 @@
 //! The daemon's counters, and the values that it samples for a scrape.
 
-use crate::admin::histogram::Histogram;
-use crate::admin::page::Page;
+pub(crate) mod histogram;
+pub(crate) mod page;
+
+use crate::metrics::histogram::Histogram;
+use crate::metrics::page::Page;
 use kq::api::observe_quorum::ObserveQuorumRequest;
 use kq::api::quorum_message::QuorumMessageRequest;
 use kq::api::{OWN, TABLE};
@@ -162,7 +165,7 @@ fn own_apis() -> impl Iterator<Item = (i16, &'static str)> {
 }
 
 #[allow(deprecated, reason = "the released path")]
-pub use crate::deprecated::{LogFigures, Moment};
+pub use crate::compat::{LogFigures, Moment};
 
 #[cfg(test)]
 mod tests {

@@ -1,12 +1,14 @@
 //! Serves an axum router on bound sockets, with TLS and with limits on connections, header size and time.
 
+pub mod calls;
 mod login;
+mod page;
 
 pub use login::Authenticator;
+pub use page::{HttpResponse, Page};
 
-use crate::admin::reload::is_same_host;
-use crate::event_loop::is_reserved_for_logs;
 use crate::logging::LogLimit;
+use crate::net::fd_reserve::is_reserved_for_logs;
 use crate::tls::{self, Contexts};
 use axum::Router;
 use hyper::body::Incoming;
@@ -98,7 +100,7 @@ impl Server {
         limits: Limits,
         tls: Option<(Arc<Contexts>, usize)>,
     ) -> io::Result<Server> {
-        let runtime = super::runtime()?;
+        let runtime = kq_connect::tasks::runtime()?;
         let _context = runtime.enter();
         let shared = Shared { router: TowerToHyperService::new(router), limits, tls, connections: Mutex::default() };
         let mut server = Server { shared: Arc::new(shared), acceptors: Vec::new() };
@@ -220,6 +222,30 @@ impl Activity {
                 return;
             }
             sleep_until(deadline).await;
+        }
+    }
+}
+
+/// Whether a connection comes from this host. The port may be open for metrics, and need no login.
+fn is_same_host(peer: IpAddr, own: IpAddr) -> bool {
+    peer.to_canonical().is_loopback() || peer.to_canonical() == own.to_canonical()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_same_host;
+
+    #[test]
+    fn loopback_and_the_own_address_are_this_host() {
+        for (peer, own, expected) in [
+            ("127.0.0.1", "127.0.0.2", true),
+            ("::1", "::1", true),
+            ("::ffff:127.0.0.1", "::ffff:192.0.2.1", true),
+            ("192.0.2.1", "192.0.2.1", true),
+            ("192.0.2.2", "192.0.2.1", false),
+            ("::ffff:192.0.2.2", "::ffff:192.0.2.1", false),
+        ] {
+            assert_eq!(is_same_host(peer.parse().unwrap(), own.parse().unwrap()), expected, "{peer} to {own}");
         }
     }
 }

@@ -8,8 +8,8 @@ mod access;
 mod store;
 mod topic;
 
-use super::calls::LoopHandle;
-use super::http::{Authenticator, Client, Limits};
+use crate::http::calls::LoopHandle;
+use crate::http::{Authenticator, Client, Limits};
 use access::Acls;
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};

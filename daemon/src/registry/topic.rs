@@ -1,9 +1,8 @@
 //! A blocking Kafka client for the registry's one partition. In a cluster it connects like another broker. A standalone
 //! broker may have no credentials for itself, so there it gets a connection from the event loop.
 
-use crate::event_loop::EventLoop;
+use crate::http::calls::{LocalNode, LoopHandle};
 use crate::runtime::clock::wall_us;
-use crate::services::calls::LoopHandle;
 use kq::api::Api;
 use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest};
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
@@ -329,7 +328,7 @@ impl Topic {
         let (ours, theirs) = UnixStream::pair().map_err(|error| error.to_string())?;
         let limited = ours.set_read_timeout(Some(SOCKET_TIMEOUT)).and(ours.set_write_timeout(Some(SOCKET_TIMEOUT)));
         limited.and(theirs.set_nonblocking(true)).map_err(|error| error.to_string())?;
-        let admit = move |event_loop: &mut EventLoop| event_loop.admit_own_connection(theirs.into());
+        let admit = move |event_loop: &mut dyn LocalNode| event_loop.admit_own_connection(theirs.into());
         self.runtime.block_on(self.event_loop.ask(admit)).map_err(|why| why.to_string())?;
         Ok(ours)
     }

@@ -1,6 +1,6 @@
 //! The samples of one scrape, and their encoding in the Prometheus text format with `prometheus-client`.
 
-use crate::admin::histogram::Histogram;
+use crate::metrics::histogram::Histogram;
 use kq::metrics::{Kind, Metric, Sink};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, text};
@@ -108,10 +108,7 @@ impl Family {
 
 impl Sink for Page {
     fn sample(&mut self, metric: &'static Metric, labels: &[(&'static str, &str)], value: f64) {
-        // The core knows only its jobs, each of which takes any number of requests.
-        let operation = labels.first().filter(|_| metric.name == "kqd_remote_requests_total");
-        let sent = operation.and_then(|(_, operation)| crate::remote::sent_requests(operation));
-        self.family_of(metric).add(labels, sent.map_or(value, |sent| sent as f64));
+        self.family_of(metric).add(labels, value);
     }
 }
 

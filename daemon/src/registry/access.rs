@@ -1,7 +1,6 @@
 //! Rights on subjects. The ACLs of a topic apply to its subjects, so a producer or consumer needs no further ones.
 
-use crate::event_loop::EventLoop;
-use crate::services::calls::LoopHandle;
+use crate::http::calls::{LocalNode, LoopHandle};
 use kq::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
 use kq::security::principal::Principal;
 use kq_registry::Error;
@@ -31,8 +30,8 @@ impl Acls {
         audit_as: Option<&'static str>,
     ) -> Result<Vec<bool>, Error> {
         let (principal, host) = (self.principal.clone(), self.host.clone());
-        let check = move |event_loop: &mut EventLoop| {
-            let one = |name: &String| event_loop.authorize((&principal, &host), (operation, kind, name), audit_as);
+        let check = move |node: &mut dyn LocalNode| {
+            let one = |name: &String| node.authorize((&principal, &host), (operation, kind, name), audit_as);
             names.iter().map(one).collect::<Option<Vec<bool>>>()
         };
         let answers = Handle::current().block_on(self.event_loop.ask(check)).ok().flatten();

@@ -1,10 +1,10 @@
 //! Binds and starts the HTTP ports: `http.listener` and the schema registry.
 
-use super::calls::LoopHandle;
-use super::http::{Authenticator, Server};
-use super::registry::{self, TopicSettings};
 use crate::admin;
+use crate::http::calls::LoopHandle;
+use crate::http::{Authenticator, Server};
 use crate::net::listener::{SocketSizes, bind_all};
+use crate::registry::{self, TopicSettings};
 use crate::tls::Contexts;
 use kq::broker::Endpoint;
 use kq::config::BrokerSettings;
