@@ -21,10 +21,10 @@ use crate::tls::Contexts;
 use crate::zookeeper;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, Listener};
+use kq::engine::{Engine, EngineConfig, LogDirFacts};
 use kq::event::Level;
-use kq::node::{Node, NodeConfig};
 use kq::security::sasl::TokenValidator;
-use kq::storage::{LogDir, LogManager};
+use kq::storage::{LogDir, StorageManager};
 use kq::types::Uuid;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
@@ -110,30 +110,34 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let is_incomplete = !unusable.is_empty();
     let resolve = |dir: &String| std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into());
     let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(resolve).collect();
-    let mut node = Node::new(NodeConfig { settings: Arc::clone(&settings), cluster_id, endpoints, seed });
-    if required_id.is_none() && settings.cluster.new_cluster_id() == Some(cluster_id) {
-        node.mark_cluster_id_as_placeholder();
-    }
-    if let Some(name) = cluster_name {
-        node.set_cluster_name(name);
-    }
-    if has_partitions {
-        node.mark_partitions_found();
-    }
-    node.set_entropy(entropy);
-    node.set_gss_acceptor(acceptor);
-    node.set_initial_credentials(formatted_users);
-    node.set_initial_features(formatted_features);
-    if let Some(validator) = validator {
-        node.set_token_validator(validator);
-    }
-    node.set_log_dirs(ids);
-    node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
+    let node = Engine::new(EngineConfig {
+        settings: Arc::clone(&settings),
+        cluster_id,
+        endpoints,
+        seed,
+        entropy: Some(entropy),
+        is_cluster_id_placeholder: required_id.is_none() && settings.cluster.new_cluster_id() == Some(cluster_id),
+        cluster_name,
+        log_dirs: LogDirFacts {
+            ids,
+            real_paths: real_paths.iter().map(|path| path.display().to_string()).collect(),
+            has_partitions,
+            is_incomplete,
+        },
+        accepts_lost_logs: options.accept_lost_logs,
+        accepts_damaged_metadata: options.accept_damaged_metadata,
+        log_level: if options.debug { Level::Debug } else { Level::Info },
+        gss_acceptor: Some(acceptor),
+        token_validator: validator.map(|validator| validator as _),
+        initial_credentials: formatted_users,
+        initial_features: formatted_features,
+        startup_topics: topics,
+    });
     let cores = network::cores();
     let storage_results = mailbox.sender(Completion::Storage);
     let workers = StorageWorkers::start(loaded.len(), &settings, &storage_results, (cores / 2).clamp(2, WRITERS_MAX))?;
     let unusable = unusable.into_iter().map(|(path, _)| path).collect();
-    let mut storage = LogManager::new(loaded, unusable, real_paths, &settings);
+    let mut storage = StorageManager::new(loaded, unusable, real_paths, &settings);
     if cores >= THREAD_CORES_MIN {
         storage.use_writers();
     }
@@ -143,18 +147,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     executor.placeholders = placeholders;
     executor.remote = remote;
     executor.telemetry = telemetry;
-    node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
-    if is_incomplete {
-        node.mark_log_dirs_incomplete();
-    }
-    if options.accept_damaged_metadata {
-        node.accept_damaged_metadata();
-    }
-    if options.accept_lost_logs {
-        node.accept_lost_logs();
-    }
     let mut drive = EventLoop::new(node, poller, executor, sockets, signals)?;
-    drive.set_startup_topics(topics);
     let end = drive.run(|executor| {
         if options.accept_damaged_metadata {
             executor.storage.rename_unopened_logs();

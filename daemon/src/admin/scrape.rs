@@ -7,8 +7,8 @@ use crate::metrics::histogram::Histogram;
 use crate::metrics::page::Page;
 use crate::metrics::{LogMetrics, Metrics, MetricsSnapshot};
 use crate::remote::WithSentRequests;
-use kq::node::Node;
-use kq::storage::LogManager;
+use kq::engine::Engine;
+use kq::storage::StorageManager;
 use kq::types::{LogId, Millis};
 use std::time::{Duration, Instant};
 
@@ -38,7 +38,7 @@ enum Phase {
     /// Sampling the logs, from this id on.
     Logs(LogId),
     Storage(Box<kq::storage::MetricsCursor>),
-    Core(Box<kq::node::MetricsCursor>),
+    Core(Box<kq::engine::MetricsCursor>),
     Complete,
 }
 
@@ -72,14 +72,14 @@ impl PassTimes {
 
 impl Scrape {
     /// Starts with the daemon's own values. The slices fill in `snapshot.logs`.
-    pub fn new(now: Millis, metrics: Metrics, snapshot: MetricsSnapshot, passes: PassTimes, node: &Node) -> Scrape {
+    pub fn new(now: Millis, metrics: Metrics, snapshot: MetricsSnapshot, passes: PassTimes, node: &Engine) -> Scrape {
         let samples = Samples {
             metrics,
             snapshot,
             passes,
-            are_transactions_enabled: node.transactions_enabled(),
-            are_share_groups_enabled: node.share_groups_enabled(),
-            security_entries: node.security_entries(),
+            are_transactions_enabled: node.status().transactions_enabled(),
+            are_share_groups_enabled: node.status().share_groups_enabled(),
+            security_entries: node.status().security_entries(),
             core: Page::for_core(),
             longest_slice: Duration::ZERO,
         };
@@ -91,7 +91,7 @@ impl Scrape {
     }
 
     /// Runs one slice if it is due. Returns whether all samples are taken.
-    pub fn advance(&mut self, now: Millis, node: &mut Node, storage: &LogManager<RealDisk>) -> bool {
+    pub fn advance(&mut self, now: Millis, node: &mut Engine, storage: &StorageManager<RealDisk>) -> bool {
         let started = Instant::now();
         while !matches!(self.phase, Phase::Complete) && self.due <= now && started.elapsed() < SLICE {
             self.step(now, node, storage);
@@ -104,7 +104,7 @@ impl Scrape {
         self.samples
     }
 
-    fn step(&mut self, now: Millis, node: &mut Node, storage: &LogManager<RealDisk>) {
+    fn step(&mut self, now: Millis, node: &mut Engine, storage: &StorageManager<RealDisk>) {
         let Samples { snapshot, core, .. } = &mut self.samples;
         match &mut self.phase {
             Phase::Logs(first) => {

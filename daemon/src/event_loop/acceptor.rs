@@ -7,6 +7,7 @@ use crate::net::listener::begin_listening;
 use crate::net::peers::configure_peer_socket;
 use crate::net::processor::Connection;
 use kq::config::BrokerSettings;
+use kq::engine::ConnectionFact;
 use kq::event::Level;
 use kq::types::ConnId;
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -144,7 +145,7 @@ impl EventLoop {
         let id = executor.connections.insert(ip, listener);
         executor.network.add(Connection::accepted(id, client, listener, &executor.settings, &executor.network.budget));
         executor.metrics.connections_accepted += 1;
-        self.node.set_client_port(id, port);
+        self.set_fact(id, ConnectionFact::Port(port));
         self.begin_admission(id);
         if is_excess {
             self.limit_excess(id);

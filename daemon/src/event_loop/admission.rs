@@ -8,6 +8,7 @@ use crate::net::processor::{Action, Connection};
 use crate::net::transport::Transport;
 use crate::tls::Session;
 use kq::config::security::ListenerSecurity;
+use kq::engine::{ConnectionFact, Effect, Input};
 use kq::event::Level;
 use kq::types::{ConnId, Millis};
 use rustix::fd::OwnedFd;
@@ -39,7 +40,7 @@ impl EventLoop {
         let executor = &mut self.executor;
         let id = executor.connections.insert(Ipv4Addr::UNSPECIFIED.into(), 0);
         executor.network.add(Connection::accepted(id, socket, 0, &executor.settings, &executor.network.budget));
-        self.node.trust_connection(id);
+        self.set_fact(id, ConnectionFact::Trusted);
         self.set_admission(id, Admission::Admitted);
     }
 
@@ -47,7 +48,10 @@ impl EventLoop {
     pub(super) fn check_connection_rate(&mut self, id: ConnId) {
         let Some((listener, ip)) = self.origin(id) else { return };
         let now = self.executor.now;
-        if let Some(delay_ms) = self.node.connection_delay_ms(now, listener, ip) {
+        let mut effects = Vec::new();
+        self.node.step(now, Input::Accepted { conn: id, listener, ip }, &mut effects);
+        let [Effect::Admit { delay_ms, .. }] = effects[..] else { unreachable!("the only effect is the answer") };
+        if let Some(delay_ms) = delay_ms {
             self.timers.add(now + delay_ms.max(RETRY_MS_MIN), Timer::ConnectionRate(id));
             return;
         }
@@ -76,7 +80,7 @@ impl EventLoop {
             _ => Ok(None),
         };
         match principal {
-            Ok(Some(name)) => self.node.set_certificate_principal(id, &name),
+            Ok(Some(name)) => self.set_fact(id, ConnectionFact::CertificateUser(&name)),
             Ok(None) => {}
             Err(why) => {
                 UNMAPPED_SUBJECTS.log(Level::Warn, &format!("closed a connection from {ip}: {why}"));
@@ -90,7 +94,10 @@ impl EventLoop {
 
     /// Lets the next frame of a login pass, and admits the connection once it has logged in.
     pub(super) fn continue_login(&mut self, id: ConnId) {
-        self.set_admission(id, if self.node.is_authenticated(id) { Admission::Admitted } else { Admission::Login });
+        self.set_admission(
+            id,
+            if self.node.status().is_authenticated(id) { Admission::Admitted } else { Admission::Login },
+        );
     }
 
     /// Counts a large request of a connection that has not logged in, which may close an older one.
@@ -106,7 +113,9 @@ impl EventLoop {
         let Some((_, ip)) = self.origin(id) else { return };
         let phase = match self.admission(id) {
             Admission::Admitted => return,
-            Admission::Login if self.node.is_authenticated(id) => return self.set_admission(id, Admission::Admitted),
+            Admission::Login if self.node.status().is_authenticated(id) => {
+                return self.set_admission(id, Admission::Admitted);
+            }
             Admission::Login => "its SASL login",
             Admission::Handshake => "its TLS handshake",
             Admission::Delayed => "its wait for the connection rate quota",

@@ -4,8 +4,7 @@ use super::EventLoop;
 use crate::http::Page;
 use crate::http::calls::{HttpRoute, LocalNode};
 use kq::config::security::Mechanism;
-use kq::event::Input;
-use kq::node::Node;
+use kq::engine::{FailedLogin, Input, Status};
 use kq::security::acl::{Operation, ResourceKind};
 use kq::security::principal::Principal;
 use kq::security::sasl::scram::ScramCredential;
@@ -25,8 +24,8 @@ impl LocalNode for EventLoop {
         self.executor.ready && self.signals_seen == 0
     }
 
-    fn node(&self) -> &Node {
-        &self.node
+    fn status(&self) -> Status<'_> {
+        self.node.status()
     }
 
     fn serve(&mut self, route: HttpRoute, reply: oneshot::Sender<Page>) {
@@ -49,13 +48,12 @@ impl LocalNode for EventLoop {
         user: &str,
         mechanisms: &[Mechanism],
     ) -> Option<Vec<(Mechanism, Option<ScramCredential>)>> {
-        let credential = |mechanism: &Mechanism| (*mechanism, self.node.scram_credential(user, *mechanism));
+        let credential = |mechanism: &Mechanism| (*mechanism, self.node.status().scram_credential(user, *mechanism));
         self.executor.ready.then(|| mechanisms.iter().map(credential).collect())
     }
 
     fn record_failed_login(&mut self, user: &str, host: &str, port: &str, scheme: &str, reason: &str) {
-        self.node.record_failed_login(self.executor.now, user, host, port, scheme, reason);
-        self.step(Input::Tick);
+        self.step(Input::LoginFailed(&FailedLogin { user, host, port, scheme, reason }));
     }
 
     fn authorize(
@@ -64,7 +62,7 @@ impl LocalNode for EventLoop {
         right: (Operation, ResourceKind, &str),
         audit_as: Option<&'static str>,
     ) -> Option<bool> {
-        let is_allowed = self.node.authorize(self.executor.now, caller, right, audit_as);
+        let is_allowed = self.node.status().authorize(caller, right, audit_as);
         if is_allowed == Some(false) && audit_as.is_some() {
             self.step(Input::Tick);
         }

@@ -4,6 +4,7 @@ use super::{Completion, EventLoop};
 use crate::admin::reload::{self, ConfigRead};
 use crate::http::Page;
 use crate::http::calls::LocalNode;
+use kq::engine::Input;
 use tokio::sync::oneshot;
 
 const NOT_SERVING: &str = "kqd is starting or stopping";
@@ -24,9 +25,8 @@ impl EventLoop {
             let response = match settings {
                 Ok(_) if !self.is_serving() => reload::unavailable(NOT_SERVING),
                 Ok(settings) => {
-                    let mut effects = Vec::new();
-                    let changes = self.node.reload_settings(self.executor.now, &settings, &mut effects);
-                    self.executor.perform(&mut self.node, effects);
+                    let changes = self.node.status().preview_reload(&settings);
+                    self.step(Input::Reload(settings.into()));
                     reload::report(&changes)
                 }
                 Err(problems) => reload::report_invalid(&problems),

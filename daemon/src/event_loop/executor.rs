@@ -23,11 +23,11 @@ use crate::telemetry::Exporter;
 use crate::tls::Contexts;
 use crate::zookeeper::ZooKeeper;
 use kq::config::BrokerSettings;
-use kq::event::{CloseKind, Effect, Input, Level};
+use kq::engine::{ConnectionFact, Effect, Engine, Input};
+use kq::event::{CloseKind, Level};
 use kq::log::DiskFile;
 use kq::mirror::SourceEvent;
-use kq::node::{Node, RemoteResult};
-use kq::storage::{JobResult, LogManager, Pass};
+use kq::storage::{JobResult, Pass, StorageManager};
 use kq::types::{ConnId, FileRange, Millis};
 use kq::wire::Chunk;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub struct EffectExecutor {
     pub tls: Arc<Contexts>,
     /// The ZooKeeper client, if metadata is stored there.
     pub zookeeper: Option<ZooKeeper>,
-    pub storage: LogManager<RealDisk>,
+    pub storage: StorageManager<RealDisk>,
     /// Directories that need the cluster ID once the node knows it.
     pub placeholders: Placeholders,
     workers: StorageWorkers,
@@ -61,8 +61,6 @@ pub struct EffectExecutor {
     cold_fetches: Vec<JobResult<RealDisk>>,
     /// Runs the jobs for the remote store, if there is one.
     pub remote: Option<RemoteWorkers>,
-    /// Results that wait for [`EffectExecutor::perform`], which has the node.
-    remote_results: Vec<RemoteResult>,
     /// Forwards clients' metrics, if there is a collector.
     pub telemetry: Option<Exporter>,
     /// Completions from worker threads.
@@ -94,7 +92,7 @@ pub struct EffectExecutor {
 
 impl EffectExecutor {
     pub fn new(
-        storage: LogManager<RealDisk>,
+        storage: StorageManager<RealDisk>,
         workers: StorageWorkers,
         network: Network,
         mailbox: Mailbox<Completion>,
@@ -119,7 +117,6 @@ impl EffectExecutor {
             workers,
             cold_fetches: Vec::new(),
             remote: None,
-            remote_results: Vec::new(),
             telemetry: None,
             mailbox,
             settings,
@@ -139,20 +136,17 @@ impl EffectExecutor {
     }
 
     /// Executes effects, and the effects of their immediate results.
-    pub fn perform(&mut self, node: &mut Node, effects: Vec<Effect<'_>>) {
+    pub fn perform(&mut self, node: &mut Engine, effects: Vec<Effect<'_>>) {
         self.perform_in(Pass::default(), node, effects);
     }
 
     /// Like [`EffectExecutor::perform`], for effects that borrow from the buffers that are shared with `pass`.
-    pub fn perform_in<'a>(&mut self, mut pass: Pass<'a>, node: &mut Node, mut effects: Vec<Effect<'a>>) {
+    pub fn perform_in<'a>(&mut self, mut pass: Pass<'a>, node: &mut Engine, mut effects: Vec<Effect<'a>>) {
         let mut redispatched = Vec::new();
-        for result in self.remote_results.drain(..) {
-            node.step_remote(self.now, result, &mut effects);
-        }
         loop {
             // This blocks once in a cluster's life, before its first partition is created.
             if !self.placeholders.is_empty()
-                && let Some(Err(why)) = node.cluster_id().map(|id| self.placeholders.replace(id))
+                && let Some(Err(why)) = node.status().cluster_id().map(|id| self.placeholders.replace(id))
             {
                 self.fatal = Some(why);
             }
@@ -160,17 +154,15 @@ impl EffectExecutor {
                 let Some(effect) = self.storage.submit(self.now, effect, &mut pass) else { continue };
                 match effect {
                     Effect::Reply { conn, slot, chunks, throttle_ms } => self.reply(conn, slot, chunks, throttle_ms),
-                    Effect::Close { conn, reason } => {
+                    Effect::Close { conn, kind, reason } => {
                         self.metrics.protocol_errors += 1;
-                        log_close(self.connections.peek(conn), &reason);
+                        log_close(self.connections.peek(conn), kind, &reason);
                         self.close(conn);
                     }
                     Effect::Again { conn, slot, peer, bytes } => redispatched.push((conn, slot, peer, bytes)),
                     Effect::Note { level, message } => logging::emit(level, &message),
-                    Effect::Peer { node, lane: channel, address } => {
-                        self.peers.set_address(self.now, node, channel, address)
-                    }
-                    Effect::Send { node, lane: channel, frame } => self.peers.send(self.now, node, channel, frame),
+                    Effect::Peer { node, channel, address } => self.peers.set_address(self.now, node, channel, address),
+                    Effect::Send { node, channel, frame } => self.peers.send(self.now, node, channel, frame),
                     Effect::Ensemble(request) => {
                         if let Some(Err(reason)) = self.zookeeper.as_mut().map(|zookeeper| zookeeper.request(request)) {
                             self.fatal = Some(reason);
@@ -181,6 +173,13 @@ impl EffectExecutor {
                         self.network.configure(&settings);
                         self.settings = settings;
                     }
+                    Effect::Remote(job) => self.remote.as_ref().expect("only a node with a store has jobs").run(*job),
+                    Effect::Source(request) => self.sources.perform(request),
+                    Effect::Telemetry(push) => {
+                        if let Some(exporter) = &self.telemetry {
+                            exporter.export(push);
+                        }
+                    }
                     Effect::Stopped => self.stopped = true,
                     Effect::Fatal { reason } => self.fatal = Some(reason),
                     other => unreachable!("the log manager handles {other:?}"),
@@ -190,22 +189,13 @@ impl EffectExecutor {
             while let Some(result) = self.cold_fetches.pop() {
                 self.storage.complete(self.now, result);
             }
-            if let Some(remote) = &self.remote {
-                node.take_remote_jobs(self.now, &mut self.storage).into_iter().for_each(|job| remote.run(job));
-            }
             self.start_storage_jobs();
-            // A step may create a remote job and no effect.
-            let may_have_jobs = self.remote.is_some() && !self.storage.output().inputs.is_empty();
             for input in self.storage.output().inputs.drain(..) {
                 node.step(self.now, input, &mut effects);
             }
-            if effects.is_empty() && !may_have_jobs {
+            if effects.is_empty() {
                 break;
             }
-        }
-        node.take_source_requests().into_iter().for_each(|request| self.sources.perform(request));
-        if let Some(exporter) = &self.telemetry {
-            node.take_telemetry().into_iter().for_each(|push| exporter.export(push));
         }
         self.storage.drop_loaded();
         if self.storage.all_dirs_offline() {
@@ -213,17 +203,18 @@ impl EffectExecutor {
         }
         for (conn, slot, peer, bytes) in redispatched {
             let mut effects = Vec::new();
-            let started = node.measures_request_time().then(Instant::now);
-            node.step(self.now, Input::Frame { conn, slot, peer: &peer, bytes: &bytes }, &mut effects);
+            let started = node.status().measures_request_time().then(Instant::now);
+            node.step(self.now, Input::Frame { conn, slot, peer: &peer, bytes: &bytes, summary: None }, &mut effects);
             if let Some(started) = started {
-                node.record_request_time(conn, started.elapsed().as_micros() as u64);
+                let fact = ConnectionFact::RequestMicros(started.elapsed().as_micros() as u64);
+                node.step(self.now, Input::Connection { conn, fact }, &mut effects);
             }
             self.perform(node, effects);
         }
     }
 
     /// Passes the sources' responses to the core, which appends fetched batches without a copy.
-    pub fn step_sources(&mut self, node: &mut Node) {
+    pub fn step_sources(&mut self, node: &mut Engine) {
         for SourceResult { id, response } in std::mem::take(&mut self.sources.results) {
             let (mut pass, mut effects) = (Pass::default(), Vec::new());
             let event = match &response {
@@ -233,7 +224,7 @@ impl EffectExecutor {
                 }
                 Err(reason) => SourceEvent::Lost { reason: reason.clone() },
             };
-            node.step_source(self.now, id, event, &mut effects);
+            node.step(self.now, Input::Source { id, event }, &mut effects);
             self.perform_in(pass, node, effects);
         }
     }
@@ -265,7 +256,7 @@ impl EffectExecutor {
                 }
                 self.storage.complete(self.now, *result);
             }
-            Completion::Remote(result) => self.remote_results.push(*result),
+            Completion::Remote(result) => inputs.push(Input::Remote(*result)),
             Completion::Network(event) => return self.network.on_event(event),
             Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
             Completion::Login(result) => self.peers.continue_login(self.now, result),
@@ -312,38 +303,41 @@ impl EffectExecutor {
     }
 
     /// Builds the response for an HTTP endpoint, or returns `None` for `/metrics`, which takes several passes.
-    pub fn http_response(&self, page: HttpRoute, node: &Node) -> Option<HttpResponse> {
+    pub fn http_response(&self, page: HttpRoute, node: &Engine) -> Option<HttpResponse> {
         Some(match page {
             // A restart solves neither problem, so the status stays 200.
             HttpRoute::Health => {
-                let topics =
-                    node.internal_topic_problem().filter(|_| self.ready).map(|problem| format!(", but {problem}"));
-                let store = node.remote_error().map(|error| format!("remote store: {error}\n"));
+                let topics = node
+                    .status()
+                    .internal_topic_problem()
+                    .filter(|_| self.ready)
+                    .map(|problem| format!(", but {problem}"));
+                let store = node.status().remote_error().map(|error| format!("remote store: {error}\n"));
                 ("200 OK", "text/plain", format!("alive{}\n{}", topics.unwrap_or_default(), store.unwrap_or_default()))
             }
-            HttpRoute::Ready if self.ready && !self.stopped => match node.internal_topic_problem() {
+            HttpRoute::Ready if self.ready && !self.stopped => match node.status().internal_topic_problem() {
                 Some(problem) if self.is_container => ("503 Service Unavailable", "text/plain", format!("{problem}\n")),
                 // Scripts that start one host after another wait for each to be ready.
                 Some(problem) => ("200 OK", "text/plain", format!("ready, but {problem}\n")),
                 None => ("200 OK", "text/plain", "ready\n".into()),
             },
             HttpRoute::Ready => ("503 Service Unavailable", "text/plain", "opening the logs, or stopping\n".into()),
-            HttpRoute::PreRestart => probes::pre_restart(&node.before_restart()),
-            HttpRoute::PostRestart => probes::post_restart(&node.after_restart()),
+            HttpRoute::PreRestart => probes::pre_restart(&node.status().before_restart()),
+            HttpRoute::PostRestart => probes::post_restart(&node.status().after_restart()),
             HttpRoute::Metrics => return None,
         })
     }
 
     /// The daemon's counters, and a snapshot without the logs.
-    pub fn sample_metrics(&mut self, node: &Node) -> (Metrics, MetricsSnapshot) {
+    pub fn sample_metrics(&mut self, node: &Engine) -> (Metrics, MetricsSnapshot) {
         let counters = self.storage.counters();
         self.metrics.batches_appended = counters.batches_appended;
         self.metrics.append_writes = counters.append_writes;
         let snapshot = MetricsSnapshot {
             connections: self.connections.len(),
             peers: self.peers.open_count(),
-            parked: node.parked(),
-            unclean_elections: node.unclean_elections(),
+            parked: node.status().parked(),
+            unclean_elections: node.status().unclean_elections(),
             started_seconds: self.started_seconds,
             logs: Vec::new(),
             dirs: self.storage.dir_states().map(|(path, online)| (path.display().to_string(), online)).collect(),
@@ -385,11 +379,11 @@ impl EffectExecutor {
 }
 
 /// Logs why the core has closed a connection.
-fn log_close(link: Option<&ClientConnection>, reason: &str) {
-    let (limit, level) = match CloseKind::of(reason) {
+fn log_close(link: Option<&ClientConnection>, kind: CloseKind, reason: &str) {
+    let (limit, level) = match kind {
         // A planned change of a leader or the controller causes these, and the client then reconnects.
-        Some(CloseKind::FailedProduce | CloseKind::ForwardingTimeout) => (&ROUTINE_CLOSES, Level::Info),
-        Some(CloseKind::FailedLogin) => (&FAILED_LOGINS, Level::Warn),
+        CloseKind::FailedProduce | CloseKind::ForwardingTimeout => (&ROUTINE_CLOSES, Level::Info),
+        CloseKind::FailedLogin => (&FAILED_LOGINS, Level::Warn),
         _ => (&INVALID_REQUESTS, Level::Warn),
     };
     // The client may have disconnected while its request was waiting.

@@ -11,7 +11,6 @@ mod peers;
 mod requests;
 mod scrapes;
 mod slow_steps;
-mod startup_topics;
 
 pub use completion::Completion;
 pub use executor::EffectExecutor;
@@ -21,8 +20,7 @@ use crate::net::processor::{Action, Event};
 use crate::runtime::clock::Clock;
 use crate::runtime::poller::Poller;
 use crate::runtime::timers::Timers;
-use kq::event::{Effect, Input};
-use kq::node::Node;
+use kq::engine::{ConnectionFact, Effect, Engine, Input};
 use kq::storage::SharedBytes;
 use kq::types::ConnId;
 use requests::Staged;
@@ -30,7 +28,6 @@ use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::OwnedFd;
 use scrapes::Scrapes;
 use slow_steps::StepTimer;
-use startup_topics::StartupTopics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -65,13 +62,11 @@ enum Timer {
     Admission(ConnId),
     /// Resume accepting after running out of file descriptors.
     Accept,
-    /// Check that the topics of `KAFKA_CREATE_TOPICS` exist.
-    StartupTopics,
 }
 
 /// State of the event loop.
 pub struct EventLoop {
-    node: Node,
+    node: Engine,
     clock: Clock,
     timers: Timers<Timer>,
     poller: Poller,
@@ -87,7 +82,6 @@ pub struct EventLoop {
     congestion: Option<String>,
     executor: EffectExecutor,
     scrapes: Scrapes,
-    startup_topics: StartupTopics,
     /// The connections that have not logged in, by listener.
     pending: BTreeMap<usize, PendingConnections>,
     ready: Vec<(u64, EventFlags)>,
@@ -115,7 +109,7 @@ impl EventLoop {
     /// # Errors
     /// Fails if the epoll instance cannot be set up.
     pub fn new(
-        node: Node,
+        node: Engine,
         poller: Poller,
         executor: EffectExecutor,
         sockets: Vec<ListenSocket>,
@@ -140,7 +134,6 @@ impl EventLoop {
             congestion: std::env::var("KQD_TCP_CONGESTION").ok(),
             executor,
             scrapes: Scrapes::new(),
-            startup_topics: StartupTopics::default(),
             pending: BTreeMap::new(),
             ready: Vec::new(),
             network_events: Vec::new(),
@@ -159,12 +152,10 @@ impl EventLoop {
     pub fn run(&mut self, on_ready: impl FnOnce(&mut EffectExecutor)) -> Result<LoopExit, String> {
         let mut on_ready = Some(on_ready);
         self.executor.now = self.clock.now();
-        let mut effects = Vec::new();
-        self.node.start(&mut effects);
-        self.executor.perform(&mut self.node, effects);
+        self.step(Input::Start);
         let mut pass_started = Instant::now();
         loop {
-            if on_ready.is_some() && self.node.is_ready() {
+            if on_ready.is_some() && self.node.status().is_ready() {
                 self.executor.ready = true;
                 // Listen first: a client may connect as soon as readiness is announced.
                 self.update_accept_interest();
@@ -172,10 +163,9 @@ impl EventLoop {
                     && let Some(on_ready) = on_ready.take()
                 {
                     on_ready(&mut self.executor);
-                    self.create_startup_topics();
                 }
             }
-            crate::logging::set_level(self.node.log_level());
+            crate::logging::set_level(self.node.status().log_level());
             self.flush();
             if let Some(end) = self.end()? {
                 return Ok(end);
@@ -186,7 +176,7 @@ impl EventLoop {
             pass_started = Instant::now();
             self.executor.now = self.clock.now();
             self.executor.network.begin_pass();
-            self.node.set_wall_clock(self.clock.wall());
+            self.node.step(self.executor.now, Input::WallClock(self.clock.wall()), &mut Vec::new());
             self.executor.storage.set_record_clock(self.clock.retention_time());
             self.handle_ready_sources();
             self.handle_completions();
@@ -202,7 +192,7 @@ impl EventLoop {
     /// Whether the logs may be marked as cleanly shut down. A node that restarted after a crash and never became ready
     /// (for example, without a quorum) must not write a marker that hides the crash.
     pub fn can_mark_clean_shutdown(&self) -> bool {
-        self.executor.storage.may_close_cleanly(self.node.logs_loaded())
+        self.executor.storage.may_close_cleanly(self.node.status().logs_loaded())
     }
 
     /// Returns the executor, so that the caller can close the logs.
@@ -286,12 +276,16 @@ impl EventLoop {
         }
     }
 
-    fn step(&mut self, input: Input<'static>) {
+    fn set_fact(&mut self, conn: ConnId, fact: ConnectionFact<'_>) {
+        self.node.step(self.executor.now, Input::Connection { conn, fact }, &mut Vec::new());
+    }
+
+    fn step(&mut self, input: Input<'_>) {
         self.step_all(vec![input]);
     }
 
-    fn step_all(&mut self, inputs: Vec<Input<'static>>) {
-        let mut effects: Vec<Effect<'static>> = Vec::new();
+    fn step_all(&mut self, inputs: Vec<Input<'_>>) {
+        let mut effects: Vec<Effect<'_>> = Vec::new();
         let (timer, is_tick) = (StepTimer::start(), matches!(inputs[..], [Input::Tick]));
         for input in inputs {
             self.node.step(self.executor.now, input, &mut effects);
@@ -306,7 +300,6 @@ impl EventLoop {
                 Timer::ConnectionRate(id) => self.check_connection_rate(id),
                 Timer::Admission(id) => self.expire_admission(id),
                 Timer::Accept => self.is_accept_paused = false,
-                Timer::StartupTopics => self.create_startup_topics(),
             }
         }
         if self.executor.storage.deadline().is_some_and(|at| at <= self.executor.now) {
@@ -329,8 +322,8 @@ impl EventLoop {
             self.step_all(inputs);
             let connections = &self.executor.connections;
             self.timers.purge(connections.len(), |timer| match timer {
+                Timer::Accept => true,
                 Timer::ConnectionRate(id) | Timer::Admission(id) => connections.peek(*id).is_some(),
-                Timer::Accept | Timer::StartupTopics => true,
             });
         }
         self.poll_peers();

@@ -5,7 +5,8 @@ use super::{Completion, EffectExecutor, EventLoop, PEER};
 use crate::net::network::Network;
 use crate::net::peers::{PeerContext, Peers};
 use crate::net::processor::{Check, Frames};
-use kq::event::{Input, PeerChannel};
+use kq::engine::Input;
+use kq::event::PeerChannel;
 use kq::storage::Pass;
 use kq::types::{Millis, NodeId};
 use rustix::fd::OwnedFd;
@@ -34,7 +35,7 @@ impl EventLoop {
                 break;
             }
             self.step_all(
-                lost.into_iter().map(|(node, channel, loss)| Input::PeerLost { node, lane: channel, loss }).collect(),
+                lost.into_iter().map(|(node, channel, loss)| Input::PeerLost { node, channel, loss }).collect(),
             );
         }
     }
@@ -55,10 +56,8 @@ impl EventLoop {
             let Some((from, channel)) = executor.peers.on_response(now, frames.conn, bytes, frames.is_last) else {
                 continue;
             };
-            match frame.check {
-                Check::Fetch(verified) => node.step_verified_fetch(now, from, bytes, verified, &mut effects),
-                _ => node.step(now, Input::PeerReply { node: from, lane: channel, bytes }, &mut effects),
-            }
+            let verified = if let Check::Fetch(verified) = frame.check { Some(verified) } else { None };
+            node.step(now, Input::PeerReply { node: from, channel, bytes, verified }, &mut effects);
         }
         let mut pass = Pass::default();
         pass.share(&frames.buffer);

@@ -8,9 +8,10 @@ use crate::logging::{self, LogLimit};
 use crate::net::admission::Admission;
 use crate::net::peers::is_peer;
 use crate::net::processor::{Action, Check, CloseReason, Event, Frames};
+use kq::api::Api;
 use kq::api::produce::Produce;
-use kq::api::{Api, Frame};
-use kq::event::{Input, Level, Peer};
+use kq::engine::{ConnectionFact, Input};
+use kq::event::{Level, Peer};
 use kq::storage::Pass;
 use kq::types::ConnId;
 use std::sync::Arc;
@@ -106,22 +107,19 @@ impl EventLoop {
         let (node, now) = (&mut self.node, self.executor.now);
         let mut effects = Vec::with_capacity(std::mem::take(&mut self.staged_requests) * 2);
         let mut pass = Pass::default();
-        let is_measured = node.measures_request_time();
+        let is_measured = node.status().measures_request_time();
         let mut timer = StepTimer::start();
         for Staged { frames, peer } in &stage {
             pass.share(&frames.buffer);
             for (slot, frame) in (frames.first_slot..).zip(&frames.frames) {
                 let (conn, peer, bytes) = (frames.conn, &**peer, frames.bytes(frame));
                 let started = is_measured.then(Instant::now);
-                match frame.check {
-                    Check::Produce(summary) => {
-                        node.step_summarized(now, Frame { conn, slot, peer, bytes }, summary, &mut effects)
-                    }
-                    _ => node.step(now, Input::Frame { conn, slot, peer, bytes }, &mut effects),
-                }
+                let summary = if let Check::Produce(summary) = frame.check { Some(summary) } else { None };
+                node.step(now, Input::Frame { conn, slot, peer, bytes, summary }, &mut effects);
                 timer.after_request(peer, bytes);
                 if let Some(started) = started {
-                    node.record_request_time(conn, frame.check_micros + started.elapsed().as_micros() as u64);
+                    let fact = ConnectionFact::RequestMicros(frame.check_micros + started.elapsed().as_micros() as u64);
+                    node.step(now, Input::Connection { conn, fact }, &mut effects);
                 }
             }
         }
@@ -143,7 +141,7 @@ impl EventLoop {
     /// pushes back on all producers.
     pub(super) fn account_for_copies(&mut self) -> bool {
         let unwritten = self.executor.storage.unshared_bytes();
-        self.executor.network.budget.set_deferred(self.node.deferred_request_bytes() + unwritten);
+        self.executor.network.budget.set_deferred(self.node.status().deferred_request_bytes() + unwritten);
         if unwritten <= UNWRITTEN_COPIES_BYTES_MAX {
             self.pinned.clear();
         }
@@ -157,7 +155,7 @@ impl EventLoop {
             return self.continue_login(id);
         }
         // The core reports only authorized requests to topics that are validated, so no other client causes this work.
-        let decompresses = match self.node.decompressed_bytes(id) {
+        let decompresses = match self.node.status().decompressed_bytes(id) {
             0 => false,
             bytes => bytes >= DECOMPRESSED_BYTES_MIN || !self.executor.network.is_inline(id),
         };

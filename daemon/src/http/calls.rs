@@ -3,7 +3,7 @@
 use super::Page;
 use crate::runtime::mailbox::Sender;
 use kq::config::security::Mechanism;
-use kq::node::Node;
+use kq::engine::Status;
 use kq::security::acl::{Operation, ResourceKind};
 use kq::security::principal::Principal;
 use kq::security::sasl::scram::ScramCredential;
@@ -38,7 +38,7 @@ pub trait LocalNode {
     /// Whether the node serves clients and has not been asked to stop.
     fn is_serving(&self) -> bool;
 
-    fn node(&self) -> &Node;
+    fn status(&self) -> Status<'_>;
 
     /// Answers a request to `http.listener`.
     fn serve(&mut self, route: HttpRoute, reply: oneshot::Sender<Page>);
@@ -58,7 +58,7 @@ pub trait LocalNode {
 
     fn record_failed_login(&mut self, user: &str, host: &str, port: &str, scheme: &str, reason: &str);
 
-    /// See [`Node::authorize`].
+    /// See [`Status::authorize`].
     fn authorize(
         &mut self,
         caller: (&Principal, &str),

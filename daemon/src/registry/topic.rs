@@ -14,8 +14,8 @@ use kq::api::produce::{
 };
 use kq::client::{ClientError, Cluster, Response};
 use kq::config::BrokerSettings;
+use kq::engine::Status;
 use kq::error::ErrorCode;
-use kq::node::Node;
 use kq::record::{Builder, Codec};
 use kq::types::{Epoch, Offset, TopicId};
 use kq::wire::Records;
@@ -133,7 +133,8 @@ impl Topic {
     pub fn prepare_for_writing(&mut self) -> Result<Leader, Failure> {
         let name = self.settings.name.clone();
         let Some(leader) = self.find_leader()? else {
-            let replication_factor = self.ask_node(Node::plan_service_topic)?.map_err(Failure::Permanent)?;
+            let replication_factor =
+                self.ask_node(|status, name| status.plan_service_topic(name))?.map_err(Failure::Permanent)?;
             return Err(match self.create(replication_factor, false)? {
                 (ErrorCode::None | ErrorCode::TopicAlreadyExists, _) => {
                     self.failure(ErrorCode::LeaderNotAvailable, None)
@@ -165,15 +166,15 @@ impl Topic {
         }
     }
 
-    /// See [`Node::end_of_partial_copy`].
+    /// See [`Status::end_of_partial_copy`].
     pub fn end_of_partial_copy(&self) -> Result<Option<Offset>, Failure> {
-        self.ask_node(Node::end_of_partial_copy)
+        self.ask_node(|status, name| status.end_of_partial_copy(name))
     }
 
     /// Calls a function with this broker's node and the topic's name.
-    fn ask_node<T: Send + 'static>(&self, question: fn(&Node, &str) -> T) -> Result<T, Failure> {
+    fn ask_node<T: Send + 'static>(&self, question: fn(Status<'_>, &str) -> T) -> Result<T, Failure> {
         let name = self.settings.name.clone();
-        let answer = self.event_loop.ask(move |event_loop| question(event_loop.node(), &name));
+        let answer = self.event_loop.ask(move |event_loop| question(event_loop.status(), &name));
         self.runtime.block_on(answer).map_err(|why| Failure::Transient(why.to_string()))
     }
 

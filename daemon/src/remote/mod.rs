@@ -19,7 +19,7 @@ use client::Client;
 use cloud::CloudStore;
 use directory::DirectoryStore;
 use kq::config::{BrokerSettings, RemoteSettings, StoreKind, StoreSettings};
-use kq::node::{RemoteJob, RemoteResult};
+use kq::engine::{RemoteJob, RemoteResult};
 use kq::remote::Store;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
