@@ -6,8 +6,8 @@ use super::metrics::Counters;
 use crate::change_log::Change;
 use crate::config::{group_config, table, topic};
 use crate::log_message::{LogMessage, list};
-use crate::meta::record::{BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord, Record};
-use crate::meta::{Image, LEADER_UNCHANGED, NO_LEADER, PartitionImage, ResourceType, directory};
+use crate::meta::record::{BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord};
+use crate::meta::{Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, PartitionImage, ResourceType, directory};
 use crate::types::{NodeId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,13 +23,15 @@ pub(super) struct BatchChanges {
 }
 
 impl BatchChanges {
-    pub fn new(records: &[Record], is_controller: bool) -> Self {
+    pub fn new(records: &[MetadataRecord], is_controller: bool) -> Self {
         let mut batch = BatchChanges { is_controller, ..BatchChanges::default() };
         for record in records {
             match record {
-                Record::RegisterBroker(r) => batch.registered.extend([r.broker_id]),
-                Record::UnregisterBroker(r) => batch.unregistered.extend([r.broker_id]),
-                Record::Partition(r) => batch.new_partitions.entry(r.topic_id).or_insert((0, r.replicas.len())).0 += 1,
+                MetadataRecord::RegisterBroker(r) => batch.registered.extend([r.broker_id]),
+                MetadataRecord::UnregisterBroker(r) => batch.unregistered.extend([r.broker_id]),
+                MetadataRecord::Partition(r) => {
+                    batch.new_partitions.entry(r.topic_id).or_insert((0, r.replicas.len())).0 += 1
+                }
                 _ => {}
             }
         }
@@ -37,17 +39,17 @@ impl BatchChanges {
     }
 
     /// Reports the record that is replayed next.
-    pub fn report(&mut self, state: &NodeState, counters: &mut Counters, record: &Record) {
+    pub fn report(&mut self, state: &NodeState, counters: &mut Counters, record: &MetadataRecord) {
         let image = &state.image;
         match record {
-            Record::Topic(r) => {
+            MetadataRecord::Topic(r) => {
                 let (partitions, factor) = self.new_partitions.remove(&r.topic_id).unwrap_or_default();
                 state.log_change(Change::info("topic created", &r.name, ""), |line| {
                     let line = line.field("topic", &r.name).field("id", r.topic_id);
                     line.field("partitions", partitions).field("replication_factor", factor)
                 });
             }
-            Record::Partition(r) => {
+            MetadataRecord::Partition(r) => {
                 let Some((added, _)) = self.new_partitions.remove(&r.topic_id) else { return };
                 let Some(topic) = image.topic_by_id(r.topic_id) else { return };
                 let count = topic.partitions.len();
@@ -59,13 +61,13 @@ impl BatchChanges {
                     line.field("topic", &topic.name).field("from", count).field("to", count + added)
                 });
             }
-            Record::RemoveTopic(r) => {
+            MetadataRecord::RemoveTopic(r) => {
                 let Some(topic) = image.topic_by_id(r.topic_id) else { return };
                 state.log_change(Change::info("topic deleted", &topic.name, ""), |line| {
                     line.field("topic", &topic.name).field("id", topic.id).field("partitions", topic.partitions.len())
                 });
             }
-            Record::RegisterBroker(r) => {
+            MetadataRecord::RegisterBroker(r) => {
                 let reason = match image.broker(r.broker_id) {
                     Some(_) => "restart",
                     None => "new broker",
@@ -75,18 +77,22 @@ impl BatchChanges {
                     line.field("broker", r.broker_id).field("epoch", r.broker_epoch).field("endpoints", endpoints)
                 });
             }
-            Record::UnregisterBroker(r) if image.broker(r.broker_id).is_some_and(|b| b.epoch == r.broker_epoch) => {
+            MetadataRecord::UnregisterBroker(r)
+                if image.broker(r.broker_id).is_some_and(|b| b.epoch == r.broker_epoch) =>
+            {
                 state.log_change(Change::info("broker unregistered", &r.broker_id, ""), |line| {
                     line.field("broker", r.broker_id).field("epoch", r.broker_epoch)
                 });
             }
-            Record::FeatureLevel(r) => state.log_change(Change::info("feature changed", &r.name, ""), |line| {
+            MetadataRecord::FeatureLevel(r) => state.log_change(Change::info("feature changed", &r.name, ""), |line| {
                 line.field("feature", &r.name).field("to", r.feature_level)
             }),
-            Record::BrokerChange(r) => report_broker(state, r),
-            Record::Config(r) => report_setting(state, r),
-            Record::PartitionChange(r) => self.report_partition(state, counters, r),
-            Record::UnregisterBroker(_) | Record::ProducerIds(_) | Record::ClearElr(_) => {}
+            MetadataRecord::BrokerChange(r) => report_broker(state, r),
+            MetadataRecord::Config(r) => report_setting(state, r),
+            MetadataRecord::PartitionChange(r) => self.report_partition(state, counters, r),
+            MetadataRecord::UnregisterBroker(_) | MetadataRecord::ProducerIds(_) | MetadataRecord::ClearElr(_) => {}
+            // The audit log covers security changes. A table record is only one field of a change.
+            MetadataRecord::Security(_) | MetadataRecord::Table(_) => {}
         }
     }
 
@@ -176,7 +182,6 @@ fn report_broker(state: &NodeState, r: &BrokerRegistrationChangeRecord) {
         .log_change(Change::info(text, &old.id, reason), |line| line.field("broker", old.id).field("epoch", old.epoch));
 }
 
-/// ACLs, quotas and credentials have no resource type. The audit log covers them.
 fn report_setting(state: &NodeState, r: &ConfigRecord<'_>) {
     let Some(resource) = ResourceType::from_code(r.resource_type) else { return };
     let (kind, is_secret) = match resource {
@@ -211,7 +216,7 @@ mod tests {
         let (settings, _) = BrokerSettings::load(&parse_properties("node.id=1\n").unwrap()).unwrap();
         let mut broker = Broker::new(Arc::new(settings), Uuid::ZERO, Vec::new(), [1, 2]);
         let set = |resource, name, key: &str, value: &str| {
-            Record::config(resource, name, key.to_owned(), Some(value.to_owned()))
+            MetadataRecord::config(resource, name, key.to_owned(), Some(value.to_owned()))
         };
         for record in [
             set(ResourceType::Topic, "t", "retention.ms", "5"),
@@ -220,7 +225,7 @@ mod tests {
             set(ResourceType::Broker, "", "plugin.token", "secret"),
         ] {
             BatchChanges::default().report(&broker.state, &mut broker.counters, &record);
-            broker.state.image.replay(&record);
+            broker.state.image.apply(&record);
         }
         let lines: Vec<String> = broker.state.changes.get_mut().take(0).into_iter().map(|(_, line)| line).collect();
         let expected = [

@@ -8,8 +8,7 @@ use super::{Broker, WaitFor, cx};
 use crate::config::BrokerSettings;
 use crate::event::Level;
 use crate::log_message::LogMessage;
-use crate::meta::record::Record;
-use crate::meta::{Image, Reply, ResourceType};
+use crate::meta::{Image, MetadataRecord, Reply, ResourceType};
 use crate::step::Effect;
 use crate::types::{LogId, TopicId};
 use std::collections::BTreeSet;
@@ -64,17 +63,18 @@ impl Broker {
         }
     }
 
-    fn apply_records(&mut self, records: &[Record], replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
+    fn apply_records(&mut self, records: &[MetadataRecord], replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
         let (mut opening, mut configured) = (Vec::new(), 0);
         let is_controller = self.status().is_controller;
         // A starting broker first replays the changes that it missed, which the other nodes logged when they happened.
         let own = self.state.incarnation;
-        let is_own = |record: &Record| matches!(record, Record::RegisterBroker(r) if r.incarnation_id == own);
+        let is_own =
+            |record: &MetadataRecord| matches!(record, MetadataRecord::RegisterBroker(r) if r.incarnation_id == own);
         let is_current =
             is_controller || self.status().is_ready() || self.state.is_registered() || records.iter().any(is_own);
         let mut changes = is_current.then(|| BatchChanges::new(records, is_controller));
         for (index, record) in records.iter().enumerate() {
-            if matches!(record, Record::PartitionChange(_)) && configured < index {
+            if matches!(record, MetadataRecord::PartitionChange(_)) && configured < index {
                 // The change was based on the preceding configs, such as `min.insync.replicas`, so apply them first.
                 self.apply_configs(&records[configured..index], out);
                 configured = index;
@@ -89,8 +89,8 @@ impl Broker {
         self.reply_when_open(opening, replies, out);
     }
 
-    fn record_failure(&mut self, record: &Record) {
-        if let Record::BrokerChange(r) = record
+    fn record_failure(&mut self, record: &MetadataRecord) {
+        if let MetadataRecord::BrokerChange(r) = record
             && r.fenced > 0
             && self.state.image.broker(r.broker_id).is_some_and(|broker| !broker.fenced && !broker.shutting_down)
         {
@@ -99,18 +99,18 @@ impl Broker {
     }
 
     /// Returns the log that the record starts to open, if any.
-    fn apply_record(&mut self, record: &Record, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
+    fn apply_record(&mut self, record: &MetadataRecord, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
         let removed = match record {
-            Record::RemoveTopic(r) => self.state.image.topic_by_id(r.topic_id).map(|topic| topic.name.clone()),
+            MetadataRecord::RemoveTopic(r) => self.state.image.topic_by_id(r.topic_id).map(|topic| topic.name.clone()),
             _ => None,
         };
-        self.state.image_mut().replay(record);
-        if matches!(record, Record::Topic(_) | Record::Partition(_) | Record::RemoveTopic(_)) {
+        self.state.image_mut().apply(record);
+        if matches!(record, MetadataRecord::Topic(_) | MetadataRecord::Partition(_) | MetadataRecord::RemoveTopic(_)) {
             self.groups.topics_changed();
         }
         let mut opening = None;
         match record {
-            Record::RemoveTopic(r) => {
+            MetadataRecord::RemoveTopic(r) => {
                 self.replicas.remove_topic_replicas(cx!(self, out), r.topic_id);
                 self.route(out);
                 self.share_coordinator.on_topic_deleted(cx!(self, out), &mut self.replicas, r.topic_id);
@@ -118,23 +118,25 @@ impl Broker {
                     self.groups.delete_topic_offsets(cx!(self, out), &mut self.replicas, &name, r.topic_id);
                 }
             }
-            Record::RegisterBroker(_) | Record::UnregisterBroker(_) | Record::BrokerChange(_) => {
+            MetadataRecord::RegisterBroker(_)
+            | MetadataRecord::UnregisterBroker(_)
+            | MetadataRecord::BrokerChange(_) => {
                 let has_registered = self.brokers_changed(out);
                 if has_registered {
                     self.replicas.remove_unassigned_replicas(cx!(self, out));
                 }
             }
-            Record::Partition(r) => {
+            MetadataRecord::Partition(r) => {
                 opening = self.replicas.reconcile_partition(cx!(self, out), r.topic_id, r.partition_id)
             }
-            Record::PartitionChange(r) => {
+            MetadataRecord::PartitionChange(r) => {
                 opening = self.replicas.reconcile_partition(cx!(self, out), r.topic_id, r.partition_id);
                 let partition = self.state.image.partition(r.topic_id, r.partition_id);
                 if partition.is_some_and(|partition| partition.needs_log_end_of(self.state.node)) {
                     self.cluster.lifecycle.expedite_heartbeat(self.state.now);
                 }
             }
-            Record::FeatureLevel(_) => self.check_cluster_id(out),
+            MetadataRecord::FeatureLevel(_) => self.check_cluster_id(out),
             _ => {}
         }
         self.route(out);
@@ -165,7 +167,7 @@ impl Broker {
         out.push(Effect::Note { level: Level::Info, message: message.finish() });
         let ids = self.state.image.topics().map(|topic| topic.id);
         for id in ids.filter(|id| image.topic_by_id(*id).is_none()).collect::<Vec<TopicId>>() {
-            self.apply_record(&Record::remove_topic(id), out);
+            self.apply_record(&MetadataRecord::remove_topic(id), out);
         }
         *self.state.image_mut() = image;
         self.check_cluster_id(out);
@@ -198,8 +200,9 @@ impl Broker {
         self.route(out);
     }
 
-    fn apply_configs(&mut self, records: &[Record], out: &mut Vec<Effect<'_>>) {
-        let configs = records.iter().filter_map(|record| if let Record::Config(r) = record { Some(r) } else { None });
+    fn apply_configs(&mut self, records: &[MetadataRecord], out: &mut Vec<Effect<'_>>) {
+        let configs =
+            records.iter().filter_map(|record| if let MetadataRecord::Config(r) = record { Some(r) } else { None });
         let changed = |kind: ResourceType| -> BTreeSet<&str> {
             let of_kind = configs.clone().filter(|r| ResourceType::from_code(r.resource_type) == Some(kind));
             of_kind.map(|r| &*r.resource_name).collect()

@@ -1,35 +1,21 @@
 //! The metadata that backup and restore keep in tables, and the part of an image that is backed up.
-//!
-//! | Table | Key | Fields |
-//! |---|---|---|
-//! | `RemoteTopics` | `cluster` | See [`backup_state`](super::backup_state) |
-//! | `RemoteTopics` | Topic id | A [`TopicBackup`]. The metadata log has only deleted topics, and a backup has all |
-//! | `RestoredTopics` | Topic id | A [`RestoredTopic`]. The row lasts as long as its topic |
 
-use super::backup_state::{self, COPIED_FROM, HELD};
+use super::MetadataRecord;
+use super::backup_state::{BackupField, set};
+use super::codec::fields::{Text, row};
 use super::image::{Image, Overrides, ResourceType, TopicImage};
-use super::record::Record;
+use super::kind::Kind;
+use super::rows::TableRow;
 use super::security::SecurityChange;
-use super::tables::{Row, Table};
 use crate::config::remote::{TopicRemoteSettings, check_disabling};
 use crate::config::{BrokerSettings, ConfigError, TopicSettings};
 use crate::record::transactions::Cut;
-use crate::types::{Millis, Offset, Partition, TopicId, Uuid};
+use crate::types::{Millis, Offset, Partition, TopicId};
+use std::collections::BTreeMap;
 use std::ops::Range;
-use std::str::FromStr;
-
-pub(super) const PURGING: &str = "purging";
-pub(super) const COPYING: &str = "copying";
-const CUT_PREFIX: &str = "cut:";
-const CONFIG_PREFIX: &str = "config:";
-pub(crate) const DEFAULT_PREFIX: &str = "default:";
 
 /// The coordinators' topics. Their state is backed up as offsets, or does not outlive the cluster.
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
-
-fn field<T: FromStr>(row: &Row, name: &str) -> Option<T> {
-    row.get(name)?.parse().ok()
-}
 
 /// Checks a topic's new configs against its old ones, which a new topic does not have.
 pub(crate) fn check_tiering(topic: &str, before: &Overrides, after: &Overrides) -> Result<(), ConfigError> {
@@ -51,24 +37,29 @@ pub(crate) fn retention_configs(settings: &TopicSettings) -> Overrides {
     ])
 }
 
-/// Everything needed to create a topic again.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TopicBackup {
-    pub id: TopicId,
-    pub name: String,
-    pub partitions: i32,
-    pub replication_factor: i16,
-    pub is_tiered: bool,
-    pub configs: Overrides,
-    /// The [`retention_configs`] that the topic took from its brokers. Another cluster's defaults could delete records.
-    pub defaults: Overrides,
-    pub deleted_at: Option<Millis>,
-    /// The topic belonged to another cluster, and a restored copy has taken its place.
-    pub is_replaced: bool,
-    /// Its objects are being deleted, so it cannot be restored.
-    pub is_purging: bool,
-    /// It was lost with the quorum, or restored with gaps, so its objects stay.
-    pub is_lost: bool,
+row! {
+    /// Everything needed to create a topic again. The metadata log has only deleted topics, and a backup has all.
+    struct TopicBackup, enum TopicBackupField {
+        /// The row's key. [`TopicBackup::find`] and [`TopicBackup::all`] fill it in.
+        id: TopicId,
+        name: String => Name("name"),
+        partitions: i32 => Partitions("partitions"),
+        replication_factor: i16 => ReplicationFactor("replication.factor"),
+        is_tiered: bool => Tiered("tiered"),
+        configs: Overrides => Config("config:"),
+        /// The [`retention_configs`] that the topic took from its brokers. Another cluster's defaults could delete
+        /// records.
+        defaults: Overrides => RetentionDefault("default:"),
+        deleted_at: Option<Millis> => DeletedAt("deleted.at"),
+        /// The topic belonged to another cluster, and a restored copy has taken its place.
+        is_replaced: bool => Replaced("replaced"),
+        /// Its objects are being deleted, so it cannot be restored.
+        is_purging: bool => Purging("purging"),
+        /// It was lost with the quorum, or restored with gaps, so its objects stay.
+        is_lost: bool => Lost("lost"),
+        /// The part of the grace period after its deletion that has passed.
+        waited_ms: Option<Millis> => Waited("waited.ms"),
+    }
 }
 
 impl TopicBackup {
@@ -96,52 +87,46 @@ impl TopicBackup {
     }
 
     pub fn find(image: &Image, id: TopicId) -> Option<TopicBackup> {
-        let key = id.to_text();
-        TopicBackup::from_row(&key, image.tables().row(Table::RemoteTopics, &key)?)
+        image.tables().remote_topics.get(&id).map(|row| TopicBackup { id, ..row.clone() })
     }
 
     pub fn all(image: &Image) -> impl Iterator<Item = TopicBackup> {
-        image.tables().rows(Table::RemoteTopics).filter_map(|(key, row)| TopicBackup::from_row(key, row))
+        image.tables().remote_topics.in_stored_order().map(|(id, row)| TopicBackup { id: *id, ..row.clone() })
     }
 
-    fn from_row(key: &str, row: &Row) -> Option<TopicBackup> {
-        let with_prefix = |prefix: &str| -> Overrides {
-            let fields = row.iter().filter_map(|(name, value)| Some((name.strip_prefix(prefix)?, value)));
-            fields.map(|(name, value)| (name.to_owned(), value.clone())).collect()
-        };
-        Some(TopicBackup {
-            id: Uuid::from_text(key)?,
-            name: field(row, "name")?,
-            partitions: field(row, "partitions")?,
-            replication_factor: field(row, "replication.factor")?,
-            is_tiered: row.contains_key("tiered"),
-            configs: with_prefix(CONFIG_PREFIX),
-            defaults: with_prefix(DEFAULT_PREFIX),
-            deleted_at: field(row, "deleted.at"),
-            is_replaced: row.contains_key("replaced"),
-            is_purging: row.contains_key(PURGING),
-            is_lost: row.contains_key("lost"),
-        })
+    /// The records that store this as a deleted topic, and begin its grace period again.
+    pub(super) fn into_records(self, image: &Image) -> Vec<MetadataRecord> {
+        let row = TopicBackup { waited_ms: None, ..self };
+        image.tables().remote_topics.replace(row.id, &row)
+    }
+}
+
+row! {
+    /// The stored form of a [`RestoredTopic`], with its cuts and its grace period.
+    struct RestoredTopicRow, enum RestoredTopicField {
+        source: TopicId => Source("source"),
+        is_copying: bool => Copying("copying"),
+        until: Option<Millis> => Until("until"),
+        restored_at: Millis => RestoredAt("restored.at"),
+        offsets: BTreeMap<Partition, Range<Offset>> => Offsets(""),
+        point: Option<i64> => Point("point"),
+        cuts: BTreeMap<Partition, Cut> => Cut("cut:"),
+        /// Retention deletes no objects until the grace period has passed.
+        is_held: bool => Held("held"),
+        /// The part of the grace period that has passed.
+        waited_ms: Option<Millis> => Waited("waited.ms"),
+    }
+}
+
+impl Text for Cut {
+    const EXPECTED: &'static str = "an offset and its open transactions";
+
+    fn to_stored(&self) -> String {
+        self.to_text()
     }
 
-    pub(super) fn row(&self) -> Row {
-        let mut row = Row::from([
-            ("name".to_owned(), self.name.clone()),
-            ("partitions".to_owned(), self.partitions.to_string()),
-            ("replication.factor".to_owned(), self.replication_factor.to_string()),
-        ]);
-        row.extend(self.deleted_at.map(|at| ("deleted.at".to_owned(), at.to_string())));
-        let flags = [
-            ("tiered", self.is_tiered),
-            ("replaced", self.is_replaced),
-            (PURGING, self.is_purging),
-            ("lost", self.is_lost),
-        ];
-        row.extend(flags.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| (name.to_owned(), String::new())));
-        for (prefix, configs) in [(CONFIG_PREFIX, &self.configs), (DEFAULT_PREFIX, &self.defaults)] {
-            row.extend(configs.iter().map(|(name, value)| (format!("{prefix}{name}"), value.clone())));
-        }
-        row
+    fn from_stored(text: &str) -> Option<Cut> {
+        Cut::parse(text)
     }
 }
 
@@ -164,115 +149,96 @@ pub(crate) struct RestoredTopic {
 
 impl RestoredTopic {
     pub fn find(image: &Image, id: TopicId) -> Option<RestoredTopic> {
-        RestoredTopic::from_row(id, image.tables().row(Table::RestoredTopics, &id.to_text())?)
+        image.tables().restored_topics.get(&id).map(|row| RestoredTopic::from_row(id, row))
     }
 
     pub fn all(image: &Image) -> impl Iterator<Item = (TopicId, RestoredTopic)> {
-        image.tables().rows(Table::RestoredTopics).filter_map(|(key, row)| {
-            let id = Uuid::from_text(key)?;
-            Some((id, RestoredTopic::from_row(id, row)?))
-        })
+        image.tables().restored_topics.in_stored_order().map(|(id, row)| (*id, RestoredTopic::from_row(*id, row)))
     }
 
     /// The source and the restored offsets of one partition, while its topic is being copied.
     #[inline]
     pub fn copying(image: &Image, id: TopicId, partition: Partition) -> Option<(TopicId, Range<Offset>)> {
         // Every Produce request comes here.
-        image.tables().rows(Table::RestoredTopics).next()?;
-        let row = image.tables().row(Table::RestoredTopics, &id.to_text()).filter(|row| row.contains_key(COPYING))?;
-        source_of(row).zip(offsets_of(row, partition))
+        let row = image.tables().restored_topics.get(&id).filter(|row| row.is_copying)?;
+        Some((row.source, row.offsets.get(&partition)?.clone()))
     }
 
     /// Whether a restored topic still needs the objects of `source`.
     pub fn is_copying_from(image: &Image, source: TopicId) -> bool {
-        let mut rows = image.tables().rows(Table::RestoredTopics);
-        rows.any(|(_, row)| row.contains_key(COPYING) && source_of(row) == Some(source))
+        image.tables().restored_topics.iter().any(|(_, row)| row.is_copying && row.source == source)
     }
 
-    fn from_row(id: TopicId, row: &Row) -> Option<RestoredTopic> {
-        let source = source_of(row)?;
-        Some(RestoredTopic {
-            source,
-            is_in_place: source == id,
-            is_copying: row.contains_key(COPYING),
-            until: field(row, "until"),
-            point: field(row, "point"),
-            restored_at: field(row, "restored.at")?,
-            offsets: (0..).map_while(|partition| offsets_of(row, partition)).collect(),
-        })
+    fn from_row(id: TopicId, row: &RestoredTopicRow) -> RestoredTopic {
+        RestoredTopic {
+            source: row.source,
+            is_in_place: row.source == id,
+            is_copying: row.is_copying,
+            until: row.until,
+            point: row.point,
+            restored_at: row.restored_at,
+            offsets: (0..).map_while(|partition: Partition| row.offsets.get(&partition).cloned()).collect(),
+        }
     }
 
     /// Where the copy of a partition begins to abort transactions.
     pub fn cut(image: &Image, id: TopicId, partition: Partition) -> Option<Cut> {
-        Cut::parse(image.tables().row(Table::RestoredTopics, &id.to_text())?.get(&format!("{CUT_PREFIX}{partition}"))?)
+        image.tables().restored_topics.get(&id)?.cuts.get(&partition).cloned()
     }
 
-    pub(super) fn row(&self, cuts: &[Cut]) -> Row {
-        let mut row = Row::from([
-            (HELD.to_owned(), String::new()),
-            ("source".to_owned(), self.source.to_text()),
-            ("restored.at".to_owned(), self.restored_at.to_string()),
-        ]);
-        row.extend(self.until.map(|until| ("until".to_owned(), until.to_string())));
-        row.extend(self.is_copying.then(|| (COPYING.to_owned(), String::new())));
-        row.extend(self.point.map(|point| ("point".to_owned(), point.to_string())));
+    /// The row of a topic whose grace period begins.
+    pub(super) fn row(&self, cuts: &[Cut]) -> RestoredTopicRow {
         let cuts = cuts.iter().zip(&self.offsets).enumerate().filter(|(_, (cut, offsets))| cut.end < offsets.end);
-        row.extend(cuts.map(|(index, (cut, _))| (format!("{CUT_PREFIX}{index}"), cut.to_text())));
-        let offsets = self.offsets.iter().enumerate();
-        row.extend(offsets.map(|(index, range)| (index.to_string(), format!("{} {}", range.start, range.end))));
-        row
+        RestoredTopicRow {
+            source: self.source,
+            is_copying: self.is_copying,
+            until: self.until,
+            restored_at: self.restored_at,
+            offsets: (0..).zip(self.offsets.iter().cloned()).collect(),
+            point: self.point,
+            cuts: cuts.map(|(index, (cut, _))| (index as Partition, cut.clone())).collect(),
+            is_held: true,
+            waited_ms: None,
+        }
     }
-}
-
-fn source_of(row: &Row) -> Option<TopicId> {
-    Uuid::from_text(row.get("source")?)
-}
-
-fn offsets_of(row: &Row, partition: Partition) -> Option<Range<Offset>> {
-    let (start, end) = row.get(&partition.to_string())?.split_once(' ')?;
-    Some(start.parse().ok()?..end.parse().ok()?)
 }
 
 impl Image {
-    /// The configs of groups and client metrics, and the brokers' cluster-wide defaults. Those of single brokers, which
-    /// include all passwords, are left out.
+    /// The configs that a restore takes from a backup, apart from those of topics.
     pub(crate) fn portable_configs(&self) -> impl Iterator<Item = (ResourceType, &str, &Overrides)> {
-        self.configs().filter(|(resource, name, _)| match resource {
-            ResourceType::Topic => false,
-            ResourceType::Broker => name.is_empty(),
-            ResourceType::Group | ResourceType::ClientMetrics => true,
-        })
+        self.configs().filter(|(resource, name, _)| Kind::of_config(*resource, name).is_restored())
     }
 
-    /// The changes that create the image's ACLs, quotas and SCRAM credentials.
+    /// The changes that restore the image's ACLs, quotas and SCRAM credentials.
     pub(crate) fn security_changes(&self) -> Vec<SecurityChange> {
         let mut changes = self.security().changes();
-        changes.retain(|change| !matches!(change, SecurityChange::InitialUserApplied { .. }));
+        changes.retain(|change| Kind::of_security(change).is_restored());
         changes
     }
 
-    /// The records of a metadata backup. They name no broker, so any cluster can restore them.
-    pub(crate) fn backup_records(&self, broker: &BrokerSettings) -> Vec<Record> {
-        let mut records = vec![Record::producer_ids(-1, self.next_producer_id())];
-        records.extend(self.backup_field(COPIED_FROM).map(|id| backup_state::set(COPIED_FROM, Some(id.to_owned()))));
-        let unfinished = self.unfinished_restores().map(|command| format!("{}{command}", backup_state::RESTORE_PREFIX));
-        records.extend(unfinished.map(|field| backup_state::set(&field, Some(String::new()))));
-        let mut add_row = |table: Table, key: &str, row: &Row| {
-            records.extend(row.iter().map(|(name, value)| table.record(key, name, Some(value.clone()))));
-        };
+    /// The records of a metadata backup, as [`Kind::handling`] selects them. They name no broker, so any cluster can
+    /// restore them.
+    pub(crate) fn backup_records(&self, broker: &BrokerSettings) -> Vec<MetadataRecord> {
+        let is_kept = |record: &MetadataRecord| Kind::of(record).is_backed_up_unchanged();
+        let mut records = vec![MetadataRecord::producer_ids(-1, self.next_producer_id())];
+        records.retain(is_kept);
+        records.extend(self.converted_records(broker));
+        records.extend(self.tables().snapshot(|table| Kind::Table(table).is_backed_up_unchanged()));
+        records.extend(self.config_records().filter(is_kept));
+        records.extend(self.security().changes().into_iter().map(MetadataRecord::Security).filter(is_kept));
+        records
+    }
+
+    /// The records for the kinds that a backup has in another form.
+    fn converted_records(&self, broker: &BrokerSettings) -> Vec<MetadataRecord> {
+        let state = self.backup_state();
+        let mut records = Vec::from_iter(state.copied_from.map(|id| set(BackupField::CopiedFrom(Some(id)))));
+        records.extend(state.restores.iter().map(|command| set(BackupField::Restore((command.clone(), true)))));
         let live = self.topics().filter_map(|topic| TopicBackup::of(self, broker, topic));
         for topic in live.chain(TopicBackup::all(self).filter(|deleted| !deleted.is_purging)) {
-            add_row(Table::RemoteTopics, &topic.id.to_text(), &topic.row());
+            let row = TopicBackup { waited_ms: None, ..topic };
+            records.extend(row.creation(&row.id));
         }
-        for (key, row) in self.tables().rows(Table::RestoredTopics) {
-            add_row(Table::RestoredTopics, key, row);
-        }
-        for (resource, name, overrides) in self.portable_configs() {
-            let set =
-                |(key, value): (&String, &String)| Record::config(resource, name, key.clone(), Some(value.clone()));
-            records.extend(overrides.iter().map(set));
-        }
-        records.extend(self.security_changes().iter().map(SecurityChange::record));
         records
     }
 }

@@ -1,38 +1,89 @@
-//! The `cluster` row of `RemoteTopics`: the state of this cluster's backup.
+//! The state of this cluster's backup, and the grace periods that protect its objects.
 
-use super::backup::{DEFAULT_PREFIX, retention_configs};
+use super::MetadataRecord;
+use super::backup::{RestoredTopicField, RestoredTopicRow, TopicBackup, TopicBackupField, retention_configs};
+use super::codec::fields::{Text, row};
 use super::image::{Image, Overrides};
-use super::record::Record;
-use super::tables::Table;
+use super::rows::TableRow;
 use crate::config::BrokerSettings;
-use crate::types::{NodeId, TopicId, Uuid};
+use crate::types::{Millis, NodeId, TopicId, Uuid};
+use std::collections::BTreeSet;
 
-pub(crate) const CLUSTER_ROW: &str = "cluster";
-pub(crate) const BACKUP_ID: &str = "backup.id";
-/// Counts the controller's leadership checks. It numbers the restore points and the versions of the metadata.
-pub(crate) const WRITES: &str = "writes";
-/// The controller that takes ReportBackup requests, and its `writes`. Release 0.3.0 raises only the latter.
-pub(crate) const REPORTS_TO: &str = "reports.to";
-/// The metadata has been uploaded, so a store without it is the wrong one.
-pub(crate) const STORED: &str = "stored";
-/// The `writes` of a recovered quorum's survivor, until the metadata has been compared with the bucket's.
-pub(crate) const RECOVERED: &str = "recovered";
-/// Followed by the command of an unfinished restore.
-pub(crate) const RESTORE_PREFIX: &str = "restore:";
-/// The backup and the restore point with which unfinished restores continue.
-pub(crate) const RESTORE_POINT: &str = "restore.point";
-/// The backup from which this cluster has copied topics, as a drill does.
-pub(crate) const COPIED_FROM: &str = "copied.from";
-/// All brokers have the same retention defaults.
-pub(crate) const DEFAULTS_AGREE: &str = "defaults.agree";
-/// Retention deletes no objects until the grace period has passed. A restored topic's row has this field too.
-pub(crate) const HELD: &str = "held";
-/// The part of its grace period that a row has waited, in any row that has one.
-pub(crate) const WAITED: &str = "waited.ms";
+row! {
+    struct BackupState, enum BackupField {
+        id: Option<Uuid> => Id("backup.id"),
+        /// Counts the controller's leadership checks. It numbers the restore points and the versions of the metadata.
+        writes: Option<i64> => Writes("writes"),
+        /// The controller that takes ReportBackup requests, and its `writes`. Release 0.3.0 raises only the latter.
+        reports_to: Option<(NodeId, i64)> => ReportsTo("reports.to"),
+        /// The metadata has been uploaded, so a store without it is the wrong one.
+        is_stored: bool => Stored("stored"),
+        /// The `writes` of a recovered quorum's survivor, until the metadata has been compared with the bucket's.
+        recovered: Option<i64> => Recovered("recovered"),
+        /// The commands of unfinished restores.
+        restores: BTreeSet<String> => Restore("restore:"),
+        /// The backup and the restore point with which unfinished restores continue.
+        restore_point: Option<(Uuid, i64)> => RestorePoint("restore.point"),
+        /// The backup from which this cluster has copied topics, as a drill does.
+        copied_from: Option<Uuid> => CopiedFrom("copied.from"),
+        /// The longest retention defaults among the brokers.
+        defaults: Overrides => RetentionDefault("default:"),
+        /// All brokers have the same retention defaults.
+        defaults_agree: bool => DefaultsAgree("defaults.agree"),
+        /// Retention deletes no objects until the grace period has passed.
+        is_held: bool => Held("held"),
+        /// The part of the grace period that has passed.
+        waited_ms: Option<Millis> => Waited("waited.ms"),
+    }
+}
+
+/// The key of the only [`BackupState`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ClusterKey;
+
+impl Text for ClusterKey {
+    const EXPECTED: &'static str = "cluster";
+
+    fn to_stored(&self) -> String {
+        Self::EXPECTED.to_owned()
+    }
+
+    fn from_stored(text: &str) -> Option<ClusterKey> {
+        (text == Self::EXPECTED).then_some(ClusterKey)
+    }
+}
+
+/// A time during which objects are kept, by the event that began it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum GracePeriod {
+    Recovery,
+    Deletion(TopicId),
+    Restore(TopicId),
+}
+
+impl GracePeriod {
+    /// The record that stores how much of the period has passed.
+    pub fn waited(self, ms: Millis) -> MetadataRecord {
+        match self {
+            GracePeriod::Recovery => set(BackupField::Waited(Some(ms))),
+            GracePeriod::Deletion(id) => TopicBackup::record(id, TopicBackupField::Waited(Some(ms))),
+            GracePeriod::Restore(id) => RestoredTopicRow::record(id, RestoredTopicField::Waited(Some(ms))),
+        }
+    }
+
+    /// The record that ends the period, so that objects may be deleted.
+    pub fn end(self) -> MetadataRecord {
+        match self {
+            GracePeriod::Recovery => set(BackupField::Held(false)),
+            GracePeriod::Deletion(id) => TopicBackup::record(id, TopicBackupField::Purging(true)),
+            GracePeriod::Restore(id) => RestoredTopicRow::record(id, RestoredTopicField::Held(false)),
+        }
+    }
+}
 
 /// The record that sets or removes a field.
-pub(crate) fn set(field: &str, value: Option<String>) -> Record {
-    Table::RemoteTopics.record(CLUSTER_ROW, field, value)
+pub(crate) fn set(field: BackupField) -> MetadataRecord {
+    BackupState::record(ClusterKey, field)
 }
 
 /// Changes `kept` to retention defaults that delete no record that it or `other` would keep.
@@ -49,19 +100,31 @@ pub(crate) fn keep_longer(kept: &mut Overrides, other: &Overrides) {
 }
 
 impl Image {
-    pub(crate) fn backup_field(&self, name: &str) -> Option<&str> {
-        self.tables().row(Table::RemoteTopics, CLUSTER_ROW)?.get(name).map(String::as_str)
+    pub(crate) fn backup_state(&self) -> &BackupState {
+        self.tables().backup_state.get_or_default(&ClusterKey)
+    }
+
+    /// The running grace periods and those of topics that are being purged, with the time that is recorded as passed.
+    pub(crate) fn grace_periods(&self) -> impl Iterator<Item = (GracePeriod, Millis)> {
+        let (state, tables) = (self.backup_state(), self.tables());
+        let deleted = tables.remote_topics.in_stored_order().filter(|(_, row)| !row.is_lost);
+        let restored = tables.restored_topics.in_stored_order().filter(|(_, row)| row.is_held);
+        deleted
+            .map(|(id, row)| (GracePeriod::Deletion(*id), row.waited_ms))
+            .chain(state.is_held.then_some((GracePeriod::Recovery, state.waited_ms)))
+            .chain(restored.map(|(id, row)| (GracePeriod::Restore(*id), row.waited_ms)))
+            .map(|(period, waited_ms)| (period, waited_ms.unwrap_or(0)))
     }
 
     /// Names this cluster's backup in the bucket. Unlike the cluster id, it cannot be chosen, so a cluster that is
     /// deployed again never overwrites the backup of its predecessor.
     pub(crate) fn backup_id(&self) -> Option<Uuid> {
-        Uuid::from_text(self.backup_field(BACKUP_ID)?)
+        self.backup_state().id
     }
 
     /// `None` in a backup that release 0.3.0 wrote.
     pub(crate) fn backup_writes(&self) -> Option<i64> {
-        self.backup_field(WRITES)?.parse().ok()
+        self.backup_state().writes
     }
 
     /// Identifies this cluster as the owner of manifests. A rebuilt cluster may have the id of its predecessor.
@@ -70,25 +133,22 @@ impl Image {
     }
 
     pub(crate) fn takes_backup_reports(&self, controller: NodeId) -> bool {
-        let expected = format!("{controller} {}", self.backup_writes().unwrap_or(0));
-        self.backup_field(REPORTS_TO) == Some(&expected)
+        self.backup_state().reports_to == Some((controller, self.backup_writes().unwrap_or(0)))
     }
 
     /// The bucket may have newer settings than this metadata, so nothing may be deleted yet.
     pub(crate) fn awaits_backup_merge(&self) -> bool {
-        self.backup_field(RECOVERED).is_some()
+        self.backup_state().recovered.is_some()
     }
 
     /// Whether a topic is in the grace period after its restore, or after a recovery.
     pub(crate) fn keeps_objects(&self, topic: TopicId) -> bool {
-        let restored = self.tables().row(Table::RestoredTopics, &topic.to_text());
-        self.backup_field(HELD).is_some() || restored.is_some_and(|row| row.contains_key(HELD))
+        self.backup_state().is_held || self.tables().restored_topics.get_or_default(&topic).is_held
     }
 
     /// The commands that continue the unfinished restores.
     pub(crate) fn unfinished_restores(&self) -> impl Iterator<Item = &str> {
-        let fields = self.tables().row(Table::RemoteTopics, CLUSTER_ROW).into_iter().flatten();
-        fields.filter_map(|(name, _)| name.strip_prefix(RESTORE_PREFIX))
+        self.backup_state().restores.iter().map(String::as_str)
     }
 
     /// The longest retention defaults among the brokers. Until they have reported, there is no limit.
@@ -97,7 +157,7 @@ impl Image {
         let mut defaults = retention_configs(&own.topic);
         for (name, value) in defaults.iter_mut().filter(|_| !is_only_broker) {
             let unlimited = if name == "cleanup.policy" { "delete" } else { "-1" };
-            *value = self.backup_field(&format!("{DEFAULT_PREFIX}{name}")).unwrap_or(unlimited).to_owned();
+            *value = self.backup_state().defaults.get(name).map_or(unlimited, String::as_str).to_owned();
         }
         defaults
     }

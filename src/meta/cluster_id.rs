@@ -4,20 +4,19 @@
 //! Each is stored in the name of a feature, because every release replays and keeps such a record, and lists only the
 //! features that it knows.
 
-use super::Image;
-use super::record::Record;
+use super::{Image, MetadataRecord};
 use crate::types::Uuid;
 
 const CLUSTER_ID: &str = "kq.cluster.id.";
 const FIRST_FORMATION: &str = "kq.first.formation.";
 
-impl Record {
-    pub(crate) fn cluster_id(id: Uuid) -> Record {
-        Record::feature(&format!("{CLUSTER_ID}{id}"), 1)
+impl MetadataRecord {
+    pub(crate) fn cluster_id(id: Uuid) -> MetadataRecord {
+        MetadataRecord::feature(&format!("{CLUSTER_ID}{id}"), 1)
     }
 
-    pub(super) fn first_formation(formation: u64) -> Record {
-        Record::feature(&format!("{FIRST_FORMATION}{formation}"), 1)
+    pub(super) fn first_formation(formation: u64) -> MetadataRecord {
+        MetadataRecord::feature(&format!("{FIRST_FORMATION}{formation}"), 1)
     }
 }
 

@@ -3,9 +3,9 @@
 //! A token's password is the HMAC of its id, and is not stored. The row's key is a hash of that HMAC, so one lookup
 //! finds a token from either of them, and a new secret key invalidates all tokens.
 
-use super::Image;
-use super::record::Record;
-use super::tables::{Row, Table};
+use super::codec::fields::{Text, row};
+use super::rows::TableRow;
+use super::{Image, MetadataRecord};
 use crate::config::security::TokenSettings;
 use crate::error::ErrorCode;
 use crate::security::principal::Principal;
@@ -13,6 +13,7 @@ use crate::types::Millis;
 use aws_lc_rs::{digest, hmac};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of tokens, which every node keeps in memory.
 pub(crate) const TOKENS_MAX: usize = 20_000;
@@ -22,8 +23,41 @@ pub(crate) const RENEWERS_MAX: usize = 32;
 /// Maximum total size of the names of a token's owner, requester and renewers.
 const NAME_BYTES_MAX: usize = 2048;
 
-/// Followed by two digits, which keep the renewers in order.
-const RENEWER_PREFIX: &str = "renewer.";
+row! {
+    /// The stored form of a [`DelegationToken`], with the names of its users.
+    struct TokenRow, enum TokenField {
+        id: String => Id("id"),
+        owner: String => Owner("owner"),
+        requester: String => Requester("requester"),
+        renewers: BTreeMap<RenewerIndex, String> => Renewer("renewer."),
+        issued_at: Millis => IssuedAt("issued.at"),
+        expires_at: Millis => ExpiresAt("expires.at"),
+        renewable_until: Millis => RenewableUntil("renewable.until"),
+    }
+}
+
+row! {
+    /// The tokens of one owner.
+    struct OwnedTokens, enum OwnedTokenField {
+        ids: BTreeSet<String> => Id(""),
+    }
+}
+
+/// Stored as two digits, which keep the renewers' fields in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RenewerIndex(usize);
+
+impl Text for RenewerIndex {
+    const EXPECTED: &'static str = "two digits";
+
+    fn to_stored(&self) -> String {
+        format!("{:02}", self.0)
+    }
+
+    fn from_stored(text: &str) -> Option<RenewerIndex> {
+        text.parse().ok().map(RenewerIndex)
+    }
+}
 
 /// A token without its HMAC. All principals have the type `User`, and times are by the wall clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +84,7 @@ pub(crate) struct NewToken {
 }
 
 /// The token after a change, and the records of that change.
-pub(crate) type TokenDecision = Result<(DelegationToken, Vec<Record>), ErrorCode>;
+pub(crate) type TokenDecision = Result<(DelegationToken, Vec<MetadataRecord>), ErrorCode>;
 
 /// The tokens of an image at one time.
 pub(crate) struct Tokens<'a> {
@@ -62,7 +96,7 @@ pub(crate) struct Tokens<'a> {
 impl DelegationToken {
     /// All stored tokens, including expired ones and those of an earlier secret key.
     pub fn all(image: &Image) -> impl Iterator<Item = DelegationToken> {
-        image.tables().rows(Table::DelegationTokens).filter_map(|(key, row)| DelegationToken::from_row(key, row))
+        image.tables().delegation_tokens.iter().map(|(key, row)| DelegationToken::from_row(key, row))
     }
 
     /// `None` if the token was issued under another secret key.
@@ -80,42 +114,43 @@ impl DelegationToken {
     }
 
     /// The records that delete the token.
-    pub fn removal(&self, image: &Image) -> Vec<Record> {
-        let mut records = image.tables().replace(Table::DelegationTokens, &self.key, &Row::new());
-        records.push(Table::TokenOwners.record(self.owner.name(), &self.id, None));
+    pub fn removal(&self, image: &Image) -> Vec<MetadataRecord> {
+        let mut records = image.tables().delegation_tokens.delete(self.key.as_str());
+        records.push(self.ownership(false));
         records
     }
 
-    fn from_row(key: &str, row: &Row) -> Option<DelegationToken> {
-        let time = |field: &str| row.get(field)?.parse::<Millis>().ok();
-        let renewers = row.iter().filter(|(field, _)| field.starts_with(RENEWER_PREFIX));
-        Some(DelegationToken {
+    /// The record that adds the token to its owner's, or removes it.
+    fn ownership(&self, is_owned: bool) -> MetadataRecord {
+        OwnedTokens::record(self.owner.name().to_owned(), OwnedTokenField::Id((self.id.clone(), is_owned)))
+    }
+
+    fn from_row(key: &str, row: &TokenRow) -> DelegationToken {
+        DelegationToken {
             key: key.to_owned(),
-            id: row.get("id")?.clone(),
-            owner: Principal::user(row.get("owner")?),
-            requester: Principal::user(row.get("requester")?),
-            renewers: renewers.map(|(_, name)| Principal::user(name)).collect(),
-            issued_at: time("issued.at")?,
-            expires_at: time("expires.at")?,
-            renewable_until: time("renewable.until")?,
-        })
+            id: row.id.clone(),
+            owner: Principal::user(&row.owner),
+            requester: Principal::user(&row.requester),
+            renewers: row.renewers.values().map(String::as_str).map(Principal::user).collect(),
+            issued_at: row.issued_at,
+            expires_at: row.expires_at,
+            renewable_until: row.renewable_until,
+        }
     }
 
     /// The records that bring the token's row up to date.
-    fn records(&self, image: &Image) -> Vec<Record> {
-        let fields = [
-            ("id", self.id.clone()),
-            ("owner", self.owner.name().to_owned()),
-            ("requester", self.requester.name().to_owned()),
-            ("issued.at", self.issued_at.to_string()),
-            ("expires.at", self.expires_at.to_string()),
-            ("renewable.until", self.renewable_until.to_string()),
-        ];
-        let mut row = Row::from(fields.map(|(field, value)| (field.to_owned(), value)));
-        for (index, renewer) in self.renewers.iter().enumerate() {
-            row.insert(format!("{RENEWER_PREFIX}{index:02}"), renewer.name().to_owned());
-        }
-        image.tables().replace(Table::DelegationTokens, &self.key, &row)
+    fn records(&self, image: &Image) -> Vec<MetadataRecord> {
+        let renewers = self.renewers.iter().enumerate();
+        let row = TokenRow {
+            id: self.id.clone(),
+            owner: self.owner.name().to_owned(),
+            requester: self.requester.name().to_owned(),
+            renewers: renewers.map(|(index, renewer)| (RenewerIndex(index), renewer.name().to_owned())).collect(),
+            issued_at: self.issued_at,
+            expires_at: self.expires_at,
+            renewable_until: self.renewable_until,
+        };
+        image.tables().delegation_tokens.replace(self.key.as_str(), &row)
     }
 
     /// As in Kafka, neither the requester nor a super user may change a token.
@@ -146,13 +181,13 @@ impl Tokens<'_> {
         let (tables, owner) = (self.image.tables(), token.owner.name());
         if token.renewers.len() > RENEWERS_MAX
             || token.principals().map(|principal| principal.name().len()).sum::<usize>() > NAME_BYTES_MAX
-            || tables.row(Table::TokenOwners, owner).map_or(0, Row::len) >= OWNER_TOKENS_MAX
-            || tables.count(Table::DelegationTokens) >= TOKENS_MAX
+            || tables.token_owners.get_or_default(owner).ids.len() >= OWNER_TOKENS_MAX
+            || tables.delegation_tokens.count() >= TOKENS_MAX
         {
             return Err(ErrorCode::PolicyViolation);
         }
         let mut records = token.records(self.image);
-        records.push(Table::TokenOwners.record(owner, &token.id, Some(String::new())));
+        records.push(token.ownership(true));
         Ok((token, records))
     }
 
@@ -187,7 +222,7 @@ impl Tokens<'_> {
     fn by_hmac(&self, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
         // The length is checked first, so that a huge value is not hashed.
         let key = (hmac.len() == digest::SHA512_OUTPUT_LEN).then(|| row_key(hmac));
-        key.and_then(|key| DelegationToken::from_row(&key, self.image.tables().row(Table::DelegationTokens, &key)?))
+        key.and_then(|key| Some(DelegationToken::from_row(&key, self.image.tables().delegation_tokens.get(&key)?)))
             .ok_or(ErrorCode::DelegationTokenNotFound)
     }
 }
@@ -222,7 +257,7 @@ mod tests {
         decide: impl FnOnce(&Tokens<'_>) -> TokenDecision,
     ) -> Result<Millis, ErrorCode> {
         let (token, records) = decide(&Tokens { image, settings: &settings("key"), now })?;
-        records.iter().for_each(|record| image.replay(record));
+        records.iter().for_each(|record| image.apply(record));
         Ok(token.expires_at)
     }
 
@@ -264,7 +299,7 @@ mod tests {
     fn a_token_survives_a_snapshot_but_not_a_new_secret_key() {
         let (mut first, mut image) = (Image::default(), Image::default());
         create(&mut first, "id", "alice", 12).unwrap();
-        first.records().iter().for_each(|record| image.replay(record));
+        first.snapshot().iter().for_each(|record| image.apply(record));
         let valid = |key: &str, now: Millis| Tokens { image: &image, settings: &settings(key), now }.valid("id");
         let token = valid("key", 100).unwrap();
         assert_eq!((token.owner.name(), token.requester.name(), token.renewers[10].name()), ("alice", "admin", "r10"));

@@ -1,8 +1,8 @@
 //! Cluster-wide feature levels (KIP-584). Every broker must support a level before it can be set.
 
+use super::MetadataRecord;
 pub use super::deprecated::feature_items::*;
 use super::image::Image;
-use super::record::Record;
 
 /// A feature and the levels that this kqd supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,10 +65,10 @@ impl Feature {
 }
 
 /// The records that set a level.
-pub(super) fn level_records(name: &str, level: i16) -> Vec<Record> {
+pub(super) fn level_records(name: &str, level: i16) -> Vec<MetadataRecord> {
     match name == SHARE.name && level > 0 {
-        true => vec![Record::feature(SHARE_FULL_LEVEL, level), Record::feature(name, 1)],
-        false => vec![Record::feature(name, level)],
+        true => vec![MetadataRecord::feature(SHARE_FULL_LEVEL, level), MetadataRecord::feature(name, 1)],
+        false => vec![MetadataRecord::feature(name, level)],
     }
 }
 

@@ -1,10 +1,10 @@
-//! The metadata image: cluster state built by replaying records. Only [`Image::replay`] changes it.
+//! The metadata image: cluster state built by replaying records. Only [`Image::apply`] changes it.
 
-use super::NO_LEADER;
 use super::directory;
-use super::record::{BrokerFeature, PartitionChangeRecord, PartitionRecord, Record};
+use super::record::{BrokerFeature, PartitionChangeRecord, PartitionRecord};
 use super::security::SecurityImage;
 use super::tables::Tables;
+use super::{MetadataRecord, NO_LEADER};
 use crate::config::security::Mechanism;
 use crate::security::authorizer::Acls;
 use crate::security::quota_config::QuotaConfigs;
@@ -192,7 +192,7 @@ pub struct Image {
     last_broker_epoch: i64,
     features: BTreeMap<String, i16>,
     security: Box<SecurityImage>,
-    tables: Tables,
+    tables: Box<Tables>,
 }
 
 impl Image {
@@ -308,27 +308,28 @@ impl Image {
     }
 
     /// Applies one record. Records for deleted topics are ignored.
-    pub fn replay(&mut self, record: &Record) {
+    #[doc(hidden)]
+    pub fn apply(&mut self, record: &MetadataRecord) {
         match record {
-            Record::Topic(r) => {
+            MetadataRecord::Topic(r) => {
                 let topic = TopicImage { name: r.name.to_string(), id: r.topic_id, partitions: Vec::new() };
                 // Drop any configs that were set for an earlier topic of this name after its deletion.
                 self.configs.remove(&(ResourceType::Topic, topic.name.clone()));
                 self.names.insert(topic.name.clone(), topic.id);
                 self.partition_count -= self.topics.insert(topic.id, topic).map_or(0, |old| old.partitions.len());
             }
-            Record::Partition(r) => self.replay_partition(r),
-            Record::PartitionChange(r) => self.replay_change(r),
-            Record::RemoveTopic(r) => {
+            MetadataRecord::Partition(r) => self.replay_partition(r),
+            MetadataRecord::PartitionChange(r) => self.replay_change(r),
+            MetadataRecord::RemoveTopic(r) => {
                 if let Some(topic) = self.topics.remove(&r.topic_id) {
                     self.names.remove(&topic.name);
                     self.partition_count -= topic.partitions.len();
                     self.configs.remove(&(ResourceType::Topic, topic.name));
                 }
             }
-            Record::Config(r) if r.is_security() => self.security.replay(r),
-            Record::Config(r) if r.is_table_record() => self.tables.replay(r),
-            Record::Config(r) => {
+            MetadataRecord::Security(change) => self.security.apply(change),
+            MetadataRecord::Table(r) => self.tables.apply(r),
+            MetadataRecord::Config(r) => {
                 let Some(resource) = ResourceType::from_code(r.resource_type) else { return };
                 let key = (resource, r.resource_name.to_string());
                 match &r.value {
@@ -345,11 +346,11 @@ impl Image {
                     }
                 }
             }
-            Record::FeatureLevel(r) => {
+            MetadataRecord::FeatureLevel(r) => {
                 self.features.insert(r.name.to_string(), r.feature_level);
             }
-            Record::ProducerIds(r) => self.next_producer_id = r.next_producer_id,
-            Record::RegisterBroker(r) => {
+            MetadataRecord::ProducerIds(r) => self.next_producer_id = r.next_producer_id,
+            MetadataRecord::RegisterBroker(r) => {
                 let endpoints = r.end_points.iter().map(|e| (e.name.to_string(), e.host.to_string(), e.port)).collect();
                 let feature =
                     |f: &BrokerFeature<'_>| (f.name.to_string(), f.min_supported_version, f.max_supported_version);
@@ -368,13 +369,13 @@ impl Image {
                 self.last_broker_epoch = self.last_broker_epoch.max(r.broker_epoch);
                 self.brokers.insert(r.broker_id, broker);
             }
-            Record::UnregisterBroker(r) => {
+            MetadataRecord::UnregisterBroker(r) => {
                 self.last_broker_epoch = self.last_broker_epoch.max(r.broker_epoch);
                 if self.brokers.get(&r.broker_id).is_some_and(|broker| broker.epoch == r.broker_epoch) {
                     self.brokers.remove(&r.broker_id);
                 }
             }
-            Record::BrokerChange(r) => {
+            MetadataRecord::BrokerChange(r) => {
                 let Some(broker) = self.brokers.get_mut(&r.broker_id) else { return };
                 if broker.epoch != r.broker_epoch {
                     return;
@@ -390,7 +391,7 @@ impl Image {
                     broker.log_dirs.clone_from(&r.log_dirs);
                 }
             }
-            Record::ClearElr(r) => {
+            MetadataRecord::ClearElr(r) => {
                 let named = |topic: &&mut TopicImage| r.topic_name.is_empty() || topic.name == r.topic_name;
                 for topic in self.topics.values_mut().filter(named) {
                     // Leaderless partitions keep their ELR: nothing was acknowledged since, so its members may hold the

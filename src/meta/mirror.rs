@@ -1,12 +1,12 @@
 //! Mirrors and their topics as rows of the metadata tables, and the changes that an operator asks for.
 
-use super::image::{Image, TopicImage};
-use super::record::Record;
-use super::tables::{Row, Table};
+use super::MetadataRecord;
+use super::codec::fields::{Member, Parsed, Text, parse_flag, row};
+use super::image::{Image, Overrides, TopicImage};
 use crate::config::mirror::MirrorSettings;
+use crate::security::acl::Acl;
 use crate::types::{Millis, Offset, Partition, TopicId};
-use std::collections::BTreeMap;
-use std::str::FromStr;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What an AlterMirror request does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,18 +72,24 @@ impl State {
         State::NAMES[self as usize].1
     }
 
-    /// An unknown state neither copies nor accepts writes.
-    fn of(row: &Row) -> State {
-        let known = State::NAMES.into_iter().find(|(_, name)| Some(*name) == row.get("state").map(String::as_str));
-        known.map_or(State::Paused, |(state, _)| state)
-    }
-
     pub fn is_copied(self) -> bool {
         matches!(self, State::Mirroring | State::Promoting)
     }
 
     pub fn is_in_cutover(self) -> bool {
         matches!(self, State::Promoting | State::Stopping | State::Sealing)
+    }
+}
+
+impl Text for State {
+    const EXPECTED: &'static str = "a mirror state";
+
+    fn to_stored(&self) -> String {
+        self.name().to_owned()
+    }
+
+    fn from_stored(text: &str) -> Option<State> {
+        State::NAMES.into_iter().find(|(_, name)| *name == text).map(|(state, _)| state)
     }
 }
 
@@ -96,122 +102,124 @@ pub(crate) struct Promotion {
     pub syncs_groups: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Mirror {
-    pub state: State,
-    /// Tells the mirror from an earlier one of the same name.
-    pub created_at: Millis,
-    pub settings: Row,
-    pub source_cluster: Option<String>,
-    /// The number of promotions that have begun, which identifies the last one.
-    pub promotions: i32,
-    pub promotion: Option<Promotion>,
-    /// Why the last promotion was refused.
-    pub refusal: Option<String>,
+/// A promotion is stored in two fields: its step, and after it a flag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PromotionChange {
+    Step { syncs_groups: bool },
+    End,
+    Whole(bool),
+}
+
+impl Member for Option<Promotion> {
+    type Change = PromotionChange;
+
+    fn apply(&mut self, change: &PromotionChange) {
+        let old = *self;
+        *self = match *change {
+            PromotionChange::Step { syncs_groups } => {
+                Some(Promotion { is_whole: old.is_some_and(|old| old.is_whole), syncs_groups })
+            }
+            PromotionChange::End => None,
+            PromotionChange::Whole(is_whole) => old.map(|old| Promotion { is_whole, ..old }),
+        };
+    }
+
+    fn changes(&self) -> Vec<PromotionChange> {
+        let Some(Promotion { is_whole, syncs_groups }) = *self else { return Vec::new() };
+        let mut changes = vec![PromotionChange::Step { syncs_groups }];
+        changes.extend(is_whole.then_some(PromotionChange::Whole(true)));
+        changes
+    }
+
+    fn encode(change: &PromotionChange) -> (String, Option<String>) {
+        let (suffix, value) = match *change {
+            PromotionChange::Step { syncs_groups } => ("", Some(if syncs_groups { "groups" } else { "records" })),
+            PromotionChange::End => ("", None),
+            PromotionChange::Whole(is_whole) => (".whole", is_whole.then_some("")),
+        };
+        (suffix.to_owned(), value.map(str::to_owned))
+    }
+
+    fn decode(suffix: &str, value: Option<&str>) -> Option<Parsed<PromotionChange>> {
+        Some(match (suffix, value) {
+            ("", Some("records")) => Ok(PromotionChange::Step { syncs_groups: false }),
+            ("", Some("groups")) => Ok(PromotionChange::Step { syncs_groups: true }),
+            ("", Some(_)) => Err("a promotion step"),
+            ("", None) => Ok(PromotionChange::End),
+            (".whole", _) => parse_flag(value).map(PromotionChange::Whole),
+            _ => return None,
+        })
+    }
+}
+
+row! {
+    /// The client settings with which a mirror connects to its source. They include secrets.
+    struct MirrorSource, enum MirrorSourceField {
+        settings: Overrides => Setting(""),
+    }
+}
+
+row! {
+    /// The ACLs that a mirror has created, and so may delete.
+    struct MirroredAcls, enum MirroredAclField {
+        acls: BTreeSet<Acl> => Acl(""),
+    }
+}
+
+row! {
+    struct Mirror, enum MirrorField {
+        state: State => State("state"),
+        /// Tells the mirror from an earlier one of the same name.
+        created_at: Millis => CreatedAt("created.at"),
+        settings: Overrides => Setting("setting."),
+        source_cluster: Option<String> => SourceCluster("source.cluster.id"),
+        /// The number of promotions that have begun, which identifies the last one.
+        promotions: i32 => Promotions("promotions"),
+        promotion: Option<Promotion> => Promotion("promotion"),
+        /// Why the last promotion was refused.
+        refusal: Option<String> => Refusal("refusal"),
+    }
 }
 
 impl Mirror {
-    fn read(row: &Row) -> Mirror {
-        let promotion = row
-            .get("promotion")
-            .map(|step| Promotion { is_whole: row.contains_key("promotion.whole"), syncs_groups: step == "groups" });
-        Mirror {
-            state: State::of(row),
-            created_at: parsed(row, "created.at"),
-            settings: prefixed(row, "setting."),
-            source_cluster: row.get("source.cluster.id").cloned(),
-            promotions: parsed(row, "promotions"),
-            promotion,
-            refusal: row.get("refusal").cloned(),
-        }
-    }
-
     /// The records that store this as the mirror `name`.
-    pub fn records(&self, image: &Image, name: &str) -> Vec<Record> {
-        let step = self.promotion.map(|promotion| if promotion.syncs_groups { "groups" } else { "records" });
-        let mut row = row_of([
-            ("state", Some(self.state.name().to_owned())),
-            ("created.at", Some(self.created_at.to_string())),
-            ("source.cluster.id", self.source_cluster.clone()),
-            ("promotions", Some(self.promotions.to_string())),
-            ("promotion", step.map(str::to_owned)),
-            ("promotion.whole", self.promotion.filter(|promotion| promotion.is_whole).map(|_| String::new())),
-            ("refusal", self.refusal.clone()),
-        ]);
-        add_prefixed(&mut row, "setting.", &self.settings);
-        image.tables().replace(Table::Mirrors, name, &row)
+    pub fn records(&self, image: &Image, name: &str) -> Vec<MetadataRecord> {
+        image.tables().mirrors.replace(name, self)
     }
 }
 
-/// The row of a stopped topic outlives the topic, so that its mirror does not copy it again.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct MirroredTopic {
-    pub mirror: String,
-    pub id: TopicId,
-    /// Zero if the source has no topic ids.
-    pub source_id: TopicId,
-    pub state: State,
-    /// The number of times that the topic was resumed after a failure. Failures of earlier attempts are void.
-    pub attempt: i32,
-    /// The wall-clock time at which this attempt began.
-    pub attempt_at: Millis,
-    pub failure: Option<String>,
-    pub failures: BTreeMap<Partition, String>,
-    /// Offsets at which the operator lets partitions continue.
-    pub skips: BTreeMap<Partition, Offset>,
-    /// Where copying ends, once a cutover has determined it.
-    pub ends: BTreeMap<Partition, Offset>,
-    /// The source's last known end offsets when copying ended.
-    pub source_ends: BTreeMap<Partition, Offset>,
-    /// The cutover is a promotion, so the source should not grow any more.
-    pub is_promoted: bool,
-    /// The settings that the mirror has set, and the source's overrides that it has not.
-    pub copied_settings: Vec<String>,
-    pub skipped_settings: Vec<String>,
+row! {
+    /// The row of a stopped topic outlives the topic, so that its mirror does not copy it again.
+    struct MirroredTopic, enum MirroredTopicField {
+        mirror: String => Mirror("mirror"),
+        id: TopicId => Id("id"),
+        /// Zero if the source has no topic ids.
+        source_id: TopicId => SourceId("source.id"),
+        state: State => State("state"),
+        /// The number of times that the topic was resumed after a failure. Failures of earlier attempts are void.
+        attempt: i32 => Attempt("attempt"),
+        /// The wall-clock time at which this attempt began.
+        attempt_at: Millis => AttemptAt("attempt.at"),
+        failure: Option<String> => Failure("failure"),
+        failures: BTreeMap<Partition, String> => PartitionFailure("failure."),
+        /// Offsets at which the operator lets partitions continue.
+        skips: BTreeMap<Partition, Offset> => Skip("skip."),
+        /// Where copying ends, once a cutover has determined it.
+        ends: BTreeMap<Partition, Offset> => End("end."),
+        /// The source's last known end offsets when copying ended.
+        source_ends: BTreeMap<Partition, Offset> => SourceEnd("source.end."),
+        /// The cutover is a promotion, so the source should not grow any more.
+        is_promoted: bool => Promoted("promoted"),
+        /// The settings that the mirror has set, and the source's overrides that it has not.
+        copied_settings: Vec<String> => CopiedSettings("settings.copied"),
+        skipped_settings: Vec<String> => SkippedSettings("settings.skipped"),
+    }
 }
 
 impl MirroredTopic {
-    fn read(row: &Row) -> MirroredTopic {
-        let id = |field: &str| row.get(field).and_then(|text| TopicId::from_text(text)).unwrap_or_default();
-        let list = |field: &str| row.get(field).iter().flat_map(|text| text.split(',')).map(str::to_owned).collect();
-        MirroredTopic {
-            mirror: parsed(row, "mirror"),
-            id: id("id"),
-            source_id: id("source.id"),
-            state: State::of(row),
-            attempt: parsed(row, "attempt"),
-            attempt_at: parsed(row, "attempt.at"),
-            failure: row.get("failure").cloned(),
-            failures: prefixed(row, "failure."),
-            skips: prefixed(row, "skip."),
-            ends: prefixed(row, "end."),
-            source_ends: prefixed(row, "source.end."),
-            is_promoted: row.contains_key("promoted"),
-            copied_settings: list("settings.copied"),
-            skipped_settings: list("settings.skipped"),
-        }
-    }
-
     /// The records that store this for the topic `name`.
-    pub fn records(&self, image: &Image, name: &str) -> Vec<Record> {
-        let list = |names: &[String]| (!names.is_empty()).then(|| names.join(","));
-        let mut row = row_of([
-            ("mirror", Some(self.mirror.clone())),
-            ("id", Some(self.id.to_text())),
-            ("source.id", Some(self.source_id.to_text())),
-            ("state", Some(self.state.name().to_owned())),
-            ("attempt", Some(self.attempt.to_string())),
-            ("attempt.at", Some(self.attempt_at.to_string())),
-            ("failure", self.failure.clone()),
-            ("promoted", self.is_promoted.then(String::new)),
-            ("settings.copied", list(&self.copied_settings)),
-            ("settings.skipped", list(&self.skipped_settings)),
-        ]);
-        add_prefixed(&mut row, "failure.", &self.failures);
-        add_prefixed(&mut row, "skip.", &self.skips);
-        add_prefixed(&mut row, "end.", &self.ends);
-        add_prefixed(&mut row, "source.end.", &self.source_ends);
-        image.tables().replace(Table::MirroredTopics, name, &row)
+    pub fn records(&self, image: &Image, name: &str) -> Vec<MetadataRecord> {
+        image.tables().mirrored_topics.replace(name, self)
     }
 
     /// The failure of the topic, or of its first failed partition.
@@ -223,23 +231,32 @@ impl MirroredTopic {
 
 impl Image {
     pub(crate) fn mirror(&self, name: &str) -> Option<Mirror> {
-        self.tables().row(Table::Mirrors, name).map(Mirror::read)
+        self.tables().mirrors.get(name).cloned()
     }
 
     pub(crate) fn mirrors(&self) -> impl Iterator<Item = (&str, Mirror)> {
-        self.tables().rows(Table::Mirrors).map(|(name, row)| (name, Mirror::read(row)))
+        self.tables().mirrors.iter().map(|(name, row)| (name.as_str(), row.clone()))
+    }
+
+    /// The client settings for a mirror's source, with their secrets.
+    pub(crate) fn mirror_source(&self, mirror: &str) -> &Overrides {
+        &self.tables().mirror_sources.get_or_default(mirror).settings
+    }
+
+    /// The ACLs that a mirror has created.
+    pub(crate) fn mirrored_acls(&self, mirror: &str) -> &BTreeSet<Acl> {
+        &self.tables().mirrored_acls.get_or_default(mirror).acls
     }
 
     /// The row with this topic name. Its topic may have been deleted since.
     pub(crate) fn mirrored_row(&self, topic: &str) -> Option<MirroredTopic> {
-        self.tables().row(Table::MirroredTopics, topic).map(MirroredTopic::read)
+        self.tables().mirrored_topics.get(topic).cloned()
     }
 
     /// The rows of a mirror, also those of deleted topics.
     pub(crate) fn mirrored_rows<'a>(&'a self, mirror: &'a str) -> impl Iterator<Item = (&'a str, MirroredTopic)> {
-        let rows = self.tables().rows(Table::MirroredTopics);
-        let own = rows.filter(move |(_, row)| row.get("mirror").is_some_and(|name| name == mirror));
-        own.map(|(name, row)| (name, MirroredTopic::read(row)))
+        let own = self.tables().mirrored_topics.iter().filter(move |(_, row)| row.mirror == mirror);
+        own.map(|(name, row)| (name.as_str(), row.clone()))
     }
 
     /// The existing topics of a mirror.
@@ -263,31 +280,13 @@ impl Image {
 
     /// Whether a mirror writes this topic, so that no client may.
     pub(crate) fn is_mirrored(&self, topic: &str) -> bool {
-        let Some(row) = self.tables().row(Table::MirroredTopics, topic) else { return false };
-        let id = self.topic(topic).map(|topic| topic.id.to_text());
-        State::of(row) != State::Stopped && row.get("id") == id.as_ref()
+        // An incomplete row protects its topic too.
+        let row = self.tables().mirrored_topics.get_or_default(topic);
+        !row.id.is_zero() && row.state != State::Stopped && self.topic(topic).is_some_and(|topic| topic.id == row.id)
     }
 }
 
 /// The message of the POLICY_VIOLATION that a change to a mirrored topic gets.
 pub(crate) fn read_only_message(topic: &str) -> String {
     format!("Topic {topic} is a mirror of another cluster's topic, and is read-only until `kq mirror promote`.")
-}
-
-fn parsed<T: FromStr + Default>(row: &Row, field: &str) -> T {
-    row.get(field).and_then(|text| text.parse().ok()).unwrap_or_default()
-}
-
-fn prefixed<K: FromStr + Ord, V: FromStr>(row: &Row, prefix: &str) -> BTreeMap<K, V> {
-    let entry =
-        |(field, value): (&String, &String)| Some((field.strip_prefix(prefix)?.parse().ok()?, value.parse().ok()?));
-    row.iter().filter_map(entry).collect()
-}
-
-fn add_prefixed<K: ToString, V: ToString>(row: &mut Row, prefix: &str, values: &BTreeMap<K, V>) {
-    row.extend(values.iter().map(|(key, value)| (prefix.to_owned() + &key.to_string(), value.to_string())));
-}
-
-fn row_of<const N: usize>(fields: [(&str, Option<String>); N]) -> Row {
-    fields.into_iter().filter_map(|(field, value)| Some((field.to_owned(), value?))).collect()
 }

@@ -5,6 +5,7 @@ mod backend;
 pub(crate) mod backup;
 pub(crate) mod backup_state;
 mod cluster_id;
+pub(crate) mod codec;
 pub(crate) mod controller;
 pub(crate) mod delegation_token;
 mod deprecated;
@@ -13,27 +14,37 @@ pub mod feature;
 mod first_use;
 mod image;
 mod initial_features;
+mod kind;
 pub(crate) mod local_log;
+mod metadata_record;
 pub(crate) mod mirror;
 pub mod quorum;
 pub mod record;
 pub mod recovery;
+mod rows;
 mod security;
 mod snapshot;
 pub(crate) mod tables;
 pub mod zookeeper;
 
+pub use crate::compat::meta::Committed;
 pub use backend::MetaLog;
+pub use codec::has_secret_value;
 pub use controller::{
-    Command, Committed, ConfigChange, Controller, Created, DirectoryAssignment, DryRun, Election, FactorChange,
-    FeatureUpdate, Heartbeat, IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment,
-    PRODUCER_ID_BLOCK, PartitionResult, PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
+    Command, ConfigChange, Controller, Created, DirectoryAssignment, DryRun, Election, FactorChange, FeatureUpdate,
+    Heartbeat, IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment, PRODUCER_ID_BLOCK,
+    PartitionResult, PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
     TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name, splitmix, static_config_features,
 };
 pub use deprecated::*;
 pub use image::{BrokerImage, Image, Overrides, PartitionImage, ResourceType, TopicImage};
 pub use initial_features::InitialFeatures;
-pub use security::{InitialCredential, SCRAM_MECHANISMS, SecurityChange, has_secret_value};
+pub use security::{InitialCredential, SCRAM_MECHANISMS, SecurityChange};
+
+#[doc(hidden)]
+pub use codec::{decode_records, encode_records};
+#[doc(hidden)]
+pub use metadata_record::MetadataRecord;
 
 pub(crate) use controller::security::SECURITY_CHANGES_MAX;
 pub(crate) use first_use::FirstUse;

@@ -4,10 +4,10 @@
 //! their metadata and fetch it from that node. The lost voters may have committed changes that no survivor has, so the
 //! recovered metadata trusts no leader and no ISR, and skips every number that those changes may have used.
 
-use super::backup_state::{self, RECOVERED, WRITES};
+use super::backup_state::{self, BackupField};
 use super::quorum::{StoredJournal, epoch_of, formation_of};
-use super::record::{PartitionRecord, Record, decode_log, encode_batch};
-use super::{Image, NO_LEADER, directory, local_log};
+use super::record::PartitionRecord;
+use super::{Image, MetadataRecord, NO_LEADER, decode_records, directory, encode_records, local_log};
 use crate::log::offline::{read_valid_batches, restart_with};
 use crate::log::{Disk, DiskResult};
 use crate::record::batches;
@@ -87,12 +87,12 @@ impl StoredMetadata {
     fn decode(bytes: &[u8], cluster_id: Option<Uuid>) -> Result<Option<StoredMetadata>, String> {
         let Some(journal) = StoredJournal::read(bytes).map_err(|error| error.to_string())? else { return Ok(None) };
         let mut image = Image::default();
-        decode_log(&journal.data).map_err(|error| error.to_string())?.iter().for_each(|record| image.replay(record));
+        decode_records(&journal.data).map_err(|error| error.to_string())?.iter().for_each(|record| image.apply(record));
         let Some(cluster_id) = image.cluster_id().or(cluster_id) else { return Ok(None) };
-        image.replay(&Record::cluster_id(cluster_id));
+        image.apply(&MetadataRecord::cluster_id(cluster_id));
         let formation = formation_of(journal.term);
         let first_formation = image.first_formation().unwrap_or(formation);
-        image.replay(&Record::first_formation(first_formation));
+        image.apply(&MetadataRecord::first_formation(first_formation));
         let summary = MetadataSummary {
             cluster_id,
             formation,
@@ -114,7 +114,7 @@ impl StoredMetadata {
     /// The metadata as one record batch, with the cluster id.
     pub fn export(&self) -> Vec<u8> {
         let at = self.summary.written_ms;
-        self.journal.compacted(at, encode_batch(at, &self.summary.image.records()))
+        self.journal.compacted(at, encode_records(at, &self.summary.image.snapshot()))
     }
 
     /// Makes `node` the only voter, with this metadata. `disk` is its first log directory. Each partition will be led
@@ -123,7 +123,7 @@ impl StoredMetadata {
     /// # Errors
     /// Any disk error.
     pub fn rebuild_quorum<D: Disk>(&self, disk: &D, node: RecoveringNode, survivors: &[NodeId]) -> DiskResult<()> {
-        let data = encode_batch(node.now, &recovered_records(&self.summary.image, survivors, node.now));
+        let data = encode_records(node.now, &recovered_records(&self.summary.image, survivors, node.now));
         let journal = self.journal.recovered(node.now, node.id, node.directory, node.seed, data);
         restart_with(disk, &local_log::name(), local_log::config(), &journal, node.now)
     }
@@ -139,15 +139,15 @@ pub fn rejoin_quorum<D: Disk>(disk: &D, node: RecoveringNode, voter: NodeId) -> 
 }
 
 /// The snapshot of `image` after a recovery.
-fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<Record> {
+fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<MetadataRecord> {
     let elapsed_ms = now.saturating_sub(CLOCK_ORIGIN_MS).max(0);
     let skip_ids = |last: i64| last.max(elapsed_ms.saturating_mul(1000).min(i64::MAX / 2)).saturating_add(LOST_IDS);
     let epoch_min = Epoch::try_from(elapsed_ms / 1000).unwrap_or(Epoch::MAX).min(Epoch::MAX / 2);
-    let mut records = image.records();
+    let mut records = image.snapshot();
     for record in &mut records {
         match record {
-            Record::RegisterBroker(broker) => (broker.fenced, broker.in_controlled_shutdown) = (true, false),
-            Record::Partition(partition) => {
+            MetadataRecord::RegisterBroker(broker) => (broker.fenced, broker.in_controlled_shutdown) = (true, false),
+            MetadataRecord::Partition(partition) => {
                 for epoch in [&mut partition.leader_epoch, &mut partition.partition_epoch] {
                     *epoch = epoch_min.max(*epoch).saturating_add(LOST_EPOCHS);
                 }
@@ -156,11 +156,11 @@ fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<Re
             _ => {}
         }
     }
-    records.push(Record::unregister(-1, skip_ids(image.last_broker_epoch())));
-    records.push(Record::producer_ids(-1, skip_ids(image.next_producer_id())));
+    records.push(MetadataRecord::unregister(-1, skip_ids(image.last_broker_epoch())));
+    records.push(MetadataRecord::producer_ids(-1, skip_ids(image.next_producer_id())));
     if let Some(writes) = image.backup_writes() {
-        records.push(backup_state::set(WRITES, Some(skip_ids(writes).to_string())));
-        records.extend((!image.awaits_backup_merge()).then(|| backup_state::set(RECOVERED, Some(writes.to_string()))));
+        records.push(backup_state::set(BackupField::Writes(Some(skip_ids(writes)))));
+        records.extend((!image.awaits_backup_merge()).then(|| backup_state::set(BackupField::Recovered(Some(writes)))));
     }
     records
 }

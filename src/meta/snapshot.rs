@@ -1,19 +1,20 @@
 //! Converts an image to the minimal records that rebuild it. These are the contents of a snapshot.
 
+use super::MetadataRecord;
 use super::controller::security::listener_protocol;
 use super::image::{Image, PartitionImage};
-use super::record::{BrokerEndpoint, BrokerFeature, PartitionRecord, Record, RegisterBrokerRecord};
+use super::record::{BrokerEndpoint, BrokerFeature, PartitionRecord, RegisterBrokerRecord};
 use crate::types::{Partition, TopicId};
 
 impl Image {
     /// Records that rebuild this image when replayed into an empty one.
-    pub fn records(&self) -> Vec<Record> {
+    pub(crate) fn snapshot(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         // The highest broker epoch may belong to an unregistered broker, and must not be reused.
         if self.last_broker_epoch() > 0 {
-            records.push(Record::unregister(-1, self.last_broker_epoch()));
+            records.push(MetadataRecord::unregister(-1, self.last_broker_epoch()));
         }
-        records.extend(self.feature_levels().map(|(name, level)| Record::feature(name, level)));
+        records.extend(self.feature_levels().map(|(name, level)| MetadataRecord::feature(name, level)));
         for broker in self.brokers() {
             let endpoint = |(name, host, port): &(String, String, u16)| BrokerEndpoint {
                 name: name.clone().into(),
@@ -26,7 +27,7 @@ impl Image {
                 min_supported_version: *min,
                 max_supported_version: *max,
             };
-            records.push(Record::RegisterBroker(RegisterBrokerRecord {
+            records.push(MetadataRecord::RegisterBroker(RegisterBrokerRecord {
                 broker_id: broker.id,
                 incarnation_id: broker.incarnation,
                 broker_epoch: broker.epoch,
@@ -40,29 +41,33 @@ impl Image {
             }));
         }
         for topic in self.topics() {
-            records.push(Record::topic(&topic.name, topic.id));
+            records.push(MetadataRecord::topic(&topic.name, topic.id));
             for (index, partition) in topic.partitions.iter().enumerate() {
                 records.push(full_partition_record(topic.id, index as Partition, partition));
             }
         }
-        for (resource, name, overrides) in self.configs() {
-            let set =
-                |(key, value): (&String, &String)| Record::config(resource, name, key.clone(), Some(value.clone()));
-            records.extend(overrides.iter().map(set));
-        }
-        self.security().snapshot(&mut records);
-        self.tables().snapshot(&mut records);
+        records.extend(self.config_records());
+        records.extend(self.security().changes().into_iter().map(MetadataRecord::Security));
+        records.extend(self.tables().snapshot(|_| true));
         if self.next_producer_id() > 0 {
-            records.push(Record::producer_ids(-1, self.next_producer_id()));
+            records.push(MetadataRecord::producer_ids(-1, self.next_producer_id()));
         }
         records
+    }
+
+    pub(super) fn config_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        self.configs().flat_map(|(resource, name, overrides)| {
+            overrides
+                .iter()
+                .map(move |(key, value)| MetadataRecord::config(resource, name, key.clone(), Some(value.clone())))
+        })
     }
 }
 
 /// A record with the full state of a partition.
-pub(super) fn full_partition_record(topic: TopicId, index: Partition, partition: &PartitionImage) -> Record {
+pub(super) fn full_partition_record(topic: TopicId, index: Partition, partition: &PartitionImage) -> MetadataRecord {
     let some = |list: &Vec<i32>| (!list.is_empty()).then(|| list.clone());
-    Record::Partition(PartitionRecord {
+    MetadataRecord::Partition(PartitionRecord {
         partition_id: index,
         topic_id: topic,
         replicas: partition.replicas.clone(),

@@ -1,6 +1,5 @@
 //! Tests of controller decisions and of rebuilding the state by replay.
 
-use super::record::Record;
 use super::*;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
@@ -16,10 +15,10 @@ fn topic(name: &str, partitions: i32) -> NewTopic {
 }
 
 /// Submits and commits a command. Returns its records and reply.
-fn run(controller: &mut Controller, command: Command) -> (Vec<Record>, Reply) {
+fn run(controller: &mut Controller, command: Command) -> (Vec<MetadataRecord>, Reply) {
     controller.submit(0, 1, command);
-    controller.take_batch().expect("a batch");
-    let (records, mut replies) = controller.committed(0).expect("committed");
+    controller.next_batch().expect("a batch");
+    let (records, mut replies) = controller.commit_batch(0).expect("committed");
     (records, replies.remove(0).1)
 }
 
@@ -81,14 +80,14 @@ fn commands_that_arrive_while_a_batch_is_in_flight_form_the_next_batch() {
     let mut c = controller();
     let command = |name: &str| Command::CreateTopics { topics: vec![topic(name, 1)], dry_run: DryRun::No };
     c.submit(0, 1, command("a"));
-    assert_eq!(c.take_batch().map(<[Record]>::len), Some(2));
+    assert_eq!(c.next_batch().map(<[MetadataRecord]>::len), Some(2));
     c.submit(0, 2, command("a"));
     c.submit(0, 3, command("b"));
-    assert!(c.take_batch().is_none(), "the first is not committed yet");
-    let (_, replies) = c.committed(0).expect("the first is committed");
+    assert!(c.next_batch().is_none(), "the first is not committed yet");
+    let (_, replies) = c.commit_batch(0).expect("the first is committed");
     assert_eq!(replies.iter().map(|(token, _)| *token).collect::<Vec<_>>(), [1]);
-    assert_eq!(c.take_batch().map(<[Record]>::len), Some(2));
-    let (_, replies) = c.committed(0).expect("the second is committed");
+    assert_eq!(c.next_batch().map(<[MetadataRecord]>::len), Some(2));
+    let (_, replies) = c.commit_batch(0).expect("the second is committed");
     let results: Vec<ErrorCode> = replies
         .iter()
         .map(|(_, reply)| match reply {
@@ -129,7 +128,7 @@ fn replaying_the_log_makes_the_same_image_twice() {
     records(Command::AllocateProducerIds { broker: 1, epoch: -1 });
     let replay = || {
         let mut image = Image::default();
-        log.iter().for_each(|record| image.replay(record));
+        log.iter().for_each(|record| image.apply(record));
         image
     };
     let image = replay();
@@ -137,7 +136,7 @@ fn replaying_the_log_makes_the_same_image_twice() {
     assert_eq!(image.partition_count(), 6);
     assert_eq!(image.next_producer_id(), PRODUCER_ID_BLOCK);
     assert_eq!(image.overrides(ResourceType::Topic, "t").get("retention.ms").map(String::as_str), Some("5"));
-    let reread = record::decode_log(&record::encode_batch(0, &log)).expect("its own records");
+    let reread = decode_records(&encode_records(0, &log)).expect("its own records");
     assert_eq!(reread, log);
 }
 
@@ -147,9 +146,9 @@ fn a_leader_change_bumps_the_leader_and_partition_epochs() {
     let id = create(&mut c, vec![topic("t", 1)])[0].as_ref().map(|created| created.id).expect("made");
     let (records, _) = run(&mut c, Command::BumpLeaderEpochs(vec![(id, 0)]));
     let mut image = Image::default();
-    image.replay(&Record::topic("t", id));
-    image.replay(&Record::partition(id, 0, vec![1]));
-    records.iter().for_each(|record| image.replay(record));
+    image.apply(&MetadataRecord::topic("t", id));
+    image.apply(&MetadataRecord::partition(id, 0, vec![1]));
+    records.iter().for_each(|record| image.apply(record));
     let partition = &image.topic("t").expect("there").partitions[0];
     assert_eq!((partition.leader, partition.leader_epoch, partition.partition_epoch), (1, 1, 1));
 }

@@ -205,25 +205,24 @@ fn value_of(r: &mut Reader<'_>, ty: &str, inner: Option<&StructInfo>, version: i
 mod tests {
     use super::*;
     use kq::config::security::Mechanism;
-    use kq::meta::SecurityChange;
     use kq::meta::quorum::{Quorum, QuorumConfig};
-    use kq::meta::record::Record;
+    use kq::meta::{MetadataRecord, SecurityChange};
     use kq::security::sasl::scram::ScramCredential;
 
     #[test]
     fn declared_records_by_name() {
         let id = Uuid::from_text("GWWRBfA4S5qG1yQbCgT5sg").unwrap();
-        let text = |record: &Record| {
-            let batch = kq::meta::record::encode_batch(0, std::slice::from_ref(record));
+        let text = |record: &MetadataRecord| {
+            let batch = kq::meta::encode_records(0, std::slice::from_ref(record));
             let decoded = kq::record::decode(&batch, 1 << 20).unwrap();
             let found = decoded.iter().next().unwrap().unwrap();
             to_json(None, found.value.unwrap()).to_string()
         };
         assert_eq!(
-            text(&Record::topic("orders", id)),
+            text(&MetadataRecord::topic("orders", id)),
             r#"{"type":"TOPIC_RECORD","version":0,"data":{"name":"orders","topicId":"GWWRBfA4S5qG1yQbCgT5sg"}}"#
         );
-        let partition = text(&Record::partition(id, 3, vec![1, 2]));
+        let partition = text(&MetadataRecord::partition(id, 3, vec![1, 2]));
         assert!(partition.contains(r#""partitionId":3"#) && partition.contains(r#""replicas":[1,2]"#), "{partition}");
     }
 
@@ -231,9 +230,10 @@ mod tests {
     fn scram_keys_are_hidden() {
         let mechanism = Mechanism::ScramSha256;
         let credential = Some(ScramCredential::from_salted_password(mechanism, vec![1], 4096, &[2; 32]));
-        let record = SecurityChange::Credential { user: "alice".to_owned(), mechanism, credential }.record();
+        let record =
+            MetadataRecord::Security(SecurityChange::Credential { user: "alice".to_owned(), mechanism, credential });
         let data = json!({ "resourceType": -3, "resourceName": "alice", "name": "SCRAM-SHA-256", "value": "[hidden]" });
-        let shown = nested_records(&kq::meta::record::encode_batch(0, &[record])).unwrap();
+        let shown = nested_records(&kq::meta::encode_records(0, &[record])).unwrap();
         assert_eq!(shown, [json!({ "type": "SECURITY_RECORD", "version": 0, "data": data })]);
     }
 
@@ -255,8 +255,8 @@ mod tests {
         };
         let (mut quorum, _) = Quorum::open(config, 0, &[]).unwrap();
         quorum.campaign();
-        let record = Record::remove_topic(Uuid([0; 16]));
-        quorum.propose(kq::meta::record::encode_batch(0, std::slice::from_ref(&record))).unwrap();
+        let record = MetadataRecord::remove_topic(Uuid([0; 16]));
+        quorum.propose(kq::meta::encode_records(0, std::slice::from_ref(&record))).unwrap();
         let write = quorum.ready(0).unwrap().journal.unwrap().batch;
         let decoded = kq::record::decode(&write, 1 << 20).unwrap();
         let shown: Vec<Value> = decoded

@@ -206,8 +206,7 @@ mod tests {
     use super::*;
     use crate::broker::Broker;
     use crate::config::BrokerSettings;
-    use crate::meta::Registration;
-    use crate::meta::record::Record;
+    use crate::meta::{MetadataRecord, Registration};
     use crate::types::Uuid;
     use std::sync::Arc;
 
@@ -237,8 +236,8 @@ mod tests {
             rack: Some("r".into()),
             ..Registration::default()
         };
-        broker.state.image.replay(&Record::register(&registration, i64::from(id)));
-        broker.state.image.replay(&Record::unfence(id, i64::from(id)));
+        broker.state.image.apply(&MetadataRecord::register(&registration, i64::from(id)));
+        broker.state.image.apply(&MetadataRecord::unfence(id, i64::from(id)));
     }
 
     #[test]
@@ -248,14 +247,14 @@ mod tests {
         register(&mut broker, 0, "PLAINTEXT");
         register(&mut broker, 2, "INSIDE");
         assert_eq!(ids(&broker.cache().live_brokers(0)), [0, 1, 3]);
-        broker.state.image.replay(&Record::fence(3, 3));
+        broker.state.image.apply(&MetadataRecord::fence(3, 3));
         assert_eq!(ids(&broker.cache().live_brokers(0)), [0, 1]);
         assert_eq!(ids(&broker.cache().brokers_of(0)), [0, 1, 3]);
         register(&mut broker, 1, "PLAINTEXT");
         assert_eq!(broker.cache().live_brokers(0)[1].endpoint.port, 4444, "the port bound by this process");
-        broker.state.image.replay(&Record::fence(1, 1));
+        broker.state.image.apply(&MetadataRecord::fence(1, 1));
         assert_eq!(ids(&broker.cache().live_brokers(0)), [0]);
-        broker.state.image.replay(&Record::fence(0, 0));
+        broker.state.image.apply(&MetadataRecord::fence(0, 0));
         assert_eq!(ids(&broker.cache().live_brokers(0)), [1], "the responding broker is listed as live");
     }
 
@@ -265,9 +264,9 @@ mod tests {
         register(&mut broker, 1, "PLAINTEXT");
         register(&mut broker, 2, "PLAINTEXT");
         let id = Uuid([9; 16]);
-        broker.state.image.replay(&Record::topic("t", id));
-        broker.state.image.replay(&Record::partition(id, 0, vec![2, 1]));
-        broker.state.image.replay(&Record::partition(id, 1, vec![1, 2]));
+        broker.state.image.apply(&MetadataRecord::topic("t", id));
+        broker.state.image.apply(&MetadataRecord::partition(id, 0, vec![2, 1]));
+        broker.state.image.apply(&MetadataRecord::partition(id, 1, vec![1, 2]));
         let metadata_of = |broker: &Broker, index: Partition| {
             let topic = broker.state.image.topic_by_id(id).unwrap();
             broker.cache().partition_metadata(
@@ -290,7 +289,7 @@ mod tests {
         };
         assert_eq!(hints(&broker, 0), (Some((2, 0)), vec!["h2".to_owned()]));
         assert_eq!(hints(&broker, 1), (None, vec![]), "this broker is the leader");
-        broker.state.image.replay(&Record::fence(2, 2));
+        broker.state.image.apply(&MetadataRecord::fence(2, 2));
         assert_eq!(
             metadata_of(&broker, 0),
             PartitionMetadata { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![2] }

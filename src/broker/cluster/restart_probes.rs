@@ -176,8 +176,8 @@ mod tests {
     use crate::broker::Broker;
     use crate::broker::Endpoint;
     use crate::config::BrokerSettings;
-    use crate::meta::record::{PartitionChangeRecord, Record};
-    use crate::meta::{LEADER_UNCHANGED, Registration, ResourceType};
+    use crate::meta::record::PartitionChangeRecord;
+    use crate::meta::{LEADER_UNCHANGED, MetadataRecord, Registration, ResourceType};
     use crate::types::Uuid;
     use std::sync::Arc;
 
@@ -189,12 +189,12 @@ mod tests {
         let mut broker = Broker::new(Arc::new(BrokerSettings::default()), Uuid([7; 16]), endpoints, [1, 2]);
         for id in 1..=3 {
             let registration = Registration { id, ..Registration::default() };
-            broker.state.image.replay(&Record::register(&registration, i64::from(id)));
-            broker.state.image.replay(&Record::unfence(id, i64::from(id)));
+            broker.state.image.apply(&MetadataRecord::register(&registration, i64::from(id)));
+            broker.state.image.apply(&MetadataRecord::unfence(id, i64::from(id)));
         }
-        broker.state.image.replay(&Record::topic("t", TOPIC));
+        broker.state.image.apply(&MetadataRecord::topic("t", TOPIC));
         for (index, replicas) in (0..).zip(assignments) {
-            broker.state.image.replay(&Record::partition(TOPIC, index, replicas.to_vec()));
+            broker.state.image.apply(&MetadataRecord::partition(TOPIC, index, replicas.to_vec()));
         }
         broker
     }
@@ -208,7 +208,7 @@ mod tests {
             leader_recovery_state: -1,
             ..PartitionChangeRecord::default()
         };
-        broker.state.image.replay(&Record::PartitionChange(change));
+        broker.state.image.apply(&MetadataRecord::PartitionChange(change));
     }
 
     /// The reported partitions: unavailable, under min.insync.replicas, single replica.
@@ -234,15 +234,15 @@ mod tests {
     fn a_fenced_isr_member_does_not_count_as_available() {
         let mut broker = broker(&[&[1, 2]]);
         assert_eq!(before(&broker)[0], [""; 0]);
-        broker.state.image.replay(&Record::fence(2, 2));
+        broker.state.image.apply(&MetadataRecord::fence(2, 2));
         assert_eq!(before(&broker)[0], ["t-0"]);
     }
 
     #[test]
     fn partitions_that_would_fall_below_min_isr_are_reported() {
         let mut broker = broker(&[&[1, 2, 3]]);
-        let two = Record::config(ResourceType::Topic, "t", "min.insync.replicas".into(), Some("2".into()));
-        broker.state.image.replay(&two);
+        let two = MetadataRecord::config(ResourceType::Topic, "t", "min.insync.replicas".into(), Some("2".into()));
+        broker.state.image.apply(&two);
         assert_eq!(before(&broker)[1], [""; 0]);
         isr(&mut broker, 0, &[1, 3]);
         assert_eq!(before(&broker), [vec![], vec!["t-0".to_owned()], vec![]]);

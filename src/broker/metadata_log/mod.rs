@@ -21,7 +21,7 @@ use crate::meta::Controller;
 use crate::meta::quorum::{
     BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, Write, epoch_of,
 };
-use crate::meta::{self, Command, Image, MetaLog, Refusal, Reply, SecurityChange, record::BadRecord, record::Record};
+use crate::meta::{self, Command, Image, MetaLog, MetadataRecord, Refusal, Reply, SecurityChange, record::BadRecord};
 use crate::step::Effect;
 use crate::types::{ConnId, META_LOG};
 use crate::types::{Millis, NodeId, Offset, Uuid};
@@ -90,7 +90,7 @@ pub struct MetadataLog {
 pub enum Committed {
     /// `replies` answer the local commands that produced the records.
     Records {
-        records: Vec<Record>,
+        records: Vec<MetadataRecord>,
         replies: Vec<(Token, Reply)>,
     },
     Snapshot(Box<Image>),
@@ -349,7 +349,7 @@ impl MetadataLog {
     pub fn submit_decision(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        decide: impl FnOnce(&mut Controller) -> Result<(Vec<Record>, Reply), Refusal>,
+        decide: impl FnOnce(&mut Controller) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
         operation: Callback<Option<Reply>>,
     ) {
         self.submit_with(cx, operation, |controller, now, token| controller.submit_decision(now, token, decide));
@@ -490,15 +490,15 @@ impl MetadataLog {
     /// Proposes the controller's next batch.
     fn propose_controller_batch(&mut self, cx: &mut Cx<'_, '_>) {
         while self.active.is_some()
-            && let Some(records) = self.controller.take_batch()
+            && let Some(records) = self.controller.next_batch()
         {
             if records.is_empty() {
                 let end = self.metadata_end();
-                let (_, replies) = self.controller.committed(end).expect("a batch was just taken");
+                let (_, replies) = self.controller.commit_batch(end).expect("a batch was just taken");
                 self.complete_commands(cx, replies);
                 continue;
             }
-            let data = meta::record::encode_batch(cx.now, records);
+            let data = meta::encode_records(cx.now, records);
             let proposed = self.log.as_mut().and_then(|log| log.propose(data).ok());
             match proposed {
                 Some(at) => self.in_flight = Some(at),
@@ -534,9 +534,9 @@ impl MetadataLog {
         }
         let (index, image) = (self.applied, cx.image);
         let Some(log) = self.log.as_mut().filter(|log| log.applied() >= index) else { return };
-        let written = log.compact(cx.now, index, || match image.records() {
+        let written = log.compact(cx.now, index, || match image.snapshot() {
             records if records.is_empty() => Vec::new(),
-            records => meta::record::encode_batch(cx.now, &records),
+            records => meta::encode_records(cx.now, &records),
         });
         if let Some(write) = written {
             self.write_journal(cx, write);
@@ -549,11 +549,11 @@ impl MetadataLog {
         let decoded = match self.backlog.pop_front_if(|_| cx.status.logs_loaded())? {
             CommittedItem::Entry(entry) if self.in_flight == Some((entry.index, entry.term)) => {
                 self.in_flight = None;
-                let committed = self.controller.committed(entry.index as Offset + 1);
+                let committed = self.controller.commit_batch(entry.index as Offset + 1);
                 let (records, replies) = committed.expect("the batch in flight belongs to the controller");
                 Ok((entry.index, Committed::Records { records, replies }))
             }
-            CommittedItem::Entry(entry) => meta::record::decode_log(&entry.data)
+            CommittedItem::Entry(entry) => meta::decode_records(&entry.data)
                 .map(|records| (entry.index, Committed::Records { records, replies: Vec::new() })),
             CommittedItem::Snapshot(snapshot) => {
                 let mut image = Box::default();
@@ -587,5 +587,5 @@ fn not_controller() -> Reply {
 }
 
 fn replay(image: &mut Image, data: &[u8]) -> Result<(), BadRecord> {
-    meta::record::decode_log(data).map(|records| records.iter().for_each(|record| image.replay(record)))
+    meta::decode_records(data).map(|records| records.iter().for_each(|record| image.apply(record)))
 }

@@ -7,13 +7,19 @@ use super::Controller;
 use super::command::{IsrChange, PartitionState, Reply};
 use super::elect::{ElectionMode, PartitionChangeBuilder};
 use crate::error::ErrorCode;
+use crate::meta::MetadataRecord;
 use crate::meta::image::PartitionImage;
-use crate::meta::record::{PartitionChangeRecord, Record};
+use crate::meta::record::PartitionChangeRecord;
 use crate::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
 
 impl Controller {
-    pub(super) fn decide_alter(&mut self, broker: NodeId, epoch: i64, parts: Vec<IsrChange>) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_alter(
+        &mut self,
+        broker: NodeId,
+        epoch: i64,
+        parts: Vec<IsrChange>,
+    ) -> (Vec<MetadataRecord>, Reply) {
         if let Err(refusal) = self.check_broker_epoch(broker, epoch) {
             return (Vec::new(), Reply::Refused(refusal));
         }
@@ -34,7 +40,7 @@ impl Controller {
         &mut self,
         broker: NodeId,
         part: IsrChange,
-        records: &mut Vec<Record>,
+        records: &mut Vec<MetadataRecord>,
     ) -> Result<PartitionState, ErrorCode> {
         let topic = self.state.topic_by_id(part.topic).ok_or(ErrorCode::UnknownTopicId)?;
         let partition = self.state.partition(part.topic, part.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -43,7 +49,7 @@ impl Controller {
             // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
             let (partition_id, topic_id) = (part.partition, part.topic);
             let newer = PartitionChangeRecord { partition_id, topic_id, ..PartitionChangeRecord::default() };
-            records.push(Record::PartitionChange(newer));
+            records.push(MetadataRecord::PartitionChange(newer));
             return Err(ErrorCode::IneligibleReplica);
         }
         let name = topic.name.clone();
@@ -58,7 +64,7 @@ impl Controller {
         let (mut state, leader) = (partition.clone(), partition.leader);
         if let Some(record) = self.build(&name, built) {
             state.replay(&record);
-            records.push(Record::PartitionChange(record));
+            records.push(MetadataRecord::PartitionChange(record));
         }
         if state.leader != leader {
             // The leader removed itself from the ISR, or the proposal completed a reassignment.

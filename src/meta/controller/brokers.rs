@@ -18,8 +18,7 @@ use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Level};
 use crate::log_message::LogMessage;
 use crate::meta::image::{BrokerImage, PartitionImage};
-use crate::meta::record::Record;
-use crate::meta::{NO_LEADER, directory};
+use crate::meta::{MetadataRecord, NO_LEADER, directory};
 use crate::planted::Flaw;
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
 use std::sync::Arc;
@@ -146,20 +145,22 @@ impl Controller {
     }
 
     /// Records the end offset of a committed batch: a broker that reaches `end` has seen `record`.
-    pub(super) fn on_record_committed(&mut self, record: &Record, end: Offset) {
+    pub(super) fn on_record_committed(&mut self, record: &MetadataRecord, end: Offset) {
         let (id, epoch) = match record {
-            Record::RegisterBroker(r) => (r.broker_id, r.broker_epoch),
-            Record::BrokerChange(r) if r.in_controlled_shutdown > 0 || r.fenced > 0 => (r.broker_id, r.broker_epoch),
+            MetadataRecord::RegisterBroker(r) => (r.broker_id, r.broker_epoch),
+            MetadataRecord::BrokerChange(r) if r.in_controlled_shutdown > 0 || r.fenced > 0 => {
+                (r.broker_id, r.broker_epoch)
+            }
             _ => return,
         };
         let Some(session) = self.sessions.get_mut(&id).filter(|session| session.epoch == epoch) else { return };
         match record {
-            Record::BrokerChange(r) if r.in_controlled_shutdown > 0 => session.stopping_below = Some(end),
+            MetadataRecord::BrokerChange(r) if r.in_controlled_shutdown > 0 => session.stopping_below = Some(end),
             _ => session.fenced_below = Some(end),
         }
     }
 
-    pub(super) fn decide_register(&mut self, now: Millis, registration: Registration) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_register(&mut self, now: Millis, registration: Registration) -> (Vec<MetadataRecord>, Reply) {
         let id = registration.id;
         let before = self.state.broker(id).cloned();
         if let Some(before) = &before {
@@ -185,7 +186,7 @@ impl Controller {
         };
         let mut records =
             if Flaw::OldEpochResumed.is_planted() { Vec::new() } else { self.remove_from_partitions(id, leave) };
-        records.insert(0, Record::register(&registration, epoch));
+        records.insert(0, MetadataRecord::register(&registration, epoch));
         let session = Session {
             epoch,
             last_contact: now,
@@ -200,7 +201,7 @@ impl Controller {
         (records, Reply::Registered { epoch })
     }
 
-    pub(super) fn decide_heartbeat(&mut self, now: Millis, heartbeat: Heartbeat) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_heartbeat(&mut self, now: Millis, heartbeat: Heartbeat) -> (Vec<MetadataRecord>, Reply) {
         let Heartbeat { id, epoch, caught_up, want_fence, want_shutdown, offline_dirs, log_ends } = heartbeat;
         let broker = match self.check_broker_epoch(id, epoch) {
             Ok(broker) => broker.clone(),
@@ -249,7 +250,7 @@ impl Controller {
             if moves.is_empty() {
                 (self.fence(id, RemovalReason::ControlledShutdown), true, true)
             } else {
-                let mut records = vec![Record::shutting_down(id, epoch)];
+                let mut records = vec![MetadataRecord::shutting_down(id, epoch)];
                 records.extend(moves);
                 (records, false, false)
             }
@@ -261,35 +262,35 @@ impl Controller {
         (records, Reply::Heartbeat { caught_up: has_seen_registration, fenced, should_shutdown })
     }
 
-    pub(super) fn decide_unregister(&mut self, id: NodeId) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_unregister(&mut self, id: NodeId) -> (Vec<MetadataRecord>, Reply) {
         let Some(epoch) = self.state.broker(id).map(|broker| broker.epoch) else {
             let message = format!("Broker ID {id} is not currently registered");
             return (Vec::new(), Reply::Refused(Refusal::new(ErrorCode::BrokerIdNotRegistered, message)));
         };
         let mut records = self.remove_from_partitions(id, RemovalReason::Fenced);
-        records.push(Record::unregister(id, epoch));
+        records.push(MetadataRecord::unregister(id, epoch));
         self.sessions.remove(&id);
         (records, Reply::Done)
     }
 
-    fn fence(&mut self, id: NodeId, leave: RemovalReason<'_>) -> Vec<Record> {
+    fn fence(&mut self, id: NodeId, leave: RemovalReason<'_>) -> Vec<MetadataRecord> {
         let Some(epoch) = self.state.broker(id).map(|broker| broker.epoch) else { return Vec::new() };
         if let Some(session) = self.sessions.get_mut(&id) {
             session.fenced_below = None;
         }
-        let mut records = vec![Record::fence(id, epoch)];
+        let mut records = vec![MetadataRecord::fence(id, epoch)];
         records.extend(self.remove_from_partitions(id, leave));
         records
     }
 
-    fn unfence(&mut self, id: NodeId, epoch: i64) -> Vec<Record> {
-        let mut records = vec![Record::unfence(id, epoch)];
+    fn unfence(&mut self, id: NodeId, epoch: i64) -> Vec<MetadataRecord> {
+        let mut records = vec![MetadataRecord::unfence(id, epoch)];
         records.extend(self.elect_leaderless_of(id));
         records
     }
 
     /// Tries to elect leaders for the leaderless partitions of a broker that is active or about to be.
-    fn elect_leaderless_of(&mut self, id: NodeId) -> Vec<Record> {
+    fn elect_leaderless_of(&mut self, id: NodeId) -> Vec<MetadataRecord> {
         self.change_where(&|_, p| p.leader == NO_LEADER && p.replicas.contains(&id), |_, _| {}, Some(id))
     }
 
@@ -307,7 +308,7 @@ impl Controller {
     }
 
     /// Removes a broker from its leaderships and ISRs.
-    fn remove_from_partitions(&mut self, id: NodeId, leave: RemovalReason<'_>) -> Vec<Record> {
+    fn remove_from_partitions(&mut self, id: NodeId, leave: RemovalReason<'_>) -> Vec<MetadataRecord> {
         let mut records = self.update_single_replica_partitions(id, leave);
         let crashed = matches!(leave, RemovalReason::UncleanRestart(..));
         let is_affected = |p: &PartitionImage| {
@@ -337,7 +338,7 @@ impl Controller {
 
     /// Handles single-replica partitions. They keep their leader across a clean shutdown and need a new leader epoch
     /// after an unclean one. They have no leader while their log directory is missing.
-    fn update_single_replica_partitions(&self, id: NodeId, leave: RemovalReason<'_>) -> Vec<Record> {
+    fn update_single_replica_partitions(&self, id: NodeId, leave: RemovalReason<'_>) -> Vec<MetadataRecord> {
         let (crashed, registration) = match leave {
             RemovalReason::UncleanRestart(_, registration) => (true, registration),
             RemovalReason::CleanRestart(registration) => (false, registration),
@@ -349,7 +350,7 @@ impl Controller {
                 let is_online = directory::is_online(p.directory(id), &registration.log_dirs);
                 if p.leader == id && p.replicas == [id] && (crashed || !is_online) {
                     let leader = if is_online { id } else { NO_LEADER };
-                    records.push(Record::new_leader(topic.id, index as Partition, leader));
+                    records.push(MetadataRecord::new_leader(topic.id, index as Partition, leader));
                 }
             }
         }

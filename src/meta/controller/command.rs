@@ -2,8 +2,8 @@
 
 use crate::error::ErrorCode;
 use crate::event::DisconnectReason;
+use crate::meta::MetadataRecord;
 use crate::meta::image::ResourceType;
-use crate::meta::record::Record;
 use crate::types::{Epoch, NodeId, Offset, Partition, ProducerId, TopicId, Uuid};
 use std::collections::BTreeMap;
 
@@ -64,8 +64,7 @@ pub struct Heartbeat {
     pub id: NodeId,
     /// The broker epoch assigned at registration.
     pub epoch: i64,
-    /// The broker has replayed all metadata below this offset, as counted by
-    /// [`Controller::committed`](super::Controller::committed).
+    /// The broker has replayed all metadata below this offset, as counted by the controller's committed batches.
     pub caught_up: Offset,
     /// The broker is not ready to serve and asks to be fenced.
     pub want_fence: bool,
@@ -177,7 +176,7 @@ pub struct OngoingReassignment {
 pub type PartitionSelection = Option<Vec<(String, Partition)>>;
 
 /// A committed batch: records to publish, and replies keyed by command token.
-pub type Committed = (Vec<Record>, Vec<(u64, Reply)>);
+pub(crate) type CommittedBatch = (Vec<MetadataRecord>, Vec<(u64, Reply)>);
 
 /// A request to the controller.
 #[derive(Clone, Debug)]

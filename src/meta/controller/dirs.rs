@@ -10,10 +10,9 @@ use super::elect::{ElectionMode, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::Level;
-use crate::meta::NO_LEADER;
 use crate::meta::directory::{UNASSIGNED, is_online};
 use crate::meta::image::{BrokerImage, PartitionImage};
-use crate::meta::record::Record;
+use crate::meta::{MetadataRecord, NO_LEADER};
 use crate::types::{NodeId, Uuid};
 
 impl Controller {
@@ -37,13 +36,13 @@ impl Controller {
 
     /// Handles the offline directories reported by a broker. Ignores directories already known to be offline. Does
     /// nothing if no directory is left, because such a broker shuts down.
-    pub(super) fn directories_failed(&mut self, id: NodeId, offline: &[Uuid]) -> Vec<Record> {
+    pub(super) fn directories_failed(&mut self, id: NodeId, offline: &[Uuid]) -> Vec<MetadataRecord> {
         let Some(BrokerImage { epoch, log_dirs, .. }) = self.state.broker(id) else { return Vec::new() };
         let (failed, left): (Vec<Uuid>, Vec<Uuid>) = log_dirs.iter().partition(|dir| offline.contains(dir));
         if failed.is_empty() || left.is_empty() {
             return Vec::new();
         }
-        let mut records = vec![Record::log_dirs(id, *epoch, left)];
+        let mut records = vec![MetadataRecord::log_dirs(id, *epoch, left)];
         let is_in_failed_dir =
             |p: &PartitionImage| (p.leader == id || p.isr.contains(&id)) && failed.contains(&p.directory(id));
         let leave = |change: &mut PartitionChangeBuilder<'_>, _: &ReplicationPolicy| leave_isr(change, id);
@@ -61,7 +60,7 @@ impl Controller {
         id: NodeId,
         epoch: i64,
         replicas: Vec<DirectoryAssignment>,
-    ) -> (Vec<Record>, Reply) {
+    ) -> (Vec<MetadataRecord>, Reply) {
         if let Err(refusal) = self.check_broker_epoch(id, epoch) {
             return (Vec::new(), Reply::Refused(refusal));
         }
@@ -74,7 +73,7 @@ impl Controller {
         (records, Reply::Assigned(results))
     }
 
-    fn assign_one(&mut self, id: NodeId, assignment: DirectoryAssignment) -> Result<Option<Record>, ErrorCode> {
+    fn assign_one(&mut self, id: NodeId, assignment: DirectoryAssignment) -> Result<Option<MetadataRecord>, ErrorCode> {
         let topic = self.state.topic_by_id(assignment.topic).ok_or(ErrorCode::UnknownTopicId)?;
         let known =
             self.state.partition(assignment.topic, assignment.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -114,7 +113,7 @@ impl Controller {
             (true, true) => {}
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
-        Ok(self.build(&name, built).map(Record::PartitionChange))
+        Ok(self.build(&name, built).map(MetadataRecord::PartitionChange))
     }
 }
 

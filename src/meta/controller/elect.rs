@@ -16,8 +16,8 @@ use super::unclean::Absence;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::image::{PartitionImage, TopicImage};
-use crate::meta::record::{PartitionChangeRecord, Record};
-use crate::meta::{LEADER_UNCHANGED, NO_LEADER, directory};
+use crate::meta::record::PartitionChangeRecord;
+use crate::meta::{LEADER_UNCHANGED, MetadataRecord, NO_LEADER, directory};
 use crate::types::{NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 
@@ -309,7 +309,11 @@ impl Controller {
         Some(record)
     }
 
-    pub(super) fn decide_elect(&mut self, election: Election, chosen: PartitionSelection) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_elect(
+        &mut self,
+        election: Election,
+        chosen: PartitionSelection,
+    ) -> (Vec<MetadataRecord>, Reply) {
         let all = chosen.is_none();
         let partitions = chosen.unwrap_or_else(|| self.every_partition());
         let mut records = Vec::new();
@@ -327,7 +331,7 @@ impl Controller {
         (records, Reply::Elected(results))
     }
 
-    fn elect_one(&mut self, name: &str, index: Partition, election: Election) -> Result<Record, Refusal> {
+    fn elect_one(&mut self, name: &str, index: Partition, election: Election) -> Result<MetadataRecord, Refusal> {
         let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
         let topic = self.state.topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
         let partition = self
@@ -375,7 +379,7 @@ impl Controller {
             built = change.build(&|id, directory| self.may_serve(id, directory));
         }
         match (self.build(name, built), election) {
-            (Some(record), _) => Ok(Record::PartitionChange(record)),
+            (Some(record), _) => Ok(MetadataRecord::PartitionChange(record)),
             (None, Election::Preferred) => {
                 let message = "The preferred leader was not available.";
                 Err(Refusal::new(ErrorCode::PreferredLeaderNotAvailable, message))
@@ -388,14 +392,14 @@ impl Controller {
     }
 
     /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
-    pub(super) fn elect_preferred_everywhere(&mut self) -> Vec<Record> {
+    pub(super) fn elect_preferred_everywhere(&mut self) -> Vec<MetadataRecord> {
         let is_not_preferred =
             |_: &TopicImage, p: &PartitionImage| p.leader != NO_LEADER && p.replicas.first() != Some(&p.leader);
         self.change_where(&is_not_preferred, |change, _| change.mode = ElectionMode::Preferred, None)
     }
 
     /// Elects leaders for leaderless partitions whose topics allow unclean election.
-    pub(super) fn elect_where_unclean_is_allowed(&mut self) -> Vec<Record> {
+    pub(super) fn elect_where_unclean_is_allowed(&mut self) -> Vec<MetadataRecord> {
         self.change_where(&|_, p| p.leader == NO_LEADER, |_, _| {}, None)
     }
 
@@ -406,7 +410,7 @@ impl Controller {
         wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
         alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
         also: Option<NodeId>,
-    ) -> Vec<Record> {
+    ) -> Vec<MetadataRecord> {
         self.change_without(wanted, alter, also, None)
     }
 
@@ -417,7 +421,7 @@ impl Controller {
         alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
         also: Option<NodeId>,
         without: Option<NodeId>,
-    ) -> Vec<Record> {
+    ) -> Vec<MetadataRecord> {
         let may_lead = |id: NodeId, directory: Uuid| {
             let is_active = Some(id) == also || self.is_active_broker(id);
             Some(id) != without && is_active && self.is_directory_online(id, directory)
@@ -439,6 +443,6 @@ impl Controller {
         }
         let records = built.into_iter().filter_map(|(topic, change)| self.build(&topic, Some(change)));
         let records: Vec<PartitionChangeRecord> = records.collect();
-        records.into_iter().map(Record::PartitionChange).collect()
+        records.into_iter().map(MetadataRecord::PartitionChange).collect()
     }
 }

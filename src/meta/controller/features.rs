@@ -3,12 +3,11 @@
 use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
 use crate::error::ErrorCode;
-use crate::meta::InitialFeatures;
 use crate::meta::feature::{
     Feature, SHARE, STREAMS, TRANSACTION, equals_highest_level, level_records, unsupported_reason,
 };
 use crate::meta::first_use::NOT_A_DOWNGRADE;
-use crate::meta::record::Record;
+use crate::meta::{InitialFeatures, MetadataRecord};
 
 impl Controller {
     pub(crate) fn set_initial_features(&mut self, features: InitialFeatures) {
@@ -24,7 +23,11 @@ impl Controller {
         }
     }
 
-    pub(super) fn decide_features(&mut self, updates: Vec<FeatureUpdate>, dry_run: DryRun) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_features(
+        &mut self,
+        updates: Vec<FeatureUpdate>,
+        dry_run: DryRun,
+    ) -> (Vec<MetadataRecord>, Reply) {
         let checked: Vec<_> = updates
             .into_iter()
             .map(|update| {

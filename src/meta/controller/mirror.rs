@@ -4,10 +4,9 @@ use super::{Controller, Refusal, check_topic_name};
 use crate::config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
 use crate::config::{ConfigError, excerpt};
 use crate::error::ErrorCode;
-use crate::meta::image::Image;
-use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirroredTopic, Promotion, State};
-use crate::meta::record::Record;
-use crate::meta::tables::{Row, Table};
+use crate::meta::MetadataRecord;
+use crate::meta::image::{Image, Overrides};
+use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirrorSource, MirroredTopic, Promotion, State};
 use crate::types::Millis;
 
 const MIRRORS_MAX: usize = 100;
@@ -22,7 +21,7 @@ impl Controller {
         &self,
         wall_clock: Millis,
         change: MirrorChange,
-    ) -> Result<Vec<Record>, Refusal> {
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
         let (image, name) = (&self.state, change.name.as_str());
         let stored = image.mirror(name);
         if change.action == MirrorAction::Create {
@@ -52,7 +51,12 @@ impl Controller {
         Ok(records)
     }
 
-    fn create_mirror(&self, at: Millis, stored: Option<Mirror>, change: &MirrorChange) -> Result<Vec<Record>, Refusal> {
+    fn create_mirror(
+        &self,
+        at: Millis,
+        stored: Option<Mirror>,
+        change: &MirrorChange,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
         let name = &change.name;
         check_topic_name(name).map_err(|_| {
             let message = "A mirror's name has 1 to 249 ASCII letters, digits, '.', '_' and '-'.";
@@ -80,7 +84,7 @@ impl Controller {
     }
 
     /// Changes the mirror's settings, and returns the records for those of its source.
-    fn configure_mirror(&self, mirror: &mut Mirror, change: &MirrorChange) -> Result<Vec<Record>, Refusal> {
+    fn configure_mirror(&self, mirror: &mut Mirror, change: &MirrorChange) -> Result<Vec<MetadataRecord>, Refusal> {
         let invalid = |error: ConfigError| Refusal::new(ErrorCode::InvalidConfig, error.to_string());
         let old = mirror.settings.clone();
         set_all(&mut mirror.settings, &change.settings)?;
@@ -91,17 +95,17 @@ impl Controller {
         }
         let Some(values) = &change.source_settings else {
             if change.action == MirrorAction::Update
-                && let Some(source) = self.state.tables().row(Table::MirrorSources, &change.name)
+                && let Some(source) = self.state.tables().mirror_sources.get(&change.name)
             {
-                check_kept_credentials(source, &old, &settings).map_err(invalid)?;
+                check_kept_credentials(&source.settings, &old, &settings).map_err(invalid)?;
             }
             return Ok(Vec::new());
         };
-        let mut source = Row::new();
+        let mut source = Overrides::new();
         set_all(&mut source, values)?;
         let (client, _) = source_security(&source).map_err(invalid)?;
         check_token_url(&client, &self.settings).map_err(invalid)?;
-        Ok(self.state.tables().replace(Table::MirrorSources, &change.name, &source))
+        Ok(self.state.tables().mirror_sources.replace(change.name.as_str(), &MirrorSource { settings: source }))
     }
 }
 
@@ -109,7 +113,7 @@ fn refuse(message: String) -> Refusal {
     Refusal::new(ErrorCode::PolicyViolation, message)
 }
 
-fn set_all(row: &mut Row, values: &[(String, Option<String>)]) -> Result<(), Refusal> {
+fn set_all(row: &mut Overrides, values: &[(String, Option<String>)]) -> Result<(), Refusal> {
     for (name, value) in values {
         match value {
             Some(value) => row.insert(name.clone(), value.clone()),
@@ -246,15 +250,15 @@ pub(super) fn cancel_promotion(mirror: &mut Mirror, topics: &mut Topics, why: &s
     }
 }
 
-fn delete(image: &Image, name: &str, topics: &Topics) -> Result<Vec<Record>, Refusal> {
+fn delete(image: &Image, name: &str, topics: &Topics) -> Result<Vec<MetadataRecord>, Refusal> {
     if let Some((topic, _)) = topics.iter().find(|(_, row)| row.state != State::Stopped) {
         return Err(refuse(format!(
             "Topic '{topic}' is still mirrored. Promote the mirror or fail it over first, which keeps the records."
         )));
     }
-    let own = [Table::Mirrors, Table::MirrorSources, Table::MirroredAcls].map(|table| (table, name));
-    let rows = image.mirrored_rows(name).map(|(topic, _)| (Table::MirroredTopics, topic)).chain(own);
-    Ok(rows.flat_map(|(table, key)| image.tables().replace(table, key, &Row::new())).collect())
+    let tables = image.tables();
+    let own = [tables.mirrors.delete(name), tables.mirror_sources.delete(name), tables.mirrored_acls.delete(name)];
+    Ok(image.mirrored_rows(name).map(|(topic, _)| tables.mirrored_topics.delete(topic)).chain(own).flatten().collect())
 }
 
 fn is_stopped() -> Refusal {

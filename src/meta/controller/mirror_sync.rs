@@ -3,16 +3,16 @@
 
 use super::mirror::cancel_promotion;
 use super::{ConfigChange, Controller, DryRun, MorePartitions, NewTopic, Reply};
+use crate::meta::codec::fields::Text;
 use crate::meta::image::{Overrides, ResourceType, TopicImage};
-use crate::meta::mirror::{Mirror, MirroredTopic, State};
-use crate::meta::record::Record;
+use crate::meta::kind::Kind;
+use crate::meta::mirror::{Mirror, MirroredAcls, MirroredTopic, State};
 use crate::meta::security::SecurityChange;
 use crate::meta::snapshot::full_partition_record;
-use crate::meta::tables::{Row, Table};
-use crate::meta::{PartitionImage, Refusal};
+use crate::meta::{MetadataRecord, PartitionImage, Refusal};
 use crate::security::acl::Acl;
 use crate::types::{Millis, PROMOTED_EPOCH, Partition, TopicId};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 /// Maximum number of ACLs that one decision changes.
 const ACL_CHANGES_MAX: usize = 2_000;
@@ -33,7 +33,7 @@ impl Controller {
         &self,
         name: &str,
         change: impl FnOnce(&mut Mirror, &mut Vec<(String, MirroredTopic)>),
-    ) -> Vec<Record> {
+    ) -> Vec<MetadataRecord> {
         let image = &self.state;
         let Some(mut mirror) = image.mirror(name) else { return Vec::new() };
         let mut topics = image.mirrored_topics(name).map(|(topic, row)| (topic.name.clone(), row)).collect();
@@ -46,10 +46,10 @@ impl Controller {
             }
             records.extend(row.records(image, topic));
         }
-        records
+        checked(records)
     }
 
-    pub(crate) fn decide_promotion_refused(&self, name: &str, promotion: i32, why: &str) -> Vec<Record> {
+    pub(crate) fn decide_promotion_refused(&self, name: &str, promotion: i32, why: &str) -> Vec<MetadataRecord> {
         self.decide_mirror_rows(name, |mirror, topics| {
             if mirror.promotions == promotion && mirror.promotion.is_some() {
                 cancel_promotion(mirror, topics, why);
@@ -64,14 +64,14 @@ impl Controller {
         factor: Option<i16>,
         wall_clock: Millis,
         source: SourceTopic,
-    ) -> Result<Vec<Record>, Refusal> {
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
         if self.state.mirror(mirror).is_none_or(|mirror| mirror.state != State::Mirroring) {
             return Ok(Vec::new());
         }
         match self.state.mirrored_row(&source.name).filter(|row| row.mirror == mirror) {
             Some(row) if row.state >= State::Stopping => Ok(Vec::new()),
-            Some(row) if self.state.topic_by_id(row.id).is_some() => self.follow_source(row, source),
-            _ => self.create_copy(mirror, factor, wall_clock, source),
+            Some(row) if self.state.topic_by_id(row.id).is_some() => self.follow_source(row, source).map(checked),
+            _ => self.create_copy(mirror, factor, wall_clock, source).map(checked),
         }
     }
 
@@ -81,7 +81,7 @@ impl Controller {
         factor: Option<i16>,
         at: Millis,
         source: SourceTopic,
-    ) -> Result<Vec<Record>, Refusal> {
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
         let brokers = i16::try_from(self.state.brokers().count().max(1)).unwrap_or(i16::MAX);
         let default = i16::try_from(self.settings.default_replication_factor).unwrap_or(i16::MAX);
         let topic = NewTopic {
@@ -107,7 +107,7 @@ impl Controller {
         Ok([row.records(&self.state, &source.name), created].concat())
     }
 
-    fn follow_source(&mut self, mut row: MirroredTopic, source: SourceTopic) -> Result<Vec<Record>, Refusal> {
+    fn follow_source(&mut self, mut row: MirroredTopic, source: SourceTopic) -> Result<Vec<MetadataRecord>, Refusal> {
         let stored = self.state.overrides(ResourceType::Topic, &source.name);
         let dropped = row.copied_settings.iter().filter(|name| !source.settings.contains_key(*name));
         let changed = source.settings.iter().filter(|(name, value)| stored.get(*name) != Some(value));
@@ -132,43 +132,43 @@ impl Controller {
     }
 
     /// Adds the source's ACLs, and deletes those that the mirror has added and the source no longer has.
-    pub(crate) fn decide_mirrored_acls(&self, mirror: &str, source: Vec<Acl>) -> Result<Vec<Record>, Refusal> {
+    pub(crate) fn decide_mirrored_acls(&self, mirror: &str, source: Vec<Acl>) -> Result<Vec<MetadataRecord>, Refusal> {
         if self.state.mirror(mirror).is_none_or(|mirror| mirror.state != State::Mirroring) {
             return Ok(Vec::new());
         }
-        let source: BTreeMap<String, Acl> = source.into_iter().map(|acl| (acl_field(&acl), acl)).collect();
-        let mut own: Row = self.state.tables().row(Table::MirroredAcls, mirror).cloned().unwrap_or_default();
-        let is_obsolete = |field: &String| own.contains_key(field) && !source.contains_key(field);
-        let obsolete = self.state.acls().iter().filter(|acl| is_obsolete(&acl_field(acl)));
-        let missing = source.values().filter(|acl| !self.state.acls().contains(acl));
-        let mut changes: Vec<SecurityChange> = missing.cloned().map(SecurityChange::AddAcl).collect();
+        let source: BTreeSet<Acl> = source.into_iter().collect();
+        let mut own = self.state.mirrored_acls(mirror).clone();
+        let obsolete = self.state.acls().iter().filter(|acl| own.contains(*acl) && !source.contains(*acl));
+        let mut missing: Vec<Acl> = source.iter().filter(|acl| !self.state.acls().contains(acl)).cloned().collect();
+        missing.sort_by_cached_key(Acl::to_stored);
+        let mut changes: Vec<SecurityChange> = missing.into_iter().map(SecurityChange::AddAcl).collect();
         changes.extend(obsolete.cloned().map(SecurityChange::RemoveAcl));
         // If the changes take several decisions, nobody has a right in between that they have neither before nor after.
         changes.sort_by_key(widens_access);
         changes.truncate(ACL_CHANGES_MAX);
         for change in &changes {
             match change {
-                SecurityChange::AddAcl(acl) => own.insert(acl_field(acl), String::new()),
-                SecurityChange::RemoveAcl(acl) => own.remove(&acl_field(acl)),
-                _ => None,
+                SecurityChange::AddAcl(acl) => own.insert(acl.clone()),
+                SecurityChange::RemoveAcl(acl) => own.remove(acl),
+                _ => false,
             };
         }
         if changes.is_empty() {
-            own.retain(|field, _| source.contains_key(field));
+            own.retain(|acl| source.contains(acl));
         }
-        let rows = self.state.tables().replace(Table::MirroredAcls, mirror, &own);
-        Ok([self.decide_security(changes)?, rows].concat())
+        let rows = self.state.tables().mirrored_acls.replace(mirror, &MirroredAcls { acls: own });
+        Ok(checked([self.decide_security(changes)?, rows].concat()))
     }
 }
 
-fn accepted((records, reply): (Vec<Record>, Reply)) -> Result<Vec<Record>, Refusal> {
+fn accepted((records, reply): (Vec<MetadataRecord>, Reply)) -> Result<Vec<MetadataRecord>, Refusal> {
     match reply {
         Reply::Refused(refusal) => Err(refusal),
         _ => Ok(records),
     }
 }
 
-fn promoted_partitions(topic: &TopicImage) -> impl Iterator<Item = Record> {
+fn promoted_partitions(topic: &TopicImage) -> impl Iterator<Item = MetadataRecord> {
     topic.partitions.iter().enumerate().map(|(index, partition)| {
         let leader_epoch = PROMOTED_EPOCH.max(partition.leader_epoch + 1);
         let promoted =
@@ -177,9 +177,12 @@ fn promoted_partitions(topic: &TopicImage) -> impl Iterator<Item = Record> {
     })
 }
 
-/// Identifies an ACL in its mirror's row. The resource name and the principal may both contain spaces.
-fn acl_field(acl: &Acl) -> String {
-    format!("{} {} {}", acl.name.len(), acl.name, crate::meta::security::encode_acl(acl))
+/// Holds a mirror to what [`Kind::handling`] says of it.
+fn checked(records: Vec<MetadataRecord>) -> Vec<MetadataRecord> {
+    for kind in records.iter().map(Kind::of) {
+        assert!(kind.is_changed_by_mirrors(), "a mirror leaves {kind:?} untouched");
+    }
+    records
 }
 
 fn widens_access(change: &SecurityChange) -> bool {

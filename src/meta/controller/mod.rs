@@ -1,8 +1,8 @@
 //! The controller: turns commands into metadata records and publishes them once they are committed.
 //!
-//! `decide` is pure except for seeds and sessions, which replay does not depend on. Only [`Image::replay`] changes the
+//! `decide` is pure except for seeds and sessions, which replay does not depend on. Only [`Image::apply`] changes the
 //! state that decisions are based on. That state includes uncommitted records, so nothing in it is exposed before
-//! [`Controller::committed`] returns it, and each reply waits for its records.
+//! [`Controller::commit_batch`] returns it, and each reply waits for its records.
 //!
 //! Only the active controller makes decisions. This is the quorum leader, after [`Controller::activate`]. In-memory
 //! state, such as heartbeat times, is reset on every activation.
@@ -32,8 +32,8 @@ mod unclean;
 mod tests;
 
 pub use command::{
-    Command, Committed, ConfigChange, Created, DirectoryAssignment, DryRun, Election, FactorChange, FeatureUpdate,
-    Heartbeat, IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment, PartitionResult,
+    Command, ConfigChange, Created, DirectoryAssignment, DryRun, Election, FactorChange, FeatureUpdate, Heartbeat,
+    IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment, PartitionResult,
     PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
 };
 pub use replication_policy::static_config_features;
@@ -41,16 +41,15 @@ pub(crate) use tables::broker_without_tables;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
 use super::image::{BrokerImage, Image, ResourceType, TopicImage};
-use super::record::Record;
 use super::security::InitialCredential;
-use super::tables::Table;
-use super::{InitialFeatures, NO_LEADER};
+use super::{InitialFeatures, MetadataRecord, NO_LEADER};
 use crate::config::security::TokenSettings;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
 use brokers::Session;
+use command::CommittedBatch;
 use security::Entropy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,10 +66,12 @@ pub struct Controller {
     settings: Arc<BrokerSettings>,
     state: Image,
     /// Records and replies that have not been proposed to the log yet.
-    pending_records: Vec<Record>,
+    pending_records: Vec<MetadataRecord>,
     pending_replies: Vec<(u64, Reply)>,
     /// The batch in flight.
     in_flight: Option<InFlightBatch>,
+    /// Owns the slice that the released [`Controller::take_batch`] returns. Only that adapter fills it.
+    pub(crate) released_batch: Vec<super::record::Record>,
     /// Seed for topic ids.
     seed: [u64; 2],
     /// Seed for breaking ties in replica placement.
@@ -103,7 +104,7 @@ pub struct Controller {
 
 #[derive(Debug)]
 struct InFlightBatch {
-    records: Vec<Record>,
+    records: Vec<MetadataRecord>,
     replies: Vec<(u64, Reply)>,
 }
 
@@ -118,6 +119,7 @@ impl Controller {
             pending_records: Vec::new(),
             pending_replies: Vec::new(),
             in_flight: None,
+            released_batch: Vec::new(),
             seed,
             place_seed: seed[0].rotate_left(29) ^ seed[1],
             entropy: Entropy::default(),
@@ -159,7 +161,7 @@ impl Controller {
         let balance = cluster.auto_leader_rebalance_enable;
         self.balance_at = balance.then(|| now.saturating_add(cluster.leader_imbalance_check_interval_ms.max(1)));
         self.unclean_at = Some(now);
-        let has_tokens = self.state.tables().count(Table::DelegationTokens) > 0;
+        let has_tokens = self.state.tables().delegation_tokens.count() > 0;
         self.token_check_at = (has_tokens || TokenSettings::of(&self.settings).is_some()).then_some(now);
         self.apply_initial_features();
         self.initial_users_due =
@@ -176,13 +178,13 @@ impl Controller {
     /// partitions would treat the new producer's batches as duplicates.
     pub fn skip_producer_ids(&mut self, node: NodeId) {
         let next = self.state.next_producer_id().saturating_add(LOST_PRODUCER_IDS);
-        self.apply(vec![Record::producer_ids(node, next)]);
+        self.apply(vec![MetadataRecord::producer_ids(node, next)]);
     }
 
     /// Records the cluster id: the one that the operator has named, or else a random one.
     pub(crate) fn record_cluster_id(&mut self, named: Option<Uuid>) {
         let id = named.unwrap_or_else(|| self.new_id());
-        self.apply(vec![Record::cluster_id(id)]);
+        self.apply(vec![MetadataRecord::cluster_id(id)]);
     }
 
     /// Stops being the active controller. Returns the tokens of the commands that will get no reply.
@@ -205,7 +207,7 @@ impl Controller {
         self.active
     }
 
-    /// Processes a command. [`Controller::committed`] returns its reply under `token` once its records are durable.
+    /// Processes a command. Its reply is returned under `token` with the batch that commits its records.
     pub fn submit(&mut self, now: Millis, token: u64, command: Command) {
         self.now = now;
         let (records, reply) = self.decide(now, command);
@@ -244,8 +246,8 @@ impl Controller {
     }
 
     /// Returns the next batch to propose, unless one is in flight. A batch may hold only replies, in which case
-    /// [`Controller::committed`] can be called immediately.
-    pub fn take_batch(&mut self) -> Option<&[Record]> {
+    /// [`Controller::commit_batch`] can be called immediately.
+    pub(crate) fn next_batch(&mut self) -> Option<&[MetadataRecord]> {
         if self.in_flight.is_some() || (self.pending_records.is_empty() && self.pending_replies.is_empty()) {
             return None;
         }
@@ -255,7 +257,7 @@ impl Controller {
     }
 
     /// Marks the batch in flight as committed. A broker that has replayed the log up to `end` has seen it.
-    pub fn committed(&mut self, end: Offset) -> Option<Committed> {
+    pub(crate) fn commit_batch(&mut self, end: Offset) -> Option<CommittedBatch> {
         let flight = self.in_flight.take()?;
         for record in &flight.records {
             self.on_record_committed(record, end);
@@ -279,14 +281,14 @@ impl Controller {
         self.log_messages.push((level, message));
     }
 
-    fn apply(&mut self, records: Vec<Record>) {
+    fn apply(&mut self, records: Vec<MetadataRecord>) {
         for record in &records {
-            self.state.replay(record);
+            self.state.apply(record);
         }
         self.pending_records.extend(records);
     }
 
-    fn decide(&mut self, now: Millis, command: Command) -> (Vec<Record>, Reply) {
+    fn decide(&mut self, now: Millis, command: Command) -> (Vec<MetadataRecord>, Reply) {
         match command {
             Command::CreateTopics { topics, dry_run } => self.decide_create(topics, dry_run),
             Command::DeleteTopics(ids) => self.decide_delete(ids),
@@ -299,13 +301,13 @@ impl Controller {
                     return (Vec::new(), Reply::Refused(refusal));
                 }
                 let first = self.first_free_producer_id();
-                let record = Record::producer_ids(broker, first + PRODUCER_ID_BLOCK);
+                let record = MetadataRecord::producer_ids(broker, first + PRODUCER_ID_BLOCK);
                 (vec![record], Reply::ProducerIds(first))
             }
             Command::BumpLeaderEpochs(partitions) => {
                 let led = partitions.into_iter().filter_map(|(id, index)| {
                     let leader = self.state.partition(id, index)?.leader;
-                    (leader != NO_LEADER).then(|| Record::new_leader(id, index, leader))
+                    (leader != NO_LEADER).then(|| MetadataRecord::new_leader(id, index, leader))
                 });
                 (led.collect(), Reply::Done)
             }
@@ -325,7 +327,7 @@ impl Controller {
         }
     }
 
-    fn decide_configs(&mut self, now: Millis, changes: Vec<ConfigChange>) -> (Vec<Record>, Reply) {
+    fn decide_configs(&mut self, now: Millis, changes: Vec<ConfigChange>) -> (Vec<MetadataRecord>, Reply) {
         if let Some(refusal) = self.check_config_size(&changes).or_else(|| self.check_flush_change(&changes)) {
             return (Vec::new(), Reply::Refused(refusal));
         }
@@ -340,12 +342,12 @@ impl Controller {
                         let wanted = value.as_deref().and_then(|value| value.trim().parse::<usize>().ok());
                         let falls =
                             wanted.is_none_or(|wanted| wanted < self.replication_policy(topic).min_isr_for(NO_LEADER));
-                        records.extend((falls && self.has_elr(topic)).then(|| Record::clear_elr(topic)));
+                        records.extend((falls && self.has_elr(topic)).then(|| MetadataRecord::clear_elr(topic)));
                     }
                     "unclean.leader.election.enable" => self.unclean_at = self.unclean_at.map(|_| now),
                     _ => {}
                 }
-                records.push(Record::config(resource, &name, key, value));
+                records.push(MetadataRecord::config(resource, &name, key, value));
             }
         }
         (records, Reply::Done)

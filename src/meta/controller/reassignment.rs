@@ -8,8 +8,8 @@ use super::command::{
 use super::elect::{ElectionMode, PartitionChangeBuilder};
 use super::limits::ReplicaBudget;
 use crate::error::ErrorCode;
+use crate::meta::MetadataRecord;
 use crate::meta::image::PartitionImage;
-use crate::meta::record::Record;
 use crate::types::{NodeId, Partition};
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ impl Controller {
         &mut self,
         partitions: Vec<Reassignment>,
         factor_change: FactorChange,
-    ) -> (Vec<Record>, Reply) {
+    ) -> (Vec<MetadataRecord>, Reply) {
         let mut records = Vec::new();
         let mut results: Vec<PartitionResult> = Vec::new();
         let mut seen: BTreeSet<(String, Partition)> = BTreeSet::new();
@@ -41,7 +41,7 @@ impl Controller {
         wanted: Reassignment,
         factor_change: FactorChange,
         budget: &mut ReplicaBudget,
-    ) -> Result<Option<Record>, Refusal> {
+    ) -> Result<Option<MetadataRecord>, Refusal> {
         let Reassignment { topic: name, partition: index, replicas } = wanted;
         let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
         let topic = self.state.topic(&name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
@@ -103,7 +103,7 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
-        Ok(self.build(&name, built).map(Record::PartitionChange))
+        Ok(self.build(&name, built).map(MetadataRecord::PartitionChange))
     }
 
     pub(super) fn ongoing(&self, chosen: PartitionSelection) -> Vec<OngoingReassignment> {

@@ -5,12 +5,12 @@ use super::command::{ConfigChange, DryRun, NewTopic, Refusal, Reply};
 use super::limits::ReplicaBudget;
 use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
-use crate::meta::backup::{COPYING, PURGING, RestoredTopic, TopicBackup};
-use crate::meta::backup_state::{BACKUP_ID, DEFAULTS_AGREE, REPORTS_TO, WRITES, set};
+use crate::meta::MetadataRecord;
+use crate::meta::backup::{RestoredTopic, RestoredTopicField, RestoredTopicRow, TopicBackup};
+use crate::meta::backup_state::{BackupField, GracePeriod, set};
 use crate::meta::image::{Overrides, ResourceType, TopicImage};
-use crate::meta::record::Record;
+use crate::meta::rows::TableRow;
 use crate::meta::security::SecurityChange;
-use crate::meta::tables::{Row, Table};
 use crate::record::transactions::Cut;
 use crate::types::{Epoch, ProducerId, TopicId};
 
@@ -20,7 +20,7 @@ const LEADER_EPOCH_GAP: Epoch = 1_000;
 /// The size of the range of producer ids that a cluster with a remote store starts in.
 const PRODUCER_ID_RANGE: ProducerId = 1 << 32;
 
-type Decision = Result<(Vec<Record>, Reply), Refusal>;
+type Decision = Result<(Vec<MetadataRecord>, Reply), Refusal>;
 
 /// A topic to restore.
 #[derive(Clone, Debug)]
@@ -51,9 +51,9 @@ impl Controller {
     pub(crate) fn decide_backup_write(&mut self) -> Decision {
         let writes = self.state.backup_writes().unwrap_or(0) + 1;
         let mut records =
-            vec![set(WRITES, Some(writes.to_string())), set(REPORTS_TO, Some(format!("{} {writes}", self.node)))];
+            vec![set(BackupField::Writes(Some(writes))), set(BackupField::ReportsTo(Some((self.node, writes))))];
         if self.state.backup_id().is_none() {
-            records.push(set(BACKUP_ID, Some(self.new_id().to_text())));
+            records.push(set(BackupField::Id(Some(self.new_id()))));
         }
         Ok((records, Reply::Done))
     }
@@ -71,44 +71,43 @@ impl Controller {
     }
 
     /// The table records that accompany a topic's deletion. Its row stays until its objects are deleted.
-    pub(super) fn records_of_deletion(&self, topic: &TopicImage) -> Vec<Record> {
-        let (tables, key) = (self.state.tables(), topic.id.to_text());
-        let mut records = tables.replace(Table::RestoredTopics, &key, &Row::new());
+    pub(super) fn records_of_deletion(&self, topic: &TopicImage) -> Vec<MetadataRecord> {
+        let mut records = self.state.tables().restored_topics.delete(topic.id);
         let may_have_objects = self.state.backup_id().is_some()
             || (RemoteSettings::of(&self.settings).is_some() && self.check_brokers_read_tables().is_ok());
         if may_have_objects && let Some(backup) = TopicBackup::of(&self.state, &self.settings, topic) {
-            let row = TopicBackup { deleted_at: Some(self.now), ..backup }.row();
-            records.extend(tables.replace(Table::RemoteTopics, &key, &row));
+            let row = TopicBackup { deleted_at: Some(self.now), ..backup };
+            records.extend(row.into_records(&self.state));
         }
         records
     }
 
     /// Ends the grace period of a deleted topic, unless it has been restored since the caller read its row.
     pub(crate) fn decide_purge(&self, topic: &TopicBackup) -> Decision {
-        if TopicBackup::find(&self.state, topic.id).as_ref() != Some(topic)
+        let stored = TopicBackup::find(&self.state, topic.id);
+        if stored.map(|stored| TopicBackup { waited_ms: topic.waited_ms, ..stored }).as_ref() != Some(topic)
             || RestoredTopic::is_copying_from(&self.state, topic.id)
         {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "The topic was restored meanwhile."));
         }
-        Ok((vec![Table::RemoteTopics.record(&topic.id.to_text(), PURGING, Some(String::new()))], Reply::Done))
+        Ok((vec![GracePeriod::Deletion(topic.id).end()], Reply::Done))
     }
 
     /// Forgets a deleted topic that has no objects left.
-    pub(crate) fn decide_purged(&self, id: TopicId) -> (Vec<Record>, Reply) {
+    pub(crate) fn decide_purged(&self, id: TopicId) -> (Vec<MetadataRecord>, Reply) {
         let is_purging = TopicBackup::find(&self.state, id).is_some_and(|topic| topic.is_purging);
-        let records = is_purging.then(|| self.state.tables().replace(Table::RemoteTopics, &id.to_text(), &Row::new()));
+        let records = is_purging.then(|| self.state.tables().remote_topics.delete(id));
         (records.unwrap_or_default(), Reply::Done)
     }
 
     /// Records that a restored topic has its own backup. A source with gaps stays, because its objects may return.
-    pub(crate) fn decide_copied(&self, id: TopicId, has_gaps: bool) -> (Vec<Record>, Reply) {
+    pub(crate) fn decide_copied(&self, id: TopicId, has_gaps: bool) -> (Vec<MetadataRecord>, Reply) {
         let mut records = Vec::new();
         let origin = RestoredTopic::find(&self.state, id).filter(|_| has_gaps);
         if let Some(source) = origin.and_then(|origin| TopicBackup::find(&self.state, origin.source)) {
-            let (key, row) = (source.id.to_text(), TopicBackup { is_lost: true, ..source }.row());
-            records = self.state.tables().replace(Table::RemoteTopics, &key, &row);
+            records = TopicBackup { is_lost: true, ..source }.into_records(&self.state);
         }
-        records.push(Table::RestoredTopics.record(&id.to_text(), COPYING, None));
+        records.push(RestoredTopicRow::record(id, RestoredTopicField::Copying(false)));
         (records, Reply::Done)
     }
 
@@ -140,27 +139,26 @@ impl Controller {
             records.iter_mut().for_each(|record| resume_in_place(record, source.id, epochs));
         }
         // A broker must know of the restore when it opens a log, so these records come first.
-        let (tables, source_key) = (self.state.tables(), source.id.to_text());
+        let tables = self.state.tables();
         let origin = RestoredTopic { restored_at: self.now, is_copying: in_place.is_none(), ..origin };
-        let mut all = tables.replace(Table::RestoredTopics, &created.id.to_text(), &origin.row(&cuts));
+        let mut all = tables.restored_topics.replace(created.id, &origin.row(&cuts));
         match method {
-            RestoreMethod::InPlace(_) => all.extend(tables.replace(Table::RemoteTopics, &source_key, &Row::new())),
-            RestoreMethod::Replace if tables.row(Table::RemoteTopics, &source_key).is_none() => {
-                let row = TopicBackup { deleted_at: Some(self.now), is_replaced: true, ..source }.row();
-                all.extend(tables.replace(Table::RemoteTopics, &source_key, &row));
+            RestoreMethod::InPlace(_) => all.extend(tables.remote_topics.delete(source.id)),
+            RestoreMethod::Replace if !tables.remote_topics.contains(&source.id) => {
+                let row = TopicBackup { deleted_at: Some(self.now), is_replaced: true, ..source };
+                all.extend(row.into_records(&self.state));
             }
             RestoreMethod::Replace | RestoreMethod::Copy => {
                 // The grace period of a deleted source begins again.
                 if let Some(deleted) = TopicBackup::find(&self.state, source.id) {
-                    let row =
-                        TopicBackup { is_lost: deleted.is_lost && method == RestoreMethod::Copy, ..deleted }.row();
-                    all.extend(tables.replace(Table::RemoteTopics, &source_key, &row));
+                    let row = TopicBackup { is_lost: deleted.is_lost && method == RestoreMethod::Copy, ..deleted };
+                    all.extend(row.into_records(&self.state));
                 }
             }
         }
         if next_producer_id > self.state.next_producer_id() {
             // The backup may be older than the source's last allocation.
-            all.push(Record::producer_ids(self.node, next_producer_id.saturating_add(PRODUCER_ID_RANGE)));
+            all.push(MetadataRecord::producer_ids(self.node, next_producer_id.saturating_add(PRODUCER_ID_RANGE)));
         }
         all.extend(records);
         if dry_run == DryRun::Yes {
@@ -173,7 +171,7 @@ impl Controller {
     fn restored_configs(&self, source: &TopicBackup) -> Overrides {
         let is_only_broker = self.settings.cluster.roles.broker && self.state.brokers().count() <= 1;
         let are_shared = is_only_broker
-            || (self.state.backup_field(DEFAULTS_AGREE).is_some() && self.state.brokers().all(|broker| !broker.fenced));
+            || (self.state.backup_state().defaults_agree && self.state.brokers().all(|broker| !broker.fenced));
         let defaults = if are_shared { self.state.retention_defaults(&self.settings) } else { Overrides::new() };
         let differing = source.defaults.iter().filter(|(name, value)| defaults.get(*name) != Some(value));
         differing.chain(&source.configs).map(|(name, value)| (name.clone(), value.clone())).collect()
@@ -183,7 +181,7 @@ impl Controller {
     pub(crate) fn decide_restore_configs(
         &mut self,
         configs: Vec<(ResourceType, String, Overrides)>,
-    ) -> (Vec<Record>, Reply) {
+    ) -> (Vec<MetadataRecord>, Reply) {
         let missing = |(resource, name, overrides): (ResourceType, String, Overrides)| {
             let stored = self.state.overrides(resource, &name);
             let values = overrides.into_iter().filter(|(key, _)| !stored.contains_key(key));
@@ -202,10 +200,10 @@ impl Controller {
 
 /// Changes a new topic's record so that the topic continues in the bucket. Each partition starts as after an unclean
 /// election: its leader is the only member of the ISR, and restarts its log at the end of the manifest.
-fn resume_in_place(record: &mut Record, id: TopicId, epochs: &[Epoch]) {
+fn resume_in_place(record: &mut MetadataRecord, id: TopicId, epochs: &[Epoch]) {
     match record {
-        Record::Topic(topic) => topic.topic_id = id,
-        Record::Partition(partition) => {
+        MetadataRecord::Topic(topic) => topic.topic_id = id,
+        MetadataRecord::Partition(partition) => {
             partition.topic_id = id;
             partition.leader_epoch = epochs[partition.partition_id as usize].saturating_add(LEADER_EPOCH_GAP);
             partition.isr.truncate(1);

@@ -11,8 +11,8 @@ use crate::config::listener::SecurityProtocol;
 use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
+use crate::meta::MetadataRecord;
 use crate::meta::image::BrokerImage;
-use crate::meta::record::Record;
 use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
 use crate::types::Millis;
@@ -98,7 +98,7 @@ impl Controller {
         self.pending_replies.push((token, reply));
     }
 
-    pub(super) fn decide_security(&self, changes: Vec<SecurityChange>) -> Result<Vec<Record>, Refusal> {
+    pub(super) fn decide_security(&self, changes: Vec<SecurityChange>) -> Result<Vec<MetadataRecord>, Refusal> {
         let refuse = |message: String| Err(Refusal::new(ErrorCode::PolicyViolation, message));
         let stored = self.state.security();
         let (mut entries, mut key_bytes, mut change_bytes) = (stored.entries, stored.key_bytes, 0);
@@ -123,7 +123,7 @@ impl Controller {
                      Split it."
                 ));
             }
-            records.push(Record::Config(record));
+            records.push(MetadataRecord::Security(change));
         }
         if entries > stored.entries && (entries > ENTRIES_MAX || key_bytes > KEY_BYTES_MAX) {
             return refuse(format!(
@@ -196,11 +196,11 @@ impl Controller {
         if self.state.security().contains(&marker) {
             return;
         }
-        let mut records = vec![marker.record()];
+        let mut records = vec![MetadataRecord::Security(marker)];
         if self.state.scram_credential(&user, mechanism).is_none() {
             self.log(Level::Info, format!("creating the initial {} user {user:?}", mechanism.name()));
             let credential = Some(derive(self));
-            records.push(SecurityChange::Credential { user, mechanism, credential }.record());
+            records.push(MetadataRecord::Security(SecurityChange::Credential { user, mechanism, credential }));
         }
         self.apply(records);
     }

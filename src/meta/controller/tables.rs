@@ -3,9 +3,7 @@
 use super::Controller;
 use super::command::{Refusal, Registration, Reply};
 use crate::error::ErrorCode;
-use crate::meta::Image;
-use crate::meta::record::Record;
-use crate::meta::tables::Table;
+use crate::meta::{Image, MetadataRecord};
 use crate::types::{Millis, NodeId};
 
 /// The feature with which a broker registers that it can read table records.
@@ -29,11 +27,11 @@ impl Controller {
         &mut self,
         now: Millis,
         token: u64,
-        decide: impl FnOnce(&mut Controller) -> Result<(Vec<Record>, Reply), Refusal>,
+        decide: impl FnOnce(&mut Controller) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
     ) {
         self.now = now;
         let decided = decide(self).and_then(|(records, reply)| {
-            if records.iter().any(|record| Table::changed_by(record).is_some()) {
+            if records.iter().any(|record| matches!(record, MetadataRecord::Table(_))) {
                 self.check_brokers_read_tables()?;
             }
             Ok((records, reply))

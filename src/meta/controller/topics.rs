@@ -7,10 +7,10 @@ use super::place::{UsableBroker, place};
 use super::{Controller, splitmix};
 use crate::config::{TopicSettings, check_length};
 use crate::error::ErrorCode;
+use crate::meta::MetadataRecord;
 use crate::meta::backup::check_tiering;
 use crate::meta::image::{Overrides, PartitionImage, ResourceType};
 use crate::meta::mirror::read_only_message;
-use crate::meta::record::Record;
 use crate::types::{NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 pub(super) type Placement = (Vec<NodeId>, Vec<NodeId>);
 
 impl Controller {
-    pub(super) fn decide_create(&mut self, topics: Vec<NewTopic>, dry_run: DryRun) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_create(&mut self, topics: Vec<NewTopic>, dry_run: DryRun) -> (Vec<MetadataRecord>, Reply) {
         let mut records = Vec::new();
         let mut results = Vec::new();
         let mut names: BTreeSet<String> = BTreeSet::new();
@@ -56,7 +56,7 @@ impl Controller {
         &mut self,
         topic: NewTopic,
         budget: &mut ReplicaBudget,
-        records: &mut Vec<Record>,
+        records: &mut Vec<MetadataRecord>,
     ) -> Result<Created, Refusal> {
         if topic.name == crate::meta::METADATA_TOPIC {
             let message = format!("Creation of internal topic {} is prohibited.", topic.name);
@@ -90,9 +90,10 @@ impl Controller {
         budget.reserve(self, &partitions)?;
 
         let id = self.new_id();
-        records.push(Record::topic(&topic.name, id));
-        records
-            .extend(overrides.into_iter().map(|(k, v)| Record::config(ResourceType::Topic, &topic.name, k, Some(v))));
+        records.push(MetadataRecord::topic(&topic.name, id));
+        records.extend(
+            overrides.into_iter().map(|(k, v)| MetadataRecord::config(ResourceType::Topic, &topic.name, k, Some(v))),
+        );
         let created = Created {
             id,
             partitions: partitions.len() as i32,
@@ -182,9 +183,9 @@ impl Controller {
         Ok((replicas, isr))
     }
 
-    fn new_partition(&self, id: TopicId, index: Partition, (replicas, isr): Placement) -> Record {
+    fn new_partition(&self, id: TopicId, index: Partition, (replicas, isr): Placement) -> MetadataRecord {
         let directories = replicas.iter().map(|id| self.only_directory(*id)).collect();
-        Record::new_partition(id, index, replicas, isr, directories)
+        MetadataRecord::new_partition(id, index, replicas, isr, directories)
     }
 
     fn active_of(&self, replicas: &[NodeId]) -> Vec<NodeId> {
@@ -257,14 +258,14 @@ impl Controller {
         }
     }
 
-    pub(super) fn decide_delete(&self, ids: Vec<TopicId>) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_delete(&self, ids: Vec<TopicId>) -> (Vec<MetadataRecord>, Reply) {
         let mut records = Vec::new();
         let mut results = Vec::new();
         for id in ids {
             match self.state.topic_by_id(id) {
                 Some(topic) => {
                     records.extend(self.records_of_deletion(topic));
-                    records.push(Record::remove_topic(id));
+                    records.push(MetadataRecord::remove_topic(id));
                     results.push((id, Ok(topic.name.clone())));
                 }
                 None => {
@@ -276,7 +277,11 @@ impl Controller {
         (records, Reply::Deleted(results))
     }
 
-    pub(super) fn decide_partitions(&mut self, topics: Vec<MorePartitions>, dry_run: DryRun) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_partitions(
+        &mut self,
+        topics: Vec<MorePartitions>,
+        dry_run: DryRun,
+    ) -> (Vec<MetadataRecord>, Reply) {
         let mut records = Vec::new();
         let mut results = Vec::new();
         let mut names: BTreeSet<String> = BTreeSet::new();
@@ -305,7 +310,7 @@ impl Controller {
         &mut self,
         more: MorePartitions,
         budget: &mut ReplicaBudget,
-        records: &mut Vec<Record>,
+        records: &mut Vec<MetadataRecord>,
     ) -> Result<(), Refusal> {
         let MorePartitions { topic: name, total, assignments } = more;
         let topic = self.state.topic(&name).ok_or_else(|| {

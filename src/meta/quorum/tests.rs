@@ -3,7 +3,7 @@
 mod formations;
 
 use super::*;
-use crate::meta::record::{Record, encode_batch};
+use crate::meta::{MetadataRecord, encode_records};
 use crate::types::Uuid;
 use raft::eraftpb::MessageType;
 
@@ -102,13 +102,13 @@ fn a_snapshot_replaces_its_entries() {
 
 #[test]
 fn a_log_of_an_older_version_is_committed() {
-    let records = [Record::topic("a", Uuid([1; 16])), Record::partition(Uuid([1; 16]), 0, vec![1])];
+    let records = [MetadataRecord::topic("a", Uuid([1; 16])), MetadataRecord::partition(Uuid([1; 16]), 0, vec![1])];
     let mut journal: Vec<u8> =
-        records.iter().flat_map(|record| encode_batch(0, std::slice::from_ref(record))).collect();
+        records.iter().flat_map(|record| encode_records(0, std::slice::from_ref(record))).collect();
     let old = journal.clone();
     let (mut q, restored) = open(1, &[1], &journal);
     assert_eq!(restored.snapshot, Some(SnapshotData { index: 1, data: old.clone() }));
-    assert_eq!(crate::meta::record::decode_log(&old), Ok(records.to_vec()));
+    assert_eq!(crate::meta::decode_records(&old), Ok(records.to_vec()));
     q.campaign();
     q.propose(b"new".to_vec()).expect("the node is the leader");
     settle(&mut q, &mut journal);

@@ -2,9 +2,9 @@
 
 use crate::error::ErrorCode;
 use crate::meta::feature::{Feature, GROUP, METADATA, SHARE, STREAMS};
-use crate::meta::record::Record;
 use crate::meta::{
-    Command, Controller, DryRun, FeatureUpdate, FirstUse, Image, InitialFeatures, LevelChange, Registration, Reply,
+    Command, Controller, DryRun, FeatureUpdate, FirstUse, Image, InitialFeatures, LevelChange, MetadataRecord,
+    Registration, Reply,
 };
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ fn released_broker() -> Registration {
 
 fn image_with_released_broker() -> Image {
     let mut image = Image::default();
-    image.replay(&Record::register(&released_broker(), 1));
+    image.apply(&MetadataRecord::register(&released_broker(), 1));
     image
 }
 
@@ -27,8 +27,8 @@ fn start(image: Image, features: InitialFeatures) -> Controller {
 
 fn run(controller: &mut Controller, command: Command) -> Option<Reply> {
     controller.submit(0, 1, command);
-    controller.take_batch()?;
-    controller.committed(1)?.1.pop().map(|(_, reply)| reply)
+    controller.next_batch()?;
+    controller.commit_batch(1)?.1.pop().map(|(_, reply)| reply)
 }
 
 fn first_use(controller: &mut Controller, feature: Feature) -> FirstUse {

@@ -152,8 +152,8 @@ fn config_size_is_limited() {
         let values = (0..settings).map(|number| (number.to_string(), value.map(str::to_owned))).collect();
         let change = ConfigChange { resource: ResourceType::Group, name, values };
         controller.submit(0, 0, Command::SetConfigs(vec![change]));
-        controller.take_batch().expect("a batch with a reply");
-        let (_, mut replies) = controller.committed(0).expect("the batch");
+        controller.next_batch().expect("a batch with a reply");
+        let (_, mut replies) = controller.commit_batch(0).expect("the batch");
         match replies.remove(0).1 {
             Reply::Refused(refusal) => Some((refusal.code, refusal.message)),
             _ => None,

@@ -4,7 +4,7 @@ use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
 use crate::event::DisconnectReason;
 use crate::meta::directory::LOST;
-use crate::meta::record::{PartitionChangeRecord, Record};
+use crate::meta::record::PartitionChangeRecord;
 use crate::meta::*;
 use crate::types::{Millis, NodeId, Uuid};
 use std::fmt::Write as _;
@@ -220,13 +220,13 @@ impl ScriptRunner {
     }
 
     fn commit(&mut self) {
-        while let Some(records) = self.controller.take_batch() {
+        while let Some(records) = self.controller.next_batch() {
             self.end += i64::from(!records.is_empty());
-            let (records, replies) = self.controller.committed(self.end).expect("a batch is in flight");
+            let (records, replies) = self.controller.commit_batch(self.end).expect("a batch is in flight");
             for record in &records {
                 let text = self.record(record);
                 writeln!(self.out, "{text}").expect("memory");
-                self.image.replay(record);
+                self.image.apply(record);
             }
             for (level, message) in self.controller.take_notes() {
                 writeln!(self.out, "{level:?}: {message}").expect("memory");
@@ -237,11 +237,11 @@ impl ScriptRunner {
         }
     }
 
-    fn record(&self, record: &Record) -> String {
+    fn record(&self, record: &MetadataRecord) -> String {
         let topic = |id| self.image.topic_by_id(id).map_or("?", |topic| topic.name.as_str());
         match record {
-            Record::Topic(r) => format!("topic {}", r.name),
-            Record::Partition(r) => format!(
+            MetadataRecord::Topic(r) => format!("topic {}", r.name),
+            MetadataRecord::Partition(r) => format!(
                 "{}-{}: leader {}, replicas {:?}, isr {:?}",
                 topic(r.topic_id),
                 r.partition_id,
@@ -249,20 +249,27 @@ impl ScriptRunner {
                 r.replicas,
                 r.isr
             ),
-            Record::PartitionChange(r) => format!("{}-{}: {}", topic(r.topic_id), r.partition_id, changes(r)),
-            Record::Config(r) => format!("config {} {}={}", r.resource_name, r.name, r.value.as_deref().unwrap_or("-")),
-            Record::RegisterBroker(r) => format!("broker {} under epoch {}", r.broker_id, r.broker_epoch),
-            Record::UnregisterBroker(r) => format!("no broker {} any more", r.broker_id),
-            Record::BrokerChange(r) if r.in_controlled_shutdown > 0 => format!("broker {} is to stop", r.broker_id),
-            Record::BrokerChange(r) if !r.log_dirs.is_empty() => {
+            MetadataRecord::PartitionChange(r) => format!("{}-{}: {}", topic(r.topic_id), r.partition_id, changes(r)),
+            MetadataRecord::Config(r) => {
+                format!("config {} {}={}", r.resource_name, r.name, r.value.as_deref().unwrap_or("-"))
+            }
+            MetadataRecord::RegisterBroker(r) => format!("broker {} under epoch {}", r.broker_id, r.broker_epoch),
+            MetadataRecord::UnregisterBroker(r) => format!("no broker {} any more", r.broker_id),
+            MetadataRecord::BrokerChange(r) if r.in_controlled_shutdown > 0 => {
+                format!("broker {} is to stop", r.broker_id)
+            }
+            MetadataRecord::BrokerChange(r) if !r.log_dirs.is_empty() => {
                 let left: Vec<u8> = r.log_dirs.iter().map(|dir| dir.0[0]).collect();
                 format!("broker {} has directories {left:?}", r.broker_id)
             }
-            Record::BrokerChange(r) if r.fenced > 0 => format!("broker {} is fenced", r.broker_id),
-            Record::BrokerChange(r) => format!("broker {} is unfenced", r.broker_id),
-            Record::FeatureLevel(r) => format!("{} is at level {}", r.name, r.feature_level),
-            Record::ClearElr(r) => format!("no elr of {}", r.topic_name),
-            Record::RemoveTopic(_) | Record::ProducerIds(_) => format!("{record:?}"),
+            MetadataRecord::BrokerChange(r) if r.fenced > 0 => format!("broker {} is fenced", r.broker_id),
+            MetadataRecord::BrokerChange(r) => format!("broker {} is unfenced", r.broker_id),
+            MetadataRecord::FeatureLevel(r) => format!("{} is at level {}", r.name, r.feature_level),
+            MetadataRecord::ClearElr(r) => format!("no elr of {}", r.topic_name),
+            MetadataRecord::RemoveTopic(_)
+            | MetadataRecord::ProducerIds(_)
+            | MetadataRecord::Security(_)
+            | MetadataRecord::Table(_) => format!("{record:?}"),
         }
     }
 

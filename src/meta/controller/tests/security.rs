@@ -5,8 +5,11 @@ use crate::config::listener::SecurityProtocol;
 use crate::config::security::{InitialUser, Mechanism, Secret};
 use crate::error::ErrorCode;
 use crate::meta::controller::security::security_features;
-use crate::meta::record::{ConfigRecord, Record, decode_log, encode_batch};
-use crate::meta::{Command, Controller, Image, Registration, Reply, ResourceType, SecurityChange};
+use crate::meta::record::ConfigRecord;
+use crate::meta::{
+    Command, Controller, Image, MetadataRecord, Registration, Reply, ResourceType, SecurityChange, decode_records,
+    encode_records,
+};
 use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
 use crate::security::quota_config::{QuotaEntity, QuotaKind};
 use crate::security::sasl::scram::{ScramCredential, salted_password};
@@ -41,8 +44,8 @@ fn start(image: Image, users: &[&str], entropy: u8) -> Controller {
 
 /// Commits the pending command. Returns the number of its records, or its error.
 fn commit(controller: &mut Controller) -> Result<usize, ErrorCode> {
-    controller.take_batch().expect("a reply is pending");
-    let (records, mut replies) = controller.committed(1).unwrap();
+    controller.next_batch().expect("a reply is pending");
+    let (records, mut replies) = controller.commit_batch(1).unwrap();
     match replies.pop() {
         Some((_, Reply::Refused(refusal))) => Err(refusal.code),
         _ => Ok(records.len()),
@@ -57,8 +60,8 @@ fn change(controller: &mut Controller, changes: Vec<SecurityChange>) -> Result<u
 /// The image that a node loads from the controller's snapshot.
 fn reloaded(controller: &Controller) -> Image {
     let mut image = Image::default();
-    for record in decode_log(&encode_batch(0, &controller.state().records())).unwrap() {
-        image.replay(&record);
+    for record in decode_records(&encode_records(0, &controller.state().snapshot())).unwrap() {
+        image.apply(&record);
     }
     image
 }
@@ -85,13 +88,13 @@ fn a_snapshot_keeps_every_entry_and_none_is_a_config() {
     let mut other = start(Image::default(), &["admin"], 1);
     changes.reverse();
     assert_eq!(change(&mut other, changes), Ok(8));
-    assert_eq!(other.state().records(), image.records());
+    assert_eq!(other.state().snapshot(), image.snapshot());
 }
 
 #[test]
 fn an_unknown_security_record_is_not_skipped() {
-    let record = Record::Config(ConfigRecord { resource_type: -99, ..ConfigRecord::default() });
-    assert!(decode_log(&encode_batch(0, &[record])).is_err());
+    let record = MetadataRecord::Config(ConfigRecord { resource_type: -99, ..ConfigRecord::default() });
+    assert!(decode_records(&encode_records(0, &[record])).is_err());
 }
 
 #[test]
@@ -135,11 +138,11 @@ fn an_initial_user_is_created_once() {
 fn security_records_and_older_brokers_exclude_each_other() {
     let old = Registration { id: 1, ..Registration::default() };
     let mut image = Image::default();
-    image.replay(&Record::register(&old, 1));
+    image.apply(&MetadataRecord::register(&old, 1));
     let fenced = start(image.clone(), &["admin"], 1);
     assert_eq!(fenced.state().scram_users().count(), 1, "a fenced broker does not delay the initial users");
 
-    image.replay(&Record::unfence(1, 1));
+    image.apply(&MetadataRecord::unfence(1, 1));
     let mut controller = start(image, &["admin"], 1);
     assert_eq!(change(&mut controller, vec![SecurityChange::AddAcl(acl("a"))]), Err(ErrorCode::UnsupportedVersion));
     assert_eq!(controller.state().scram_users().count(), 0);
@@ -161,9 +164,9 @@ fn endpoints_keep_their_security_protocol() {
     let endpoints = [settings.listeners[0].name.as_str(), "OTHER"].map(|name| (name.to_owned(), "h".to_owned(), 1));
     let features = security_features(&settings).collect();
     let registration = Registration { endpoints: endpoints.into(), features, ..Registration::default() };
-    let (record, mut image) = (Record::register(&registration, 1), Image::default());
-    image.replay(&record);
-    let Record::RegisterBroker(registered) = &record else { panic!("{record:?}") };
+    let (record, mut image) = (MetadataRecord::register(&registration, 1), Image::default());
+    image.apply(&record);
+    let MetadataRecord::RegisterBroker(registered) = &record else { panic!("{record:?}") };
     assert!(registered.end_points.iter().map(|endpoint| endpoint.security_protocol).eq([3, 0]));
-    assert!(image.records().contains(&record));
+    assert!(image.snapshot().contains(&record));
 }

@@ -229,13 +229,13 @@ fn assess(image: &Image, survivors: &BTreeMap<i32, Vec<Uuid>>) -> Loss {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::meta::record::Record;
+    use kq::meta::MetadataRecord;
 
     #[test]
     fn a_replica_survives_only_with_its_directory() {
         let (topic, kept, lost) = (Uuid([1; 16]), Uuid([7; 16]), Uuid([8; 16]));
         let mut image = Image::default();
-        image.replay(&Record::topic("orders", topic));
+        image.apply(&MetadataRecord::topic("orders", topic));
         let partitions = [
             (vec![1, 2], vec![2, 1], vec![kept, lost]),
             (vec![1, 2], vec![2], vec![kept, lost]),
@@ -243,7 +243,7 @@ mod tests {
             (vec![1, 2], vec![1, 2], vec![lost, lost]),
         ];
         for (index, (replicas, isr, directories)) in (0..).zip(partitions) {
-            image.replay(&Record::new_partition(topic, index, replicas, isr, directories));
+            image.apply(&MetadataRecord::new_partition(topic, index, replicas, isr, directories));
         }
         let loss = assess(&image, &BTreeMap::from([(1, vec![kept])]));
         assert_eq!(loss.out_of_sync.names, ["orders-1"]);
