@@ -104,8 +104,8 @@ impl MetaLog {
         }
     }
 
-    /// Replaces all entries up to `index`, the last one delivered, with a snapshot. Returns the journal write, if the
-    /// backend has a journal.
+    /// Replaces all entries up to `index`, the last one delivered, with a snapshot. Returns the Raft log write, if the
+    /// backend has a Raft log.
     pub fn compact(&mut self, now: Millis, index: Index, data: impl FnOnce() -> Vec<u8>) -> Option<Write> {
         match self {
             MetaLog::Quorum(quorum) => quorum.compact(now, index, data),

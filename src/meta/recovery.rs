@@ -5,7 +5,7 @@
 //! recovered metadata trusts no leader and no ISR, and skips every number that those changes may have used.
 
 use super::backup_state::{self, BackupField};
-use super::quorum::{StoredJournal, epoch_of, formation_of};
+use super::quorum::{StoredRaftLog, epoch_of, formation_of};
 use super::record::PartitionRecord;
 use super::{Image, MetadataRecord, NO_LEADER, decode_records, directory, encode_records, local_log};
 use crate::log::offline::{read_valid_batches, restart_with};
@@ -46,7 +46,7 @@ pub struct MetadataSummary {
 
 /// The metadata that a node has stored.
 pub struct StoredMetadata {
-    journal: StoredJournal,
+    raft_log: StoredRaftLog,
     summary: MetadataSummary,
 }
 
@@ -69,8 +69,8 @@ impl StoredMetadata {
     /// # Errors
     /// The log cannot be read.
     pub fn read<D: Disk>(disk: &D, cluster_id: Uuid) -> Result<Option<StoredMetadata>, String> {
-        let journal = read_valid_batches(disk, &local_log::name()).map_err(|error| error.what)?;
-        StoredMetadata::decode(&journal, Some(cluster_id))
+        let raft_log = read_valid_batches(disk, &local_log::name()).map_err(|error| error.what)?;
+        StoredMetadata::decode(&raft_log, Some(cluster_id))
     }
 
     /// Decodes the result of [`StoredMetadata::export`].
@@ -85,26 +85,29 @@ impl StoredMetadata {
     }
 
     fn decode(bytes: &[u8], cluster_id: Option<Uuid>) -> Result<Option<StoredMetadata>, String> {
-        let Some(journal) = StoredJournal::read(bytes).map_err(|error| error.to_string())? else { return Ok(None) };
+        let Some(raft_log) = StoredRaftLog::read(bytes).map_err(|error| error.to_string())? else { return Ok(None) };
         let mut image = Image::default();
-        decode_records(&journal.data).map_err(|error| error.to_string())?.iter().for_each(|record| image.apply(record));
+        decode_records(&raft_log.data)
+            .map_err(|error| error.to_string())?
+            .iter()
+            .for_each(|record| image.apply(record));
         let Some(cluster_id) = image.cluster_id().or(cluster_id) else { return Ok(None) };
         image.apply(&MetadataRecord::cluster_id(cluster_id));
-        let formation = formation_of(journal.term);
+        let formation = formation_of(raft_log.term);
         let first_formation = image.first_formation().unwrap_or(formation);
         image.apply(&MetadataRecord::first_formation(first_formation));
         let summary = MetadataSummary {
             cluster_id,
             formation,
             first_formation,
-            term: epoch_of(journal.term),
-            index: journal.index,
+            term: epoch_of(raft_log.term),
+            index: raft_log.index,
             written_ms: batches(bytes).map_while(Result::ok).last().map_or(0, |(header, _)| header.max_timestamp),
-            voters: journal.voter_ids(),
-            active_voters: journal.active_voter_ids(),
+            voters: raft_log.voter_ids(),
+            active_voters: raft_log.active_voter_ids(),
             image,
         };
-        Ok(Some(StoredMetadata { journal, summary }))
+        Ok(Some(StoredMetadata { raft_log, summary }))
     }
 
     pub fn summary(&self) -> &MetadataSummary {
@@ -114,7 +117,7 @@ impl StoredMetadata {
     /// The metadata as one record batch, with the cluster id.
     pub fn export(&self) -> Vec<u8> {
         let at = self.summary.written_ms;
-        self.journal.compacted(at, encode_records(at, &self.summary.image.snapshot()))
+        self.raft_log.compacted(at, encode_records(at, &self.summary.image.snapshot()))
     }
 
     /// Makes `node` the only voter, with this metadata. `disk` is its first log directory. Each partition will be led
@@ -124,8 +127,8 @@ impl StoredMetadata {
     /// Any disk error.
     pub fn rebuild_quorum<D: Disk>(&self, disk: &D, node: RecoveringNode, survivors: &[NodeId]) -> DiskResult<()> {
         let data = encode_records(node.now, &recovered_records(&self.summary.image, survivors, node.now));
-        let journal = self.journal.recovered(node.now, node.id, node.directory, node.seed, data);
-        restart_with(disk, &local_log::name(), local_log::config(), &journal, node.now)
+        let raft_log = self.raft_log.recovered(node.now, node.id, node.directory, node.seed, data);
+        restart_with(disk, &local_log::name(), local_log::config(), &raft_log, node.now)
     }
 }
 
@@ -134,8 +137,8 @@ impl StoredMetadata {
 /// # Errors
 /// Any disk error.
 pub fn rejoin_quorum<D: Disk>(disk: &D, node: RecoveringNode, voter: NodeId) -> DiskResult<()> {
-    let journal = StoredJournal::rejoining(node.now, node.id, voter, node.seed);
-    restart_with(disk, &local_log::name(), local_log::config(), &journal, node.now)
+    let raft_log = StoredRaftLog::rejoining(node.now, node.id, voter, node.seed);
+    restart_with(disk, &local_log::name(), local_log::config(), &raft_log, node.now)
 }
 
 /// The snapshot of `image` after a recovery.
@@ -165,8 +168,8 @@ fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<Me
     records
 }
 
-/// Leaves a partition without a leader until its surviving replicas have reported their logs. They become its last known
-/// ELR, as in the unclean recovery of KIP-966.
+/// Leaves a partition without a leader until its surviving replicas have reported their logs. They become its last
+/// known ELR, as in the unclean recovery of KIP-966.
 fn await_survivors(partition: &mut PartitionRecord, survivors: &[NodeId]) {
     partition.leader = NO_LEADER;
     let surviving: Vec<NodeId> = partition.replicas.iter().copied().filter(|id| survivors.contains(id)).collect();

@@ -23,17 +23,17 @@ fn schema_of<M: Message<'static> + Field<'static>>() -> Option<RecordSchema> {
     Some(RecordSchema(M::NAME, M::KEY, M::INNER?))
 }
 
-/// Converts a record to JSON. Raft journal records have a key and contain nested records. Records of unknown
+/// Converts a record to JSON. Raft log records have a key and contain nested records. Records of unknown
 /// types are shown as base64. Damaged records are not, because they may contain SCRAM keys.
 pub fn to_json(key: Option<&[u8]>, value: &[u8]) -> Value {
     let shown = match key {
-        Some(&[key]) => of_journal(key, value),
+        Some(&[key]) => of_raft_log(key, value),
         _ => parse(value).map_err(|error| error.to_string()),
     };
     shown.unwrap_or_else(|error| json!({ "error": error }))
 }
 
-fn of_journal(key: u8, value: &[u8]) -> Result<Value, String> {
+fn of_raft_log(key: u8, value: &[u8]) -> Result<Value, String> {
     Ok(match JournalRecord::read(key, value).map_err(|error| error.to_string())? {
         JournalRecord::Entry { index, term, data } => {
             json!({ "type": "ENTRY", "index": index, "term": term, "records": nested_records(data)? })
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn the_journal_of_a_quorum_shows_what_is_in_it() {
+    fn the_raft_log_of_a_quorum_shows_what_is_in_it() {
         let config = QuorumConfig {
             node: 4,
             founders: vec![4],

@@ -392,10 +392,10 @@ impl MetadataLog {
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>) -> Option<u64> {
         self.update_controller_state(cx);
         self.propose_controller_batch(cx);
-        let Ready { journal, messages, asks, answers, snapshot, committed, confirmed } =
+        let Ready { journal: write, messages, asks, answers, snapshot, committed, confirmed } =
             self.log.as_mut()?.ready(cx.now)?;
-        if let Some(write) = journal {
-            self.write_journal(cx, write);
+        if let Some(write) = write {
+            self.write_raft_log(cx, write);
         }
         self.outbox.extend(messages);
         self.observers.enqueue(asks, answers);
@@ -507,7 +507,7 @@ impl MetadataLog {
         }
     }
 
-    fn write_journal(&mut self, cx: &mut Cx<'_, '_>, write: Write) {
+    fn write_raft_log(&mut self, cx: &mut Cx<'_, '_>, write: Write) {
         let base_offset = self.end;
         self.end += write.count;
         self.writing.push_back((self.end, write.mark));
@@ -539,7 +539,7 @@ impl MetadataLog {
             records => meta::encode_records(cx.now, &records),
         });
         if let Some(write) = written {
-            self.write_journal(cx, write);
+            self.write_raft_log(cx, write);
         }
     }
 

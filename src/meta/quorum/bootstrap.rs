@@ -1,11 +1,11 @@
 //! Quorum bootstrap: a node either forms a new cluster with the other initial voters or discovers an existing one.
 //!
-//! An empty journal is ambiguous. The cluster may be new, or the disk may have been replaced and the node's earlier
+//! An empty Raft log is ambiguous. The cluster may be new, or the disk may have been replaced and the node's earlier
 //! votes forgotten. So the node does not vote, and first queries the others:
 //!
 //! - If any of them has entries, the cluster exists. The node joins as an observer under a fresh peer id, and the
 //!   leader later replaces the node's old voter with it ([`super::reconfiguration`]).
-//! - If none has entries, they form the cluster. A node that does so tells the others which journals took part. Any of
+//! - If none has entries, they form the cluster. A node that does so tells the others which Raft logs took part. Any of
 //!   those that is still unchanged forms the cluster too.
 //! - If some are unreachable, a majority proceeds without them after a delay. If those had the only copy of an existing
 //!   cluster's metadata, the result is a second cluster. Its [formation](super::formation) keeps the two apart.
@@ -203,7 +203,7 @@ impl Quorum {
             Voter { peer: initial_peer_id(*id), directory: known.directory, address: known.address.clone(), was }
         };
         let voters: Vec<Voter> = self.config.founders.iter().map(voter).collect();
-        // The journal may hold an earlier attempt under a different peer id.
+        // The Raft log may hold an earlier attempt under a different peer id.
         (self.peer, self.base_unwritten) = (initial_peer_id(self.config.node), true);
         let base = Base { voters: voters.clone(), ..Base::default() };
         let formed = others.values().map(|known| &known.voters).find(|voters| !voters.is_empty());

@@ -1,6 +1,6 @@
 //! Formations keep the logs of two quorums apart, even if both have the same cluster id and the same voters.
 //!
-//! A formation begins when voters with empty journals form a cluster, or when an operator recovers a lost quorum. Its
+//! A formation begins when voters with empty Raft logs form a cluster, or when an operator recovers a lost quorum. Its
 //! number is the high half of the Raft term, so every entry and every Raft message names it, in a format that all
 //! releases read. Clusters that were formed before 0.3.0 have formation 0.
 //!

@@ -86,7 +86,7 @@ pub(super) struct Hello {
 /// A node's view of the quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HelloResponse {
-    /// The recipient's peer id, so that a response meant for a replaced journal is ignored.
+    /// The recipient's peer id, so that a response meant for a replaced Raft log is ignored.
     pub to: Peer,
     pub peer: Peer,
     pub directory: Uuid,

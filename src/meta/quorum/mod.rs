@@ -11,17 +11,17 @@
 //!
 //! After every input, call [`Quorum::ready`] until it returns `None`.
 //!
-//! A voter is identified by its node and its journal ([`voters`]), so a node that lost its disk cannot vote again under
-//! the same identity. A node with a new journal starts as an observer ([`bootstrap`]) until the leader promotes it
-//! ([`reconfiguration`]).
+//! A voter is identified by its node and its Raft log ([`voters`]), so a node that lost its disk cannot vote again
+//! under the same identity. A node with a new Raft log starts as an observer ([`bootstrap`]) until the leader promotes
+//! it ([`reconfiguration`]).
 
 mod addresses;
 mod bootstrap;
 mod election_timeout;
 mod formation;
-mod journal;
 mod message;
 mod open;
+mod raft_log;
 mod raft_logging;
 mod ready;
 mod reconfiguration;
@@ -31,14 +31,14 @@ mod store;
 mod voters;
 
 pub use super::deprecated::quorum_items::*;
-pub use journal::{JournalRecord, has_zookeeper_marker, zookeeper_marker};
 pub use message::BadMessage;
+pub use raft_log::{JournalRecord, has_zookeeper_marker, zookeeper_marker};
 pub use ready::{Entry, NodeProgress, NotLeader, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Write};
 pub use reconfiguration::VoterChangeError;
 pub use voters::{Peer, Voter, node_of};
 
 pub(crate) use formation::{epoch_of, formation_of};
-pub(crate) use recovery::StoredJournal;
+pub(crate) use recovery::StoredRaftLog;
 
 use super::record::BadRecord;
 use crate::event::Level;
@@ -85,9 +85,9 @@ pub struct Quorum {
     pending_writes: VecDeque<PendingWrite>,
     /// The latest term that is on disk.
     persisted_term: Term,
-    /// Whether the voter set and this node's peer id still have to be written to the journal.
+    /// Whether the voter set and this node's peer id still have to be written to the Raft log.
     base_unwritten: bool,
-    /// Whether the journal is non-empty.
+    /// Whether the Raft log is non-empty.
     written: bool,
     released: Vec<Message>,
     messages: Vec<(NodeId, Vec<u8>)>,
@@ -135,7 +135,7 @@ impl Quorum {
         self.voters.iter().any(|voter| voter.peer == self.peer)
     }
 
-    /// Whether this node's lost journal was removed as a voter, and its new one is yet to be added.
+    /// Whether this node's lost Raft log was removed as a voter, and its new one is yet to be added.
     pub(crate) fn has_vacancy(&self, node: NodeId) -> bool {
         self.config.address.is_some() && self.vacancies.contains(node)
     }
@@ -272,7 +272,7 @@ impl Quorum {
                     self.config.node
                 )))
             }
-            // The message is for another journal of this node, or this node is still bootstrapping.
+            // The message is for another Raft log of this node, or this node is still bootstrapping.
             QuorumMessage::Raft(message) | QuorumMessage::Offer { message, .. }
                 if message.to != self.peer || self.bootstrap.is_some() =>
             {
@@ -497,12 +497,12 @@ impl Quorum {
         let store = self.node.store();
         let replaces_all = std::mem::take(&mut self.base_unwritten) || matches!(contents, WriteContents::Everything);
         let batch = match contents {
-            WriteContents::Entries(entries) if !replaces_all => journal::encode(now, None, entries, &hard),
-            _ => journal::encode(now, Some((self.peer, store.base())), store.entries(), &hard),
+            WriteContents::Entries(entries) if !replaces_all => raft_log::encode(now, None, entries, &hard),
+            _ => raft_log::encode(now, Some((self.peer, store.base())), store.entries(), &hard),
         };
         self.pending_writes.push_back(PendingWrite { mark: self.marks, number, term: hard.term, messages, snapshot });
         let replaces_all = std::mem::replace(&mut self.written, true) && replaces_all;
-        Write { count: journal::count(&batch), batch, mark: self.marks, replaces_all }
+        Write { count: raft_log::count(&batch), batch, mark: self.marks, replaces_all }
     }
 
     /// Applies a committed voter change.
@@ -547,7 +547,7 @@ impl Quorum {
 
     /// Routes a message. Voters send to each other directly, while observers send requests and receive responses.
     fn send(&mut self, to: Peer, bytes: Vec<u8>) {
-        // Drop messages for an earlier journal of this node.
+        // Drop messages for an earlier Raft log of this node.
         let Some(node) = node_of(to).filter(|node| *node != self.config.node) else { return };
         if !self.votes() {
             self.requests.push((node, bytes));
@@ -577,7 +577,7 @@ impl std::fmt::Debug for Quorum {
     }
 }
 
-/// The contents of a journal write.
+/// The contents of a Raft log write.
 #[derive(Clone, Copy)]
 enum WriteContents<'a> {
     /// New entries.

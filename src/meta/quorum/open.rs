@@ -1,11 +1,11 @@
-//! Restores a quorum node from its journal.
+//! Restores a quorum node from its Raft log.
 
 use super::bootstrap::Bootstrap;
 use super::formation::initial_term;
 use super::message::Codec;
 use super::store::{Store, conf};
 use super::voters::{self, PLACEHOLDER_VOTER, Vacancies, initial_peer_id, new_peer_id};
-use super::{BadRecord, Index, Peer, Quorum, QuorumConfig, Restored, SnapshotData, Voter, entry, journal, node_of};
+use super::{BadRecord, Index, Peer, Quorum, QuorumConfig, Restored, SnapshotData, Voter, entry, node_of, raft_log};
 use crate::event::Level;
 use crate::meta::splitmix;
 use crate::types::Millis;
@@ -22,13 +22,13 @@ const MESSAGES_IN_FLIGHT_MAX: usize = 64;
 const SNAPSHOT_RETRY_ELECTIONS: i64 = 4;
 
 impl Quorum {
-    /// Restores a node from its journal.
+    /// Restores a node from its Raft log.
     ///
     /// # Errors
-    /// The journal is unreadable, has lost records that no other node may have, belongs to another node, or belongs to
+    /// The Raft log is unreadable, has lost records that no other node may have, belongs to another node, or belongs to
     /// a cluster although this node is standalone.
-    pub fn open(config: QuorumConfig, now: Millis, journal: &[u8]) -> Result<(Quorum, Restored), BadRecord> {
-        let mut content = journal::decode(journal)?;
+    pub fn open(config: QuorumConfig, now: Millis, raft_log: &[u8]) -> Result<(Quorum, Restored), BadRecord> {
+        let mut content = raft_log::decode(raft_log)?;
         if content.in_zookeeper {
             return Err(BadRecord::new("this cluster's metadata is stored in ZooKeeper (hint: set zookeeper.connect)"));
         }
@@ -107,7 +107,7 @@ impl Quorum {
             pending_writes: VecDeque::new(),
             persisted_term,
             base_unwritten: content.peer != peer,
-            written: !journal.is_empty(),
+            written: !raft_log.is_empty(),
             released: Vec::new(),
             messages: Vec::new(),
             requests: Vec::new(),
@@ -136,7 +136,7 @@ impl Quorum {
             return Ok((quorum, restored));
         }
         quorum.expedite_election(0);
-        // Campaigning writes to an accepted damaged journal, so that the acceptance persists across restarts.
+        // Campaigning writes to an accepted damaged Raft log, so that the acceptance persists across restarts.
         if (!quorum.config.alone || quorum.config.accepted) && is_sole(&quorum.voters, quorum.peer) {
             quorum.campaign();
         }
@@ -145,7 +145,7 @@ impl Quorum {
 }
 
 /// The last committed index and the voters at that index. Everything on a sole voter's disk is committed.
-fn committed_state(content: &journal::Content, own_peer: Peer) -> (Index, Vec<Voter>) {
+fn committed_state(content: &raft_log::Content, own_peer: Peer) -> (Index, Vec<Voter>) {
     let (base, entries) = (&content.base, &content.entries);
     let mut known = (content.hard.commit - base.index) as usize;
     let mut voters = base.voters.clone();

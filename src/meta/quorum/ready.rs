@@ -10,14 +10,14 @@ pub struct QuorumConfig {
     pub node: NodeId,
     /// The cluster id. Messages from other clusters are rejected.
     pub cluster: Uuid,
-    /// The id of the directory that holds the journal.
+    /// The id of the directory that holds the Raft log.
     pub directory: Uuid,
-    /// The journal has lost synced data, possibly votes. If there are other voters, the node rejoins under a new peer
+    /// The Raft log has lost synced data, possibly votes. If there are other voters, the node rejoins under a new peer
     /// id.
     pub damaged: bool,
-    /// The journal is being reopened after a failed write. The next write may fail too, so elections are not sped up.
+    /// The Raft log is being reopened after a failed write. The next write may fail too, so elections are not sped up.
     pub again: bool,
-    /// The operator has accepted the damaged journal: continue with the remaining records and keep this node's vote.
+    /// The operator has accepted the damaged Raft log: continue with the remaining records and keep this node's vote.
     pub accepted: bool,
     /// This node's controller listener, or `None` for a broker without one.
     pub address: Option<(String, u16)>,
@@ -33,11 +33,11 @@ pub struct QuorumConfig {
     pub election_ms: Millis,
     /// The leader's heartbeat interval.
     pub heartbeat_ms: Millis,
-    /// Seed for timeouts and for the peer id of a new journal.
+    /// Seed for timeouts and for the peer id of a new Raft log.
     pub seed: u64,
 }
 
-/// The committed contents of a journal.
+/// The committed contents of a Raft log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
     /// The state before the entries, if any.
@@ -64,7 +64,7 @@ pub struct Entry {
     pub data: Vec<u8>,
 }
 
-/// A batch to append to the journal.
+/// A batch to append to the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
     /// One record batch. The log assigns its base offset and leader epoch.
@@ -113,7 +113,7 @@ pub struct QuorumStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeProgress {
     pub node: NodeId,
-    /// The id of the directory that holds its journal, or zero if unknown.
+    /// The id of the directory that holds its Raft log, or zero if unknown.
     pub directory: Uuid,
     /// Its controller listener, if it has reported one.
     pub address: Option<(String, u16)>,

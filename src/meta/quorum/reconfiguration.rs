@@ -1,7 +1,7 @@
 //! Quorum membership, managed by the leader: tracks observers, restores the vote of a node whose disk was replaced,
 //! keeps voter information in the log current, and adds and removes voters. Only one change is in progress at a time.
 //!
-//! A voter whose disk was replaced is removed before its new journal is added. In the other order, a quorum of three
+//! A voter whose disk was replaced is removed before its new Raft log is added. In the other order, a quorum of three
 //! would have four voters for a while, and could not lose any of its three nodes.
 //!
 //! Observers are not recorded in the log. Only the leader knows them, and they announce themselves again to a new
@@ -209,7 +209,8 @@ impl Quorum {
 
     fn wanted_change(&self) -> Option<ConfChange> {
         let replaced = |voter: &Voter| self.voters.iter().any(|other| other.node() == voter.node() && other != voter);
-        // A leader of an earlier release adds the new journal first. If a node has two voters, remove the one whose journal no longer responds.
+        // A leader of an earlier release adds the new Raft log first. If a node has two voters, remove the one whose
+        // Raft log no longer responds.
         if let Some(old_voter) = self.voters.iter().find(|voter| replaced(voter) && self.is_unresponsive(voter.peer)) {
             return Some(remove_voter_change(old_voter.peer));
         }
@@ -237,8 +238,8 @@ impl Quorum {
             (is_wanted && can_add_voter && is_ready(hello)).then(|| add_voter_change(&reported))
         });
         addition.or_else(|| {
-            let mut new_journals = hellos().filter(|hello| hello.address.is_some() && is_ready(hello));
-            new_journals.find_map(|hello| {
+            let mut new_raft_logs = hellos().filter(|hello| hello.address.is_some() && is_ready(hello));
+            new_raft_logs.find_map(|hello| {
                 let lost = voters_of(hello).next()?.peer;
                 voters_of(hello).all(|voter| self.is_unresponsive(voter.peer)).then(|| vacate_change(lost))
             })
@@ -274,7 +275,7 @@ impl Quorum {
         peer != self.peer && self.ms_since_contact(peer) >= self.config.election_ms
     }
 
-    /// Whether this leader heard from the peer recently, and not more recently from another journal of the same node.
+    /// Whether this leader heard from the peer recently, and not more recently from another Raft log of the same node.
     pub(super) fn is_responsive(&self, peer: Peer) -> bool {
         let last_contact = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
         let mut others = self.contacts.iter().filter(|(other, _)| **other != peer && node_of(**other) == node_of(peer));

@@ -1,17 +1,17 @@
-//! Reads and rewrites the journal of a stopped node, to [recover a lost quorum](crate::meta::recovery).
+//! Reads and rewrites the Raft log of a stopped node, to [recover a lost quorum](crate::meta::recovery).
 
 use super::formation::recovered_term;
 use super::store::Base;
 use super::voters::{self, Voter, new_peer_id, vacate_change};
-use super::{Index, Term, journal};
+use super::{Index, Term, raft_log};
 use crate::meta::record::BadRecord;
 use crate::meta::splitmix;
 use crate::types::{Millis, NodeId, Uuid};
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, HardState};
 
-/// A journal with all its entries taken as committed. The lost nodes may have committed any of them.
-pub(crate) struct StoredJournal {
+/// A Raft log with all its entries taken as committed. The lost nodes may have committed any of them.
+pub(crate) struct StoredRaftLog {
     /// The term and the index of the last entry.
     pub term: Term,
     pub index: Index,
@@ -23,20 +23,20 @@ pub(crate) struct StoredJournal {
     pub data: Vec<u8>,
 }
 
-impl StoredJournal {
-    /// Returns `None` for a journal without entries, which includes that of a node in ZooKeeper mode.
+impl StoredRaftLog {
+    /// Returns `None` for a Raft log without entries, which includes that of a node in ZooKeeper mode.
     ///
     /// # Errors
-    /// The journal is corrupt or has an unknown format.
-    pub fn read(journal: &[u8]) -> Result<Option<StoredJournal>, BadRecord> {
-        let journal::Content { base, entries, .. } = journal::decode(journal)?;
+    /// The Raft log is corrupt or has an unknown format.
+    pub fn read(raft_log: &[u8]) -> Result<Option<StoredRaftLog>, BadRecord> {
+        let raft_log::Content { base, entries, .. } = raft_log::decode(raft_log)?;
         let Base { index, term, mut voters, mut data } = base;
         let (term, index) = entries.last().map_or((term, index), |last| (last.term, last.index));
         voters::apply_all(&mut voters, &entries);
         let mut vacancies = voters::Vacancies::default();
         vacancies.apply_all(&entries);
         entries.iter().filter(|e| e.entry_type == EntryType::EntryNormal).for_each(|e| data.extend(&e.data));
-        Ok((index > 0).then(|| StoredJournal { term, index, voters, vacant: vacancies.nodes().collect(), data }))
+        Ok((index > 0).then(|| StoredRaftLog { term, index, voters, vacant: vacancies.nodes().collect(), data }))
     }
 
     /// The voters' node ids, with those that wait to become voters again, in order.
@@ -52,16 +52,16 @@ impl StoredJournal {
         self.voters.iter().map(Voter::node).collect()
     }
 
-    /// A journal that holds `data` as its snapshot, in the same position and with the same voters as this one.
+    /// A Raft log that holds `data` as its snapshot, in the same position and with the same voters as this one.
     pub fn compacted(&self, now: Millis, data: Vec<u8>) -> Vec<u8> {
         let vacant = self.vacant.iter().map(|node| Voter { peer: new_peer_id(*node, 0), ..Voter::default() });
         let voters = self.voters.iter().cloned().chain(vacant).collect();
         let base = Base { index: self.index, term: self.term, voters, data };
-        journal::encode(now, Some((0, &base)), &[], &HardState { term: self.term, ..HardState::default() })
+        raft_log::encode(now, Some((0, &base)), &[], &HardState { term: self.term, ..HardState::default() })
     }
 
-    /// The journal of a new formation, with `data` as its state and `node` as its only voter. The other voters of this
-    /// journal get a vacancy.
+    /// The Raft log of a new formation, with `data` as its state and `node` as its only voter. The other voters of this
+    /// Raft log get a vacancy.
     pub fn recovered(&self, now: Millis, node: NodeId, directory: Uuid, mut seed: u64, data: Vec<u8>) -> Vec<u8> {
         let term = recovered_term(self.term, splitmix(&mut seed));
         let voter = Voter { peer: new_peer_id(node, splitmix(&mut seed)), directory, ..Voter::default() };
@@ -76,12 +76,12 @@ impl StoredJournal {
         };
         let entries: Vec<Entry> = (base.index + 1..).zip(others).map(vacancy).collect();
         let hard = HardState { term, commit: base.index + entries.len() as Index, ..HardState::default() };
-        journal::encode(now, Some((base.voters[0].peer, &base)), &entries, &hard)
+        raft_log::encode(now, Some((base.voters[0].peer, &base)), &entries, &hard)
     }
 
-    /// A journal without entries for `node`, which never forms a cluster and waits for the quorum of `voter`.
+    /// A Raft log without entries for `node`, which never forms a cluster and waits for the quorum of `voter`.
     pub fn rejoining(now: Millis, node: NodeId, voter: NodeId, mut seed: u64) -> Vec<u8> {
         let base = Base { voters: vec![Voter { peer: new_peer_id(voter, 0), ..Voter::default() }], ..Base::default() };
-        journal::encode(now, Some((new_peer_id(node, splitmix(&mut seed)), &base)), &[], &HardState::default())
+        raft_log::encode(now, Some((new_peer_id(node, splitmix(&mut seed)), &base)), &[], &HardState::default())
     }
 }

@@ -1,4 +1,4 @@
-//! In-memory raft-rs storage: the hard state, the last snapshot and all later entries. The journal makes it durable.
+//! In-memory raft-rs storage: the hard state, the last snapshot and all later entries. `raft_log` makes it durable.
 
 use super::voters::{self, Peer, Voter};
 use super::{Index, Term};

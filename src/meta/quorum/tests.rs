@@ -1,4 +1,4 @@
-//! Tests of the quorum's journal and safety guarantees. The randomized tests are in `tests/sim`.
+//! Tests of the quorum's Raft log and safety guarantees. The randomized tests are in `tests/sim`.
 
 mod formations;
 
@@ -22,8 +22,8 @@ fn config(node: NodeId, founders: &[NodeId]) -> QuorumConfig {
     }
 }
 
-fn open(node: NodeId, voters: &[NodeId], journal: &[u8]) -> (Quorum, Restored) {
-    Quorum::open(config(node, voters), 0, journal).expect("a valid journal")
+fn open(node: NodeId, voters: &[NodeId], raft_log: &[u8]) -> (Quorum, Restored) {
+    Quorum::open(config(node, voters), 0, raft_log).expect("a valid Raft log")
 }
 
 fn data(entries: &[Entry]) -> Vec<&[u8]> {
@@ -31,15 +31,15 @@ fn data(entries: &[Entry]) -> Vec<&[u8]> {
 }
 
 /// Runs a standalone node until it is idle and returns the committed entries.
-fn settle(quorum: &mut Quorum, journal: &mut Vec<u8>) -> Vec<Entry> {
+fn settle(quorum: &mut Quorum, raft_log: &mut Vec<u8>) -> Vec<Entry> {
     let mut committed = Vec::new();
     while let Some(ready) = quorum.ready(0) {
         committed.extend(ready.committed);
         if let Some(write) = ready.journal {
             if write.replaces_all {
-                journal.clear();
+                raft_log.clear();
             }
-            journal.extend(write.batch);
+            raft_log.extend(write.batch);
             quorum.persisted(write.mark);
         }
     }
@@ -48,8 +48,8 @@ fn settle(quorum: &mut Quorum, journal: &mut Vec<u8>) -> Vec<Entry> {
 
 #[test]
 fn a_single_voter_leads_immediately_without_timers() {
-    let mut journal = Vec::new();
-    let (mut q, restored) = open(3, &[3], &journal);
+    let mut raft_log = Vec::new();
+    let (mut q, restored) = open(3, &[3], &raft_log);
     assert_eq!((restored, q.deadline(), q.active(), q.ready(0)), (Restored::default(), None, None, None));
     assert_eq!(q.propose(b"early".to_vec()), Err(NotLeader));
     q.campaign();
@@ -64,38 +64,38 @@ fn a_single_voter_leads_immediately_without_timers() {
         "the write includes the voter set"
     );
     assert_eq!(q.ready(0), None);
-    journal.extend(write.batch);
+    raft_log.extend(write.batch);
     q.persisted(write.mark);
-    let committed = settle(&mut q, &mut journal);
+    let committed = settle(&mut q, &mut raft_log);
     assert_eq!(data(&committed), [b"one"]);
     assert_eq!((q.applied(), q.deadline()), (2, None));
 
-    let (mut q, restored) = open(3, &[3], &journal);
+    let (mut q, restored) = open(3, &[3], &raft_log);
     assert_eq!(restored.entries, committed);
     assert_eq!(q.ready(0), None, "restored entries are not delivered again");
     q.campaign();
     assert_eq!((q.active(), q.propose(b"two".to_vec())), (Some(2), Ok((4, 2))));
-    assert_eq!(data(&settle(&mut q, &mut journal)), [b"two"]);
+    assert_eq!(data(&settle(&mut q, &mut raft_log)), [b"two"]);
 }
 
 #[test]
 fn a_snapshot_replaces_its_entries() {
-    let mut journal = Vec::new();
-    let (mut q, _) = open(1, &[1], &journal);
+    let mut raft_log = Vec::new();
+    let (mut q, _) = open(1, &[1], &raft_log);
     q.campaign();
     for text in ["one", "two"] {
         q.propose(text.into()).expect("the node is the leader");
     }
-    settle(&mut q, &mut journal);
-    let before = journal.len();
+    settle(&mut q, &mut raft_log);
+    let before = raft_log.len();
     let write = q.compact(0, 2, || b"one so far".to_vec()).expect("entries to compact");
     assert!(write.replaces_all && q.compact(0, 2, Vec::new).is_none());
-    journal = write.batch;
+    raft_log = write.batch;
     q.persisted(write.mark);
     q.propose(b"three".to_vec()).expect("the node is the leader");
-    settle(&mut q, &mut journal);
+    settle(&mut q, &mut raft_log);
     assert!(before > 0);
-    let (_, restored) = open(1, &[1], &journal);
+    let (_, restored) = open(1, &[1], &raft_log);
     assert_eq!(restored.snapshot, Some(SnapshotData { index: 2, data: b"one so far".to_vec() }));
     assert_eq!(data(&restored.entries), [b"two".as_slice(), b"three"]);
 }
@@ -103,43 +103,43 @@ fn a_snapshot_replaces_its_entries() {
 #[test]
 fn a_log_of_an_older_version_is_committed() {
     let records = [MetadataRecord::topic("a", Uuid([1; 16])), MetadataRecord::partition(Uuid([1; 16]), 0, vec![1])];
-    let mut journal: Vec<u8> =
+    let mut raft_log: Vec<u8> =
         records.iter().flat_map(|record| encode_records(0, std::slice::from_ref(record))).collect();
-    let old = journal.clone();
-    let (mut q, restored) = open(1, &[1], &journal);
+    let old = raft_log.clone();
+    let (mut q, restored) = open(1, &[1], &raft_log);
     assert_eq!(restored.snapshot, Some(SnapshotData { index: 1, data: old.clone() }));
     assert_eq!(crate::meta::decode_records(&old), Ok(records.to_vec()));
     q.campaign();
     q.propose(b"new".to_vec()).expect("the node is the leader");
-    settle(&mut q, &mut journal);
-    let (_, restored) = open(1, &[1], &journal);
+    settle(&mut q, &mut raft_log);
+    let (_, restored) = open(1, &[1], &raft_log);
     assert_eq!(restored.snapshot, Some(SnapshotData { index: 1, data: old.clone() }));
     assert_eq!(data(&restored.entries), [b"new"]);
     let (in_a_cluster, _) = open(1, &[1, 2, 3], &old);
     assert_eq!((in_a_cluster.voters().len(), in_a_cluster.leader()), (1, Some(1)), "the others are yet to be added");
-    journal.extend(old);
-    assert!(Quorum::open(config(1, &[1]), 0, &journal).is_err(), "an older version wrote after a newer one");
+    raft_log.extend(old);
+    assert!(Quorum::open(config(1, &[1]), 0, &raft_log).is_err(), "an older version wrote after a newer one");
 }
 
 #[test]
-fn a_journal_truncated_at_any_batch_boundary_is_readable() {
-    let mut journal = Vec::new();
-    let (mut q, _) = open(1, &[1], &journal);
+fn a_raft_log_truncated_at_any_batch_boundary_is_readable() {
+    let mut raft_log = Vec::new();
+    let (mut q, _) = open(1, &[1], &raft_log);
     q.campaign();
     let mut ends = vec![0];
     for text in ["one", "two", "three"] {
         q.propose(text.into()).expect("the node is the leader");
-        settle(&mut q, &mut journal);
-        ends.push(journal.len());
+        settle(&mut q, &mut raft_log);
+        ends.push(raft_log.len());
     }
     for (count, end) in ends.iter().enumerate() {
-        let (_, restored) = open(1, &[1], &journal[..*end]);
+        let (_, restored) = open(1, &[1], &raft_log[..*end]);
         assert_eq!(data(&restored.entries).len(), count);
     }
     // A gap is an error unless a later snapshot covers it.
-    assert!(Quorum::open(config(1, &[1]), 0, &journal[ends[1]..]).is_err());
+    assert!(Quorum::open(config(1, &[1]), 0, &raft_log[ends[1]..]).is_err());
     let write = q.compact(0, 4, || b"all so far".to_vec()).expect("entries to compact");
-    let (_, restored) = open(1, &[1], &[&journal[ends[1]..], &write.batch].concat());
+    let (_, restored) = open(1, &[1], &[&raft_log[ends[1]..], &write.batch].concat());
     assert_eq!(restored.snapshot.map(|snapshot| snapshot.data), Some(b"all so far".to_vec()));
 }
 
@@ -167,15 +167,15 @@ impl Group {
         Group { now: 0, nodes, disconnected, stalled, applied, confirmed, notes, rejections: None, largest: 0 }
     }
 
-    /// Starts a node on its existing journal, or on an empty one.
+    /// Starts a node on its existing Raft log, or on an empty one.
     fn start(&mut self, id: NodeId, founders: &[NodeId]) {
-        let journal = self.nodes.remove(&id).map(|(_, journal)| journal).unwrap_or_default();
+        let raft_log = self.nodes.remove(&id).map(|(_, raft_log)| raft_log).unwrap_or_default();
         let seed = 100 * self.now as u64 + id as u64;
         let servers = if founders.is_empty() { THREE.to_vec() } else { Vec::new() };
         let config = QuorumConfig { seed, servers, alone: false, ..config(id, founders) };
-        let (quorum, restored) = Quorum::open(config, self.now, &journal).expect("a valid journal");
+        let (quorum, restored) = Quorum::open(config, self.now, &raft_log).expect("a valid Raft log");
         self.applied.insert(id, restored.entries.into_iter().map(|entry| entry.data).collect());
-        self.nodes.insert(id, (quorum, journal));
+        self.nodes.insert(id, (quorum, raft_log));
     }
 
     fn wipe(&mut self, id: NodeId) {
@@ -225,22 +225,22 @@ impl Group {
 
     fn drive(&mut self, id: NodeId, in_flight: &mut Vec<(NodeId, Vec<u8>)>) {
         let now = self.now;
-        let Some((quorum, journal)) = self.nodes.get_mut(&id) else { return };
+        let Some((quorum, raft_log)) = self.nodes.get_mut(&id) else { return };
         loop {
             if quorum.wants_snapshot() {
                 let index = quorum.applied();
                 let write = quorum.compact(now, index, || vec![7; 5 * snapshot_chunks::CHUNK_BYTES / 2]);
                 if let Some(write) = write {
-                    *journal = write.batch;
+                    *raft_log = write.batch;
                     quorum.persisted(write.mark);
                 }
             }
             let Some(ready) = quorum.ready(now) else { break };
             if let Some(write) = ready.journal {
                 if write.replaces_all {
-                    journal.clear();
+                    raft_log.clear();
                 }
-                journal.extend(write.batch);
+                raft_log.extend(write.batch);
                 match self.stalled.get_mut(&id) {
                     Some(mark) => *mark = write.mark,
                     None => quorum.persisted(write.mark),
@@ -356,9 +356,9 @@ fn a_wiped_disk_does_not_vote_again() {
     assert!(group.applied[&2].contains(&b"one".to_vec()));
 }
 
-/// The voter set at the end of the journal counts, not the initial one.
+/// The voter set at the end of the Raft log counts, not the initial one.
 #[test]
-fn a_damaged_journal_gets_a_new_peer_id_if_other_voters_exist() {
+fn a_damaged_raft_log_gets_a_new_peer_id_if_other_voters_exist() {
     let reopened = |group: &mut Group, id: NodeId, accepted: bool| {
         let config = QuorumConfig { damaged: true, accepted, alone: false, ..config(id, &THREE) };
         Quorum::open(config, 0, &group.nodes[&id].1).map(|(quorum, _)| quorum)
@@ -368,7 +368,7 @@ fn a_damaged_journal_gets_a_new_peer_id_if_other_voters_exist() {
     let renewed = reopened(&mut group, 3, false).unwrap();
     assert!(renewed.peer() != known && node_of(renewed.peer()) == Some(3) && !renewed.votes());
     let accepted = reopened(&mut group, 3, true).unwrap();
-    assert!(accepted.peer() == known && accepted.votes(), "an accepted journal keeps its vote");
+    assert!(accepted.peer() == known && accepted.votes(), "an accepted Raft log keeps its vote");
     for (id, left) in [(3, vec![1, 2]), (2, vec![1])] {
         assert_eq!(group.quorum(1).remove_voter(id, Uuid::ZERO), Ok(()));
         assert!(group.run(100, |group| group.voters(1) == left), "{:?}", group.notes);
@@ -423,7 +423,7 @@ fn voters_are_added_and_removed() {
     assert_eq!(group.quorum(leader).transfer_to(next), Ok(()));
     assert!(group.run(60, |group| group.leader() == Some(next)));
     assert_eq!(group.quorum(next).transfer_to(1), Err(VoterChangeError::NotFound));
-    // After a restart, the journals determine the voters.
+    // After a restart, the Raft logs determine the voters.
     [1, 2, 3, 4].iter().for_each(|id| group.start(*id, &THREE));
     assert_eq!(group.voters(4), [2, 3, 4]);
     assert!(group.run(500, |group| group.leader().is_some() && !group.quorum(1).votes()));
@@ -478,9 +478,9 @@ fn a_lagging_observer_finds_a_newly_added_leader() {
 #[test]
 fn a_vote_is_sent_only_after_it_is_synced() {
     let group = three();
-    let journals: Vec<Vec<u8>> = THREE.iter().map(|id| group.nodes[id].1.clone()).collect();
-    let (mut candidate, _) = open(1, &THREE, &journals[0]);
-    let (mut voter, _) = open(2, &THREE, &journals[1]);
+    let raft_logs: Vec<Vec<u8>> = THREE.iter().map(|id| group.nodes[id].1.clone()).collect();
+    let (mut candidate, _) = open(1, &THREE, &raft_logs[0]);
+    let (mut voter, _) = open(2, &THREE, &raft_logs[1]);
     let at = 250;
     candidate.tick(at);
     let request = candidate.ready(at).expect("a pre-vote request");
@@ -555,7 +555,7 @@ fn invalid_messages_are_rejected_and_change_nothing() {
     assert_eq!(
         q.receive(200, &message(&|m| m.to = voters::new_peer_id(1, 9))),
         Ok(Some(2)),
-        "a message for another journal is ignored without an error"
+        "a message for another Raft log is ignored without an error"
     );
     assert_eq!(q.ready(0), None);
     assert_eq!(q.receive(200, good), Ok(Some(2)));

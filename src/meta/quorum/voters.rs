@@ -1,7 +1,7 @@
-//! Voter identity: a node *and* its journal. A node whose disk was replaced gets a new Raft id, so it cannot vote or
-//! acknowledge entries on behalf of the lost journal. KIP-853 uses directory ids for the same purpose.
+//! Voter identity: a node *and* its Raft log. A node whose disk was replaced gets a new Raft id, so it cannot vote or
+//! acknowledge entries on behalf of the lost Raft log. KIP-853 uses directory ids for the same purpose.
 //!
-//! The initial voters are configured before their journals exist, so they use journal number 0. Voter changes are
+//! The initial voters are configured before their Raft logs exist, so they use Raft log number 0. Voter changes are
 //! entries in the quorum's log, one voter at a time.
 
 use super::Index;
@@ -12,7 +12,7 @@ use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 use std::collections::BTreeMap;
 
-/// The Raft id of a node with one particular journal. 0 means none.
+/// The Raft id of a node with one particular Raft log. 0 means none.
 pub type Peer = u64;
 
 /// Maximum number of voters, including during a replacement.
@@ -28,7 +28,7 @@ const VACANCY_ENTRIES_MAX: Index = 10_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Voter {
     pub peer: Peer,
-    /// The id of the directory that holds its journal. Zero until the voter reports it.
+    /// The id of the directory that holds its Raft log. Zero until the voter reports it.
     pub directory: Uuid,
     /// Its controller listener. Until the voter reports it, this is `None` and the configured address applies.
     pub address: Option<(String, u16)>,
@@ -47,9 +47,9 @@ pub(super) fn initial_peer_id(node: NodeId) -> Peer {
     (i64::from(node) + 1) as u64
 }
 
-/// The peer id of a node whose journal was created when the cluster may already have existed.
-pub(super) fn new_peer_id(node: NodeId, journal: u64) -> Peer {
-    initial_peer_id(node) << 32 | (journal >> 32).max(1)
+/// The peer id of a node whose Raft log was created when the cluster may already have existed.
+pub(super) fn new_peer_id(node: NodeId, random: u64) -> Peer {
+    initial_peer_id(node) << 32 | (random >> 32).max(1)
 }
 
 /// The node id within a peer id.
@@ -112,7 +112,7 @@ pub(super) fn remove_voter_change(peer: Peer) -> ConfChange {
     ConfChange { change_type: ConfChangeType::RemoveNode, node_id: peer, ..ConfChange::default() }
 }
 
-/// The change that removes a voter whose journal is lost, and leaves a vacancy for its node.
+/// The change that removes a voter whose Raft log is lost, and leaves a vacancy for its node.
 pub(super) fn vacate_change(peer: Peer) -> ConfChange {
     ConfChange { context: VACANCY.to_vec().into(), ..remove_voter_change(peer) }
 }
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_has_a_new_peer_id_with_each_journal() {
+    fn a_node_has_a_new_peer_id_with_each_raft_log() {
         let numbers = [
             initial_peer_id(0),
             initial_peer_id(7),

@@ -37,7 +37,7 @@ fn a_survivor_and_a_second_formation_refuse_each_other() {
         group.start(1, &THREE);
         group.run(2_000, |_| false);
         commit(&mut group, "more", &[2, 3]);
-        assert!(group.nodes[&1].1 == before, "the survivor's journal is unchanged");
+        assert!(group.nodes[&1].1 == before, "the survivor's Raft log is unchanged");
         assert!(group.quorum(1).leader().is_none() && !has(&group, 1, "new") && !has(&group, 1, "more"));
         assert!(!has(&group, 2, "old") && !has(&group, 3, "old"));
         let rejections = group.rejections.expect("rejections are expected");
@@ -62,10 +62,10 @@ fn a_node_that_knows_of_the_cluster_does_not_help_to_form_another() {
 fn a_recovered_voter_brings_back_the_others() {
     let mut group = three();
     commit(&mut group, "old", &THREE);
-    let stored = StoredJournal::read(&group.nodes[&1].1).unwrap().expect("entries");
+    let stored = StoredRaftLog::read(&group.nodes[&1].1).unwrap().expect("entries");
     let before = group.quorum(1).formation();
     group.nodes.get_mut(&1).unwrap().1 = stored.recovered(0, 1, Uuid([1; 16]), 7, b"recovered".to_vec());
-    group.nodes.get_mut(&2).unwrap().1 = StoredJournal::rejoining(0, 2, 1, 8);
+    group.nodes.get_mut(&2).unwrap().1 = StoredRaftLog::rejoining(0, 2, 1, 8);
     group.wipe(3);
     [2, 3].iter().for_each(|id| group.start(*id, &THREE));
     group.disconnected = vec![1];

@@ -1,4 +1,4 @@
-//! The quorum's journal: the append-only on-disk format of the metadata log.
+//! The quorum's Raft log: the append-only on-disk format of the metadata log.
 //!
 //! Each write is one record batch, so it is atomic across a crash. A record's key is one byte:
 //!
@@ -7,18 +7,18 @@
 //! 1 entry       index i64, term i64, data: batches of metadata records; empty for a leader's first entry in its term
 //! 2 hard state  term i64, vote i64 (0 for none), commit i64, count i32 and that many ids i32 (none, see below)
 //! 3 snapshot    index i64, term i64, data: batches of metadata records that rebuild the state at index
-//! 4 zookeeper   empty: the metadata is in ZooKeeper, and this journal never holds anything else
+//! 4 zookeeper   empty: the metadata is in ZooKeeper, and this Raft log never holds anything else
 //! 5 change      index i64, term i64, data: an entry that changes the voters (protobuf, raft-rs' ConfChange)
-//! 6 base        this journal's peer id i64, index i64, term i64, the voters (see `voters`), data as in a snapshot.
+//! 6 base        this Raft log's peer id i64, index i64, term i64, the voters (see `voters`), data as in a snapshot.
 //!               At index 0 it has the cluster's initial voters and no data
 //! ```
 //!
-//! The journal is read from start to end. An entry replaces the entry at its index and all later ones, the last hard
+//! The Raft log is read from start to end. An entry replaces the entry at its index and all later ones, the last hard
 //! state wins, and a base replaces everything before it. The batch of a base also contains all entries after the base,
 //! so earlier batches can be deleted once it is on disk.
 //!
-//! Journals of older versions store a fixed voter set in the hard state and have snapshots without voters. The oldest
-//! journals have metadata records without keys. Those are all committed, and are read as a base at index 1 and term 1
+//! Raft logs of older versions store a fixed voter set in the hard state and have snapshots without voters. The oldest
+//! Raft logs have metadata records without keys. Those are all committed, and are read as a base at index 1 and term 1
 //! with a single voter.
 
 use super::store::Base;
@@ -32,7 +32,7 @@ use crate::types::{Millis, NodeId};
 use crate::wire::{Reader, WireError, Writer};
 use raft::eraftpb::{Entry, EntryType, HardState};
 
-/// Maximum size of a journal batch. Batches are not compressed.
+/// Maximum size of a Raft log batch. Batches are not compressed.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
 const ENTRY: u8 = 1;
@@ -44,7 +44,7 @@ const BASE: u8 = 6;
 /// Size of the index and term that precede the data of an entry or snapshot.
 const INDEX_AND_TERM_BYTES: usize = 16;
 
-/// The decoded contents of a journal.
+/// The decoded contents of a Raft log.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     /// The last entry whose predecessor is missing, unless a later snapshot covers it.
@@ -52,27 +52,27 @@ pub(super) struct Content {
     pub hard: HardState,
     pub base: Base,
     pub entries: Vec<Entry>,
-    /// This journal's peer id. 0 if the journal is new or predates peer ids.
+    /// This Raft log's peer id. 0 if the Raft log is new or predates peer ids.
     pub peer: Peer,
     /// The voter set from the hard state of an older version.
     legacy_voters: Vec<NodeId>,
-    /// Whether the journal has only the oldest, keyless format.
+    /// Whether the Raft log has only the oldest, keyless format.
     pub keyless: bool,
     /// Whether the metadata is in ZooKeeper.
     pub in_zookeeper: bool,
 }
 
-/// The only batch in the journal of a node whose metadata is in ZooKeeper.
+/// The only batch in the Raft log of a node whose metadata is in ZooKeeper.
 pub fn zookeeper_marker(now: Millis) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     builder.push(now, Some(&[ZOOKEEPER_MARKER]), Some(&[]), &[]);
     builder.finish()
 }
 
-/// Whether a journal contains the ZooKeeper marker. False for an empty journal.
+/// Whether a Raft log contains the ZooKeeper marker. False for an empty Raft log.
 ///
 /// # Errors
-/// The journal cannot be read, or contains metadata.
+/// The Raft log cannot be read, or contains metadata.
 pub fn has_zookeeper_marker(content: &[u8]) -> Result<bool, BadRecord> {
     let content = decode(content)?;
     if content.keyless || !content.base.voters.is_empty() {
@@ -123,10 +123,10 @@ pub(super) fn count(write: &[u8]) -> i64 {
     batch::BatchHeader::peek(write).map_or(0, |header| i64::from(header.last_offset_delta) + 1)
 }
 
-/// Decodes a whole journal.
+/// Decodes a whole Raft log.
 ///
 /// # Errors
-/// [`BadRecord`] if the journal is corrupt or has an unknown format.
+/// [`BadRecord`] if the Raft log is corrupt or has an unknown format.
 pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
     let mut all = Content::default();
     let mut old = Vec::new();
@@ -169,7 +169,7 @@ pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
     Ok(all)
 }
 
-/// A decoded journal record.
+/// A decoded Raft log record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JournalRecord<'a> {
     /// A log entry. It replaces the entry at its index and all later ones.
@@ -200,13 +200,13 @@ pub enum JournalRecord<'a> {
     },
     /// The state at `index`. It replaces everything before it.
     Snapshot {
-        /// This journal's peer id. 0 in journals of older versions.
+        /// This Raft log's peer id. 0 in Raft logs of older versions.
         me: Peer,
         /// The last entry included.
         index: Index,
         /// That entry's term.
         term: Term,
-        /// The voter set. Empty in journals of older versions.
+        /// The voter set. Empty in Raft logs of older versions.
         voters: Vec<Voter>,
         /// Batches of metadata records.
         data: &'a [u8],
