@@ -6,7 +6,7 @@ use crate::broker::backup::BackupRequest;
 use crate::broker::{Broker, cx, respond};
 use crate::message;
 use crate::meta::Refusal;
-use crate::meta::backup_state::{RESTORE_POINT, RESTORE_PREFIX, STORED, set};
+use crate::meta::backup_state::{BackupField, set};
 use crate::step::Effect;
 use crate::wire::Str;
 
@@ -46,15 +46,16 @@ message! {
 const COMMAND_CHARS_MAX: usize = 4_000;
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterBackupRequest<'_>, out: &mut Vec<Effect<'_>>) {
-    let field =
-        |command: &str| RESTORE_PREFIX.chars().chain(command.chars().take(COMMAND_CHARS_MAX)).collect::<String>();
-    let begun = request.begun_restores.iter().map(|command| set(&field(command), Some(String::new())));
-    let ended: Vec<String> = request.ended_restores.iter().map(|command| field(command)).collect();
-    let mut records: Vec<_> = begun.chain(ended.iter().map(|name| set(name, None))).collect();
-    if !ended.is_empty() && broker.state.image.unfinished_restores().all(|command| ended.contains(&field(command))) {
-        records.push(set(RESTORE_POINT, None));
+    let shortened = |command: &str| command.chars().take(COMMAND_CHARS_MAX).collect::<String>();
+    let begun = request.begun_restores.iter().map(|command| set(BackupField::Restore((shortened(command), true))));
+    let ended: Vec<String> = request.ended_restores.iter().map(|command| shortened(command)).collect();
+    let mut records: Vec<_> =
+        begun.chain(ended.iter().map(|command| set(BackupField::Restore((command.clone(), false))))).collect();
+    if !ended.is_empty() && broker.state.image.unfinished_restores().all(|command| ended.contains(&shortened(command)))
+    {
+        records.push(set(BackupField::RestorePoint(None)));
     }
-    records.extend(request.reset_store.then(|| set(STORED, None)));
+    records.extend(request.reset_store.then(|| set(BackupField::Stored(false))));
     let (to, point) = (cx.to, broker.state.image.backup_writes().unwrap_or(0));
     let reply = move |_: &Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
         let (error_code, error_message) = error_fields(result.as_ref().err());

@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn each_user_has_one_result() {
         let mut image = Image::default();
-        image.replay(&upsert(&upsertion("old", 1, 4096)).unwrap().record());
+        image.apply(&crate::meta::MetadataRecord::Security(upsert(&upsertion("old", 1, 4096)).unwrap()));
         let stored = image.scram_credential("old", Mechanism::ScramSha256).unwrap();
         assert!(stored.stored_key != [2; 32] && stored.server_key != [2; 32]);
         let request = AlterUserScramCredentialsRequest {

@@ -107,7 +107,11 @@ mod tests {
         let (mut image, mechanism) = (Image::default(), Mechanism::ScramSha512);
         for user in ["a", "b"] {
             let credential = Some(ScramCredential::from_salted_password(mechanism, vec![1], 5000, &[2; 64]));
-            image.replay(&SecurityChange::Credential { user: user.to_owned(), mechanism, credential }.record());
+            image.apply(&crate::meta::MetadataRecord::Security(SecurityChange::Credential {
+                user: user.to_owned(),
+                mechanism,
+                credential,
+            }));
         }
         assert_eq!(describe(&image, &[]).len(), 2);
         let users = ["a", "b", "b", "c"].map(|name| UserName { name: name.into() });

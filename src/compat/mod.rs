@@ -7,9 +7,9 @@ pub(crate) mod event;
 pub mod flaw;
 pub(crate) mod group;
 pub(crate) mod messages;
+pub(crate) mod meta;
 pub mod node;
 #[deprecated(note = "the broker does not use `Parked`; the constants and the other types are in `kq::broker`")]
 pub mod parked;
 pub(crate) mod renamed;
 pub(crate) mod storage;
-pub(crate) mod meta;

@@ -1,8 +1,8 @@
 //! Cluster-wide feature levels (KIP-584). Every broker must support a level before it can be set.
 
 use super::MetadataRecord;
-pub use super::deprecated::feature_items::*;
 use super::image::Image;
+pub use crate::compat::renamed::meta::feature_items::*;
 
 /// A feature and the levels that this kqd supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

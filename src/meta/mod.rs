@@ -8,7 +8,6 @@ mod cluster_id;
 pub(crate) mod codec;
 pub(crate) mod controller;
 pub(crate) mod delegation_token;
-mod deprecated;
 pub mod directory;
 pub mod feature;
 mod first_use;
@@ -28,6 +27,7 @@ pub(crate) mod tables;
 pub mod zookeeper;
 
 pub use crate::compat::meta::Committed;
+pub use crate::compat::renamed::meta::*;
 pub use backend::MetaLog;
 pub use codec::has_secret_value;
 pub use controller::{
@@ -36,7 +36,6 @@ pub use controller::{
     PartitionResult, PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
     TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name, splitmix, static_config_features,
 };
-pub use deprecated::*;
 pub use image::{BrokerImage, Image, Overrides, PartitionImage, ResourceType, TopicImage};
 pub use initial_features::InitialFeatures;
 pub use security::{InitialCredential, SCRAM_MECHANISMS, SecurityChange};

@@ -9,8 +9,8 @@ use crate::api::describe_mirrors::DescribedMirror;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
 use crate::broker::{NodeState, ReplicaManager};
 use crate::config::mirror::{MirrorSettings, source_security};
+use crate::meta::Overrides;
 use crate::meta::mirror::{Mirror, MirroredTopic, State};
-use crate::meta::tables::{Row, Table};
 use crate::metrics::{self, Sink};
 use crate::types::{Millis, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ impl Plan {
 pub(super) struct Task {
     plan: Plan,
     /// The stored settings that `source` was made from.
-    configured: Option<(Row, Row)>,
+    configured: Option<(Overrides, Overrides)>,
     /// An error if this release cannot read the settings.
     source: Result<Source, String>,
     pub copier: Copier,
@@ -95,7 +95,7 @@ impl Task {
     }
 
     fn configure(&mut self, cx: &mut Cx<'_, '_>) {
-        let secrets = cx.image().tables().row(Table::MirrorSources, &self.plan.name).cloned().unwrap_or_default();
+        let secrets = cx.image().mirror_source(&self.plan.name).clone();
         let stored = (self.plan.mirror.settings.clone(), secrets);
         if self.configured.as_ref() == Some(&stored) {
             return;

@@ -11,9 +11,8 @@ use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::backup::TopicBackup;
-use crate::meta::backup_state::{RECOVERED, STORED, WRITES, set};
-use crate::meta::record::{Record, decode_log, encode_batch};
-use crate::meta::{Controller, Image, Refusal, Reply, SecurityChange};
+use crate::meta::backup_state::{BackupField, set};
+use crate::meta::{Controller, Image, MetadataRecord, Refusal, Reply, SecurityChange, decode_records, encode_records};
 use crate::remote::format::{confirmed, damaged, read_bytes, read_text, seal, unseal, write_bytes};
 use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use crate::types::{Millis, Offset, Uuid};
@@ -46,9 +45,9 @@ pub(crate) struct Backup {
     pub image: Image,
 }
 
-fn image_of(records: &[Record]) -> Image {
+fn image_of(records: &[MetadataRecord]) -> Image {
     let mut image = Image::default();
-    records.iter().for_each(|record| image.replay(record));
+    records.iter().for_each(|record| image.apply(record));
     image
 }
 
@@ -57,7 +56,7 @@ fn image_of(records: &[Record]) -> Image {
 pub(super) struct Written {
     /// The condition of the next write. `None` if the object must be read first.
     mode: Option<PutMode>,
-    records: Vec<Record>,
+    records: Vec<MetadataRecord>,
     /// The metadata offset and the settings from which the records were made.
     source: Option<(Offset, Arc<BrokerSettings>)>,
 }
@@ -187,7 +186,7 @@ impl MetadataUploader {
         }
         self.phase = if !cx.status.is_controller {
             self.finish(cx, parts, Err(no_controller()))
-        } else if cx.image.takes_backup_reports(cx.node) || cx.image.backup_field(STORED).is_some() {
+        } else if cx.image.takes_backup_reports(cx.node) || cx.image.backup_state().is_stored {
             self.find_version(cx, parts)
         } else {
             parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
@@ -204,7 +203,7 @@ impl MetadataUploader {
             (Phase::Announcing, Outcome::Decided(Ok(()))) => self.find_version(cx, parts),
             (Phase::Reading(id), Outcome::Read(Ok(existing))) => {
                 let own = cx.image.backup_writes().unwrap_or(0);
-                let survived = cx.image.backup_field(RECOVERED).and_then(|writes| writes.parse::<i64>().ok());
+                let survived = cx.image.backup_state().recovered;
                 parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
                 Phase::Confirming { id, existing, own, survived }
             }
@@ -219,7 +218,7 @@ impl MetadataUploader {
             (Phase::Writing { is_first }, Outcome::Written(Ok(written))) => {
                 self.written = written;
                 if is_first {
-                    parts.commit(cx, vec![set(STORED, Some(String::new()))], resume(Outcome::Decided));
+                    parts.commit(cx, vec![set(BackupField::Stored(true))], resume(Outcome::Decided));
                     Phase::MarkingStored
                 } else {
                     self.finish(cx, parts, Ok(()))
@@ -246,7 +245,7 @@ impl MetadataUploader {
             let message = "the controller's store is not this cluster's, or is down";
             return self.finish(cx, parts, Err(Refusal::new(ErrorCode::NotController, message)));
         };
-        if cx.image.backup_field(STORED).is_none() {
+        if !cx.image.backup_state().is_stored {
             self.written = Written::default();
         }
         if let Some(mode) = self.written.mode.take() {
@@ -308,11 +307,11 @@ impl MetadataUploader {
         let Written { mut records, source, .. } = std::mem::take(&mut self.written);
         let (writes, cluster_id) = (cx.image.backup_writes().unwrap_or(0), cx.state.cluster_id.clone());
         let write = move |store: Store| async move {
-            records.push(set(WRITES, Some(writes.to_string())));
+            records.push(set(BackupField::Writes(Some(writes))));
             let bytes = seal(MAGIC, |w| {
                 write_bytes(w, cluster_id.as_bytes());
                 w.i64(now);
-                write_bytes(w, &encode_batch(now, &records));
+                write_bytes(w, &encode_records(now, &records));
             });
             records.pop();
             let version = store.put(&key_of(id, NAME), bytes.clone(), mode).await?;
@@ -325,7 +324,7 @@ impl MetadataUploader {
             StoreResult::Ok(Written { mode: Some(PutMode::Update(version)), records, source })
         };
         cx.run_remote(Pool::Metadata, "write the metadata backup", write, resume(Outcome::Written));
-        Phase::Writing { is_first: cx.image.backup_field(STORED).is_none() }
+        Phase::Writing { is_first: !cx.image.backup_state().is_stored }
     }
 
     fn finish(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, result: Result<(), Refusal>) -> Phase {
@@ -439,7 +438,7 @@ pub(super) async fn read_newest(store: &Store, id: Uuid) -> StoreResult<Backup> 
 
 fn decode(key: &str, bytes: &[u8]) -> StoreResult<Backup> {
     let (cluster_id, written_at, batch) = unseal(key, MAGIC, bytes, |r| Ok((read_text(r)?, r.i64()?, read_bytes(r)?)))?;
-    let records = decode_log(batch).map_err(|error| damaged(key, &error.to_string()))?;
+    let records = decode_records(batch).map_err(|error| damaged(key, &error.to_string()))?;
     Ok(Backup { cluster_id, is_own: false, written_at, heartbeat_expires_at: 0, image: image_of(&records) })
 }
 

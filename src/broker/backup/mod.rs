@@ -44,8 +44,7 @@ use crate::change_log::Change;
 use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
 use crate::event::Level;
-use crate::meta::record::Record;
-use crate::meta::{Controller, Refusal, Reply};
+use crate::meta::{Controller, MetadataRecord, Refusal, Reply};
 use crate::metrics::{self, Sink};
 use crate::remote::{StoreError, StoreErrorKind, StoreResult};
 use crate::types::{LogId, Millis, Uuid};
@@ -367,14 +366,14 @@ impl Parts<'_> {
     fn decide(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        decide: impl FnOnce(&mut Controller) -> Result<(Vec<Record>, Reply), Refusal>,
+        decide: impl FnOnce(&mut Controller) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
         operation: Callback<Decided>,
     ) {
         self.metadata.submit_decision(cx, decide, map(operation, |reply| accepted(reply).map(drop)));
     }
 
     /// Has the local controller commit `records`.
-    fn commit(&mut self, cx: &mut Cx<'_, '_>, records: Vec<Record>, operation: Callback<Decided>) {
+    fn commit(&mut self, cx: &mut Cx<'_, '_>, records: Vec<MetadataRecord>, operation: Callback<Decided>) {
         self.decide(cx, |_| Ok((records, Reply::Done)), operation);
     }
 }

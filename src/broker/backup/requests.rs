@@ -7,8 +7,7 @@ use super::{BACKUPS_PREFIX, BackupResult, Decided, Parts, REQUESTS_MAX, Task, re
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::error::ErrorCode;
-use crate::meta::Refusal;
-use crate::meta::record::Record;
+use crate::meta::{MetadataRecord, Refusal};
 use crate::remote::{Store, StoreResult};
 use crate::types::{TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +26,7 @@ pub(crate) enum BackupRequest {
     ReadOffsets(Uuid, Vec<TopicId>, Responder<StoredOffsets>),
     Verify(Subject, Responder<Findings>),
     /// Has the local controller commit the records, if there are any.
-    Commit(Vec<Record>, Responder<()>),
+    Commit(Vec<MetadataRecord>, Responder<()>),
 }
 
 #[derive(Debug, Default)]

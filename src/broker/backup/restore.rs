@@ -8,9 +8,8 @@ use super::{BackupResult, Decided, Parts, RestoreResult, Task, refusal_of};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::error::ErrorCode;
-use crate::meta::backup_state::{COPIED_FROM, RESTORE_POINT, set};
-use crate::meta::record::Record;
-use crate::meta::{Refusal, SECURITY_CHANGES_MAX, SecurityChange};
+use crate::meta::backup_state::{BackupField, set};
+use crate::meta::{MetadataRecord, Refusal, SECURITY_CHANGES_MAX, SecurityChange};
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, TopicId, Uuid};
 
@@ -248,16 +247,16 @@ pub(super) fn add_security(
 
 /// The point of the backup `id` with which an unfinished restore continues.
 fn pinned_point(cx: &Cx<'_, '_>, id: Uuid) -> Option<i64> {
-    cx.image.backup_field(RESTORE_POINT)?.strip_prefix(&id.to_text())?.trim().parse().ok()
+    cx.image.backup_state().restore_point.filter(|(backup, _)| *backup == id).map(|(_, number)| number)
 }
 
 /// The records that pin the point of an unfinished restore, and label a cluster that begins as a copy.
-fn pin_records(cx: &Cx<'_, '_>, request: &RestoreRequest, found: &stored::Found) -> Vec<Record> {
+fn pin_records(cx: &Cx<'_, '_>, request: &RestoreRequest, found: &stored::Found) -> Vec<MetadataRecord> {
     let (id, until) = (request.backup_id, request.until);
     let is_tracked = cx.image.unfinished_restores().next().is_some();
     let is_empty = cx.image.topics().all(|topic| topic.name.starts_with('_'));
     let point = found.point.as_ref().filter(|_| is_tracked && until.is_none());
-    let pin = point.map(|point| set(RESTORE_POINT, Some(format!("{} {}", id.to_text(), point.number))));
-    let label = (request.copy && is_empty).then(|| set(COPIED_FROM, Some(id.to_text())));
+    let pin = point.map(|point| set(BackupField::RestorePoint(Some((id, point.number)))));
+    let label = (request.copy && is_empty).then(|| set(BackupField::CopiedFrom(Some(id))));
     pin.into_iter().chain(label).collect()
 }

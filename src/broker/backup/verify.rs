@@ -3,7 +3,6 @@
 use super::points::stored;
 use super::{Parts, backup_prefix, metadata};
 use crate::broker::Cx;
-use crate::meta::backup_state::COPIED_FROM;
 use crate::record::batch;
 use crate::remote::{
     Cache, Gap, PutMode, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, lacks_manifest,
@@ -59,7 +58,7 @@ pub(super) async fn check_backup(store: Store, id: Uuid) -> StoreResult<Findings
         Err(error) if error.is_lost_object() => findings.add_problem(-1, error.message),
         backup => {
             let image = backup?.image;
-            findings.copied_from = image.backup_field(COPIED_FROM).and_then(Uuid::from_text);
+            findings.copied_from = image.backup_state().copied_from;
             for command in image.unfinished_restores() {
                 findings
                     .add_problem(-1, format!("its cluster has not finished `{command}`, whose source may have more"));

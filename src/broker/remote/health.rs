@@ -7,7 +7,6 @@ use crate::broker::continuation::remote_call;
 use crate::change_log::Change;
 use crate::config::RemoteSettings;
 use crate::event::{Level, LogName};
-use crate::meta::backup_state::STORED;
 use crate::remote::{Store, StoreError, StoreErrorKind};
 use crate::step::Pool;
 use crate::types::{LogId, Millis};
@@ -132,7 +131,7 @@ impl RemoteLogManager {
             // The tick is for a partition's task.
             _ => return,
         }
-        let stored = cx.image.backup_id().filter(|_| cx.image.backup_field(STORED).is_some());
+        let stored = cx.image.backup_id().filter(|_| cx.image.backup_state().is_stored);
         if stored.is_none() {
             health.identity = Identity::Assumed;
         }

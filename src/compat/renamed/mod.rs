@@ -7,5 +7,6 @@ pub(crate) mod config;
 pub(crate) mod event;
 pub(crate) mod group;
 pub(crate) mod log;
+pub(crate) mod meta;
 pub(crate) mod record;
 pub(crate) mod replica;

@@ -30,7 +30,7 @@ mod snapshot_chunks;
 mod store;
 mod voters;
 
-pub use super::deprecated::quorum_items::*;
+pub use crate::compat::renamed::meta::quorum_items::*;
 pub use message::BadMessage;
 pub use raft_log::{JournalRecord, has_zookeeper_marker, zookeeper_marker};
 pub use ready::{Entry, NodeProgress, NotLeader, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Write};

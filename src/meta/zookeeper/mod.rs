@@ -22,7 +22,7 @@ mod znodes;
 #[cfg(test)]
 mod tests;
 
-pub use super::deprecated::zookeeper_items::*;
+pub use crate::compat::renamed::meta::zookeeper_items::*;
 pub use znodes::{CLUSTER_ID, Endpoint, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 
 use super::quorum::{self, Entry, Index, NotLeader, QuorumStatus, Ready, SnapshotData, Term};

@@ -7,7 +7,6 @@ use crate::api::describe_mirrors::{DescribedMirror, DescribedMirrorPartition, De
 use crate::broker::NodeState;
 use crate::meta::NO_LEADER;
 use crate::meta::mirror::{MirroredTopic, State};
-use crate::meta::tables::{Row, Table};
 use crate::mirror::task::Plan;
 use crate::types::Partition;
 use crate::wire::Str;
@@ -29,7 +28,7 @@ impl Control {
                 .max()
                 .unwrap_or(-1),
             groups: self.reports.fresh_brokers(now).map(|broker| broker.groups).sum(),
-            acls: state.image.tables().row(Table::MirroredAcls, &plan.name).map_or(0, Row::len) as i32,
+            acls: state.image.mirrored_acls(&plan.name).len() as i32,
             bytes_per_second: self.reports.fresh_brokers(now).map(|broker| broker.bytes_per_second).sum(),
             promotion_step: mirror
                 .promotion

@@ -6,10 +6,8 @@ use crate::broker::backup::{BackupResult, Decided, Parts, Task, is_due, refusal_
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::error::ErrorCode;
-use crate::meta::backup::DEFAULT_PREFIX;
-use crate::meta::backup_state::{DEFAULTS_AGREE, keep_longer, set};
-use crate::meta::record::Record;
-use crate::meta::{Controller, Image, Refusal};
+use crate::meta::backup_state::{BackupField, keep_longer, set};
+use crate::meta::{Controller, Image, MetadataRecord, Refusal};
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, NodeId, Uuid};
 use std::collections::BTreeMap;
@@ -159,17 +157,18 @@ impl Tracker {
     }
 
     /// The records that store the brokers' retention defaults, once all have reported them.
-    fn changed_defaults(&self, cx: &Cx<'_, '_>) -> Option<Vec<Record>> {
+    fn changed_defaults(&self, cx: &Cx<'_, '_>) -> Option<Vec<MetadataRecord>> {
         let all: Vec<_> =
             brokers(cx).iter().map(|id| Some(&self.reports.get(id)?.1.defaults)).collect::<Option<_>>()?;
         let mut longest = (*all.first()?).clone();
         all.iter().for_each(|other| keep_longer(&mut longest, other));
         // A fenced broker may return with other defaults.
         let agree = cx.image.brokers().all(|broker| !broker.fenced) && all.iter().all(|other| **other == longest);
-        let agree = (DEFAULTS_AGREE.to_owned(), agree.then(String::new));
-        let fields = longest.into_iter().map(|(name, value)| (format!("{DEFAULT_PREFIX}{name}"), Some(value)));
-        let changed = fields.chain([agree]).filter(|(name, value)| cx.image.backup_field(name) != value.as_deref());
-        Some(changed.map(|(name, value)| set(&name, value)).collect())
+        let stored = cx.image.backup_state();
+        longest.retain(|name, value| stored.defaults.get(name) != Some(&*value));
+        let changed = longest.into_iter().map(|(name, value)| BackupField::RetentionDefault((name, Some(value))));
+        let agree = (stored.defaults_agree != agree).then_some(BackupField::DefaultsAgree(agree));
+        Some(changed.chain(agree).map(set).collect())
     }
 }
 

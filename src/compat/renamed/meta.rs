@@ -1,13 +1,13 @@
 //! Deprecated names that released code still uses. Each is exported at its original path.
 
-use super::quorum::Quorum;
-use super::zookeeper::ZkMetadataLog;
-use super::{DirectoryAssignment, MetaLog, OngoingReassignment, PartitionImage, PartitionSelection};
 use crate::event::{DisconnectReason, ZkEvent, ZkRequest};
+use crate::meta::quorum::Quorum;
+use crate::meta::zookeeper::ZkMetadataLog;
+use crate::meta::{DirectoryAssignment, MetaLog, OngoingReassignment, PartitionImage, PartitionSelection};
 use crate::types::{Millis, NodeId};
 
 #[deprecated(note = "renamed to `zookeeper`")]
-pub use super::zookeeper as ensemble;
+pub use crate::meta::zookeeper as ensemble;
 #[deprecated(note = "renamed to `PartitionSelection`")]
 pub type Chosen = PartitionSelection;
 #[deprecated(note = "renamed to `OngoingReassignment`")]
@@ -15,9 +15,9 @@ pub type Ongoing = OngoingReassignment;
 #[deprecated(note = "renamed to `DirectoryAssignment`")]
 pub type Placing = DirectoryAssignment;
 #[deprecated(note = "renamed to `static_config_features`")]
-pub use super::static_config_features as told_by_file;
+pub use crate::meta::static_config_features as told_by_file;
 
-pub(super) mod feature_items {
+pub(crate) mod feature_items {
     use crate::meta::feature::{ELIGIBLE_LEADER_REPLICAS, Feature, GROUP};
 
     /// The features of release 0.1.0.
@@ -25,7 +25,7 @@ pub(super) mod feature_items {
     pub const FEATURES: [Feature; 2] = [ELIGIBLE_LEADER_REPLICAS, GROUP];
 }
 
-pub(super) mod quorum_items {
+pub(crate) mod quorum_items {
     use crate::meta::quorum::NodeProgress;
 
     #[deprecated(note = "renamed to `VoterChangeError`")]
@@ -38,7 +38,7 @@ pub(super) mod quorum_items {
     pub type Standing = NodeProgress;
 }
 
-pub(super) mod zookeeper_items {
+pub(crate) mod zookeeper_items {
     use crate::meta::zookeeper::{ZkMetadataLog, ZkMetadataLogConfig};
 
     #[deprecated(note = "renamed to `ZkMetadataLogConfig`")]
