@@ -410,7 +410,7 @@ fn tiered_scenarios_last_half() {
 /// - 1322: one shard loads so slowly that the silent members of another expire during the audit.
 /// - 4750, 5958: a replica moves to a disk that is then replaced. It recovers with `--accept-lost-logs`.
 /// - 7032: a log is set aside, and the node crashes. A later topic of that name must not inherit its recovery point.
-/// - 2224: a voter's lost journal is removed. Its node must not count as settled before the new one is added.
+/// - 2224: a voter's lost Raft log is removed. Its node must not count as settled before the new one is added.
 /// - 6560: the node is killed before it learns that a sync has failed, which loses the page cache.
 /// - 4887, 5151: a write in an epoch that the coordinator never wrote in is truncated. The coordinator is not stale.
 /// - 3499: a classic process takes over an instance id while a heartbeat response to the old process is on its way.

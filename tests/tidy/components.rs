@@ -10,7 +10,7 @@ const ROUTING: [&str; 4] =
 /// Files that define how a delayed operation continues, which it does with the whole broker.
 const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
 
-const COMPONENTS: [&str; 22] = [
+const COMPONENTS: [&str; 24] = [
     "Backups",
     "BrokerLifecycle",
     "ClientMetricsManager",
@@ -24,9 +24,11 @@ const COMPONENTS: [&str; 22] = [
     "GroupCoordinator",
     "LeadershipChecks",
     "MetadataLog",
+    "Mirrors",
     "PeerAddresses",
     "Persister",
     "Purgatory",
+    "RemoteLogManager",
     "ReplicaFetcher",
     "ReplicaManager",
     "ShareCoordinator",
@@ -40,6 +42,17 @@ fn core_sources() -> Vec<File> {
     let files = rust().into_iter().filter(|file| file.path.starts_with("src/") && !file.path.contains("/tests"));
     let product = |text: &str| code(text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default());
     files.map(|file| File { text: product(&file.text), path: file.path }).collect()
+}
+
+fn has_components(file: &File) -> bool {
+    file.path.starts_with("src/broker/") || file.path.starts_with("src/mirror/")
+}
+
+#[test]
+fn components_poll_no_futures() {
+    let polls = |file: &File| has_components(file) && ["Waker", "poll_fn", "task::Poll"].iter().any(|word| file.text.contains(word));
+    let wrong: Vec<String> = core_sources().into_iter().filter(polls).map(|file| file.path).collect();
+    none(&wrong, "write a state machine, or a job that the driver runs");
 }
 
 #[test]
@@ -57,7 +70,7 @@ fn components_do_not_see_the_broker() {
     let is_exempt = |path: &str| ROUTING.contains(&path) || CONTINUATIONS.contains(&path);
     let wrong: Vec<String> = core_sources()
         .into_iter()
-        .filter(|file| file.path.starts_with("src/broker/") && !is_exempt(&file.path))
+        .filter(|file| has_components(file) && !is_exempt(&file.path))
         .filter(|file| {
             file.text
                 .replace("&mut ", "&")
@@ -77,7 +90,7 @@ fn components_keep_their_state_private() {
     for name in COMPONENTS {
         let starts = [format!("struct {name} {{"), format!("struct {name}<")];
         let find = |file: &File| starts.iter().find_map(|start| file.text.find(start));
-        let mut definitions = files.iter().filter(|file| file.path.starts_with("src/broker/"));
+        let mut definitions = files.iter().filter(|file| has_components(file));
         let (file, at) = definitions.find_map(|file| Some((file, find(file)?))).unwrap_or_else(|| panic!("no {name}"));
         // In a component's directory, `pub(super)` reaches the component's other files. Elsewhere it reaches further.
         let has_own_directory = name == "CoordinatorRuntime";
