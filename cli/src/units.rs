@@ -29,6 +29,15 @@ fn find_setting(name: &str) -> Option<&'static Setting> {
     })
 }
 
+/// Formats a size as progress bars do: `512 B`, `1.50 KiB`.
+pub fn format_size(bytes: u64) -> String {
+    const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    match bytes.max(1).ilog(1024) {
+        0 => format!("{bytes} B"),
+        power => format!("{:.2} {}", bytes as f64 / 1024_u64.pow(power) as f64, UNITS[power as usize - 1]),
+    }
+}
+
 /// The unit of the topic, group or broker setting, or the quota, with this name. Empty if it has none or is unknown.
 pub fn setting_unit(name: &str) -> &'static str {
     match find_setting(name) {
@@ -91,6 +100,12 @@ fn bytes(text: &str) -> Result<f64, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sizes_are_formatted_in_binary_units() {
+        let sizes = [0, 1023, 1024, 1536, (1 << 20) - 1, 5 << 30, u64::MAX].map(format_size);
+        assert_eq!(sizes, ["0 B", "1023 B", "1.00 KiB", "1.50 KiB", "1024.00 KiB", "5.00 GiB", "16.00 EiB"]);
+    }
 
     fn convert(pair: &str) -> Result<String, String> {
         let (name, value) = pair.split_once('=').unwrap();

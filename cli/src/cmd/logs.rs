@@ -61,6 +61,27 @@ enum Merge {
     None,
 }
 
+/// Prints each line after the prefix of its host.
+struct Printer<'a> {
+    ui: &'a mut Ui,
+    prefixes: Vec<String>,
+}
+
+impl merge::Sink for Printer<'_> {
+    fn line(&mut self, source: usize, line: &[u8]) -> Result<(), Failure> {
+        self.ui.bytes(self.prefixes[source].as_bytes())?;
+        self.ui.bytes(line)
+    }
+
+    fn note(&self, text: &str) {
+        self.ui.note(text);
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        self.ui.flush()
+    }
+}
+
 /// Parses a duration before now, or an absolute time.
 fn parse_time_arg(text: &str) -> Result<i64, String> {
     let now = now_ms();
@@ -97,13 +118,10 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     for target in &targets {
         sources.push(source::begin(target.clone(), args.hosts.connect_options(), question.clone())?);
     }
-    let mut show = |ui: &mut Ui, at: usize, line: &[u8]| {
-        ui.bytes(prefixes[at].as_bytes())?;
-        ui.bytes(line)
-    };
+    let mut printer = Printer { ui, prefixes };
     let failures = match args.merge {
-        Merge::Time => merge::by_time(ui, sources, &mut show)?,
-        Merge::None => merge::by_host(ui, sources, args.follow, &mut show)?,
+        Merge::Time => merge::by_time(&mut printer, sources)?,
+        Merge::None => merge::by_host(&mut printer, sources, args.follow)?,
     };
     ui.flush()?;
     Failure::of_hosts(ui, failures, targets.len())

@@ -18,10 +18,13 @@ pub mod dist;
 mod doctor;
 pub mod dump_log;
 mod feature;
+mod flags;
 mod group;
 mod install;
+mod keep;
 mod logs;
 mod mirror;
+mod plan_output;
 mod playground;
 mod profile;
 mod ps;
@@ -389,10 +392,10 @@ pub fn run_before_parsing(words: &[OsString]) -> Option<ExitCode> {
         return Some(kqd::main(words.iter().skip(2).cloned()));
     }
     if words.get(1).is_some_and(|word| word == crate::fleet::agent::FLAG) {
-        return Some(crate::fleet::agent::main());
+        return Some(crate::fleet::agent::serve(Box::new(std::io::stdin()), Box::new(std::io::stdout())));
     }
     if words.get(1).is_some_and(|word| word == crate::fleet::supervisor::FLAG) {
-        return Some(crate::fleet::supervisor::main(words.iter().skip(2).cloned()));
+        return Some(keep::run(words.iter().skip(2).cloned()));
     }
     let mine: Vec<&OsString> = words.iter().skip(1).take_while(|word| *word != "--").collect();
     if mine.iter().any(|word| *word == "--help-json") {

@@ -12,7 +12,7 @@ use crate::fleet::step::{
 use crate::fleet::survey::DataState::{Current, Damaged, Empty, Foreign, Stale, Unknown};
 use crate::fleet::survey::{Survey, SurveyedHost, cluster_id};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology, host_list, node_ids};
-use crate::output::Ui;
+use crate::report::Reporter;
 use crate::time::format_time;
 use kq::meta::METADATA_TOPIC;
 use std::collections::BTreeMap;
@@ -62,14 +62,14 @@ struct Actions<'a> {
 ///
 /// # Errors
 /// The cluster needs no recovery, or no reachable host has its metadata.
-pub fn plan(ui: &Ui, topology: &Topology, options: &RecoverOptions<'_>) -> Result<Recovery, Failure> {
+pub fn plan(reporter: &dyn Reporter, topology: &Topology, options: &RecoverOptions<'_>) -> Result<Recovery, Failure> {
     let name = &topology.name;
     if topology.zookeeper().is_some() {
         let message = format!("recovery does not apply to cluster {name}, which stores its metadata in ZooKeeper");
         return Err(Failure::usage(message)
             .hint("restore the ensemble with ZooKeeper's tools; `kq cluster deploy --start` starts wiped brokers"));
     }
-    let survey = survey(ui, topology, options)?;
+    let survey = survey(reporter, topology, options)?;
     let (Some(cluster_id), Some((source, copy))) = (&survey.cluster_id, survey.latest()) else {
         return Err(no_source(&survey, topology));
     };
@@ -79,12 +79,16 @@ pub fn plan(ui: &Ui, topology: &Topology, options: &RecoverOptions<'_>) -> Resul
         let own = survey.hosts.iter().filter(|host| host.cluster_id() == Some(cluster_id.as_str()));
         let survivors = own.filter_map(|host| Some((host.node.id, host.stored()?.directory_ids.clone()))).collect();
         let loss = agent.call(&AssessLoss { deployment: deployment.clone(), survivors })?;
-        warn_of_rebuild(ui, &survey, source.node, copy);
-        warn_of_partitions(ui, &loss.without_replica, "have no surviving replica and stay offline");
-        warn_of_partitions(ui, &loss.out_of_sync, "survive only on out-of-sync replicas and lose their last records");
+        warn_of_rebuild(reporter, &survey, source.node, copy);
+        warn_of_partitions(reporter, &loss.without_replica, "have no surviving replica and stay offline");
+        warn_of_partitions(
+            reporter,
+            &loss.out_of_sync,
+            "survive only on out-of-sync replicas and lose their last records",
+        );
     }
-    warn_of_rejoin(ui, &survey);
-    let version = choose_release(ui, &survey, topology, &actions)?;
+    warn_of_rejoin(reporter, &survey);
+    let version = choose_release(reporter, &survey, topology, &actions)?;
     let starts_at_boot = agent.call(&service::Boot { place: deployment, wanted: true, dry_run: true }).unwrap_or(false);
 
     let title = match actions.first {
@@ -110,12 +114,16 @@ impl Actions<'_> {
 }
 
 /// Only a host that is unreachable or excluded counts as lost. Any other failure may hide the latest metadata.
-fn survey<'a>(ui: &Ui, topology: &'a Topology, options: &RecoverOptions<'_>) -> Result<Survey<'a>, Failure> {
+fn survey<'a>(
+    reporter: &dyn Reporter,
+    topology: &'a Topology,
+    options: &RecoverOptions<'_>,
+) -> Result<Survey<'a>, Failure> {
     let nodes = options.hosts.nodes(topology)?;
     let responses = Survey::ask(topology, &nodes, options.hosts);
     let failures = responses.values().filter_map(|response| response.as_ref().err());
     let failures = failures.filter(|failure| failure.kind != Kind::Unreachable).cloned().collect();
-    Failure::of_hosts(ui, failures, nodes.len())
+    Failure::of_hosts(reporter, failures, nodes.len())
         .map_err(|failure| failure.hint("nothing was changed: fix these hosts, or give them up with -x"))?;
     let mut survey = Survey::new(topology, responses, cluster_id::load(topology));
     if let Some(id) = options.cluster_id {
@@ -241,14 +249,14 @@ fn choose_first<'a>(survey: &Survey<'a>, source: &'a Node) -> Result<&'a Node, F
     })
 }
 
-fn warn_of_rebuild(ui: &Ui, survey: &Survey<'_>, source: &Node, copy: &MetadataCopy) {
+fn warn_of_rebuild(reporter: &dyn Reporter, survey: &Survey<'_>, source: &Node, copy: &MetadataCopy) {
     let (host, time) = (&source.host, format_time(copy.written_ms));
-    ui.warn(format!(
+    reporter.warn(&format!(
         "{host} has the latest metadata left: any change to topics, settings, users or ACLs after {time} is lost"
     ));
     for host in &survey.hosts {
         if let Err(failure) = &host.data {
-            ui.warn(format!(
+            reporter.warn(&format!(
                 "{}: it may have newer metadata and records, which are lost even if it returns",
                 failure.message_with_host()
             ));
@@ -256,20 +264,20 @@ fn warn_of_rebuild(ui: &Ui, survey: &Survey<'_>, source: &Node, copy: &MetadataC
     }
 }
 
-fn warn_of_partitions(ui: &Ui, sample: &PartitionSample, outcome: &str) {
+fn warn_of_partitions(reporter: &dyn Reporter, sample: &PartitionSample, outcome: &str) {
     let more = sample.count - sample.names.len();
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     if sample.count > 0 {
-        ui.warn(format!("these partitions {outcome}: {}{more}", sample.names.join(", ")));
+        reporter.warn(&format!("these partitions {outcome}: {}{more}", sample.names.join(", ")));
     }
 }
 
-fn warn_of_rejoin(ui: &Ui, survey: &Survey<'_>) {
+fn warn_of_rejoin(reporter: &dyn Reporter, survey: &Survey<'_>) {
     for conflict in survey.conflicts(|host| host.state == Stale) {
-        ui.warn(format!("{conflict}: its records that the current leaders lack are lost"));
+        reporter.warn(&format!("{conflict}: its records that the current leaders lack are lost"));
     }
     for conflict in survey.conflicts(|host| host.state == Foreign) {
-        ui.warn(format!(
+        reporter.warn(&format!(
             "{conflict}: that data is moved to a subdirectory and no longer served; --cluster-id selects the cluster \
              to keep"
         ));
@@ -278,7 +286,7 @@ fn warn_of_rejoin(ui: &Ui, survey: &Survey<'_>) {
 
 /// The release of the nodes that have the metadata, or this kq's own if theirs cannot recover a quorum.
 fn choose_release(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     survey: &Survey<'_>,
     topology: &Topology,
     actions: &Actions<'_>,
@@ -291,9 +299,9 @@ fn choose_release(
     if deployed >= minimum || (actions.first.is_none() && actions.dropping.is_empty()) {
         return Ok(deployed);
     }
-    ui.warn(format!("release {deployed} cannot recover a quorum, so the hosts are upgraded to {own}"));
+    reporter.warn(&format!("release {deployed} cannot recover a quorum, so the hosts are upgraded to {own}"));
     if topology.version.is_some() {
-        ui.warn(format!("set version = \"{own}\" in {} afterwards", topology.path.display()));
+        reporter.warn(&format!("set version = \"{own}\" in {} afterwards", topology.path.display()));
     }
     Ok(own)
 }

@@ -10,7 +10,7 @@ use super::topology::{Node, Security, Topology};
 use crate::failure::Failure;
 use std::time::Duration;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RotationStep {
     /// Create a new CA, and make the hosts trust both
     Trust,

@@ -10,7 +10,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
-use std::process::{Command, ExitCode, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -27,23 +27,12 @@ const BACKOFF_RESET: Duration = Duration::from_secs(60);
 const EXIT_INVALID_CONFIG: i32 = 2;
 
 /// Supervises kqd until it should no longer be restarted.
-pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
-    let (Some(config), Some(log)) = (words.next(), words.next()) else {
-        eprintln!("{FLAG} requires kqd's configuration file and a file for its stderr");
-        return ExitCode::from(2);
-    };
+///
+/// # Errors
+/// The signal handlers cannot be installed, `log` cannot be written, or kqd cannot be started.
+pub fn supervise(config: &OsStr, log: &Path, mut first_flags: Vec<OsString>) -> io::Result<()> {
     // Start a new session so that signals to the parent's session do not reach the supervisor.
     let _ = setsid();
-    match supervise(&config, Path::new(&log), words.collect()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("cannot supervise kqd: {error}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn supervise(config: &OsStr, log: &Path, mut first_flags: Vec<OsString>) -> io::Result<()> {
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGCHLD])?;
     // Use the kqd of the supervisor's own release, even if the active release changes.
     let program = std::env::current_exe()?.with_file_name("kqd");

@@ -7,7 +7,7 @@ use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::Version;
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -47,7 +47,11 @@ pub fn previous_release(seen: &[HostState<'_>]) -> Option<Version> {
 }
 
 /// Fetches the state of the selected hosts.
-pub fn fetch_hosts<'a>(ui: &Ui, hosts: &HostArgs, topology: &'a Topology) -> Result<Vec<HostState<'a>>, Failure> {
+pub fn fetch_hosts<'a>(
+    reporter: &dyn Reporter,
+    hosts: &HostArgs,
+    topology: &'a Topology,
+) -> Result<Vec<HostState<'a>>, Failure> {
     let nodes = hosts.nodes(topology)?;
     let seen = each(&nodes, hosts.concurrency(), |node| {
         let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
@@ -60,7 +64,7 @@ pub fn fetch_hosts<'a>(ui: &Ui, hosts: &HostArgs, topology: &'a Topology) -> Res
         Ok(HostState { node, service, releases, single_replica_partitions: alone.unwrap_or_default() })
     });
     let (found, failures) = split_results(seen);
-    Failure::of_hosts(ui, failures, nodes.len())?;
+    Failure::of_hosts(reporter, failures, nodes.len())?;
     Ok(found)
 }
 

@@ -14,15 +14,16 @@ pub mod stdout;
 mod text;
 pub mod top;
 
+pub use crate::report::printable;
 pub use column::{Column, Section, section};
 pub use paint::Paint;
 pub use progress::Progress;
-pub use text::{printable, printable_field, printable_lines};
+pub use text::{printable_field, printable_lines};
 
 #[cfg(test)]
 pub use text::table as text_table;
 
-use crate::failure::{ALREADY_REPORTED, Failure, Kind};
+use crate::failure::{ALREADY_REPORTED, Failure};
 use crate::report::{ProgressFn, Reporter};
 use clap::ValueEnum;
 use serde_json::{Map, Value, json};
@@ -270,11 +271,6 @@ impl Ui {
         }
     }
 
-    /// Keeps per-host failures for the JSON envelope, whose error may only be their summary.
-    pub fn record_host_failures(&self, failures: &[Failure]) {
-        self.host_failures.lock().unwrap_or_else(PoisonError::into_inner).extend(failures.iter().map(Failure::to_json));
-    }
-
     /// A progress bar on stderr, hidden unless stderr is a terminal.
     pub fn progress(&self, what: &str, total: u64) -> Progress {
         Progress::new(what, total, self.settings.verbosity > Verbosity::Quiet && io::stderr().is_terminal())
@@ -402,6 +398,11 @@ impl Reporter for Ui {
         Ui::error(self, failure);
     }
 
+    /// Keeps per-host failures for the JSON envelope, whose error may only be their summary.
+    fn record_host_failures(&self, failures: &[Failure]) {
+        self.host_failures.lock().unwrap_or_else(PoisonError::into_inner).extend(failures.iter().map(Failure::to_json));
+    }
+
     fn progress(&self, what: &str, total: u64) -> ProgressFn {
         let bar = Ui::progress(self, what, total);
         Box::new(move |done| bar.at(done))
@@ -410,30 +411,5 @@ impl Reporter for Ui {
     fn transfer(&self, what: &str, total: u64) -> ProgressFn {
         let bar = Ui::transfer(self, what, total);
         Box::new(move |done| bar.at(done))
-    }
-}
-
-impl Failure {
-    /// Prints each host's failure with its cause and hint, and returns a summary. `of` is the total number of hosts.
-    /// The JSON envelope lists the failures in `error.hosts`.
-    ///
-    /// # Errors
-    /// `failures` is not empty.
-    pub fn of_hosts(ui: &Ui, mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
-        ui.host_failures.lock().unwrap_or_else(PoisonError::into_inner).extend(failures.iter().map(Failure::to_json));
-        if failures.len() == 1 && of == 1 {
-            return Err(failures.remove(0));
-        }
-        failures.iter().for_each(|failure| ui.error(failure));
-        // The most severe kind sets the exit code.
-        let severity = |kind| match kind {
-            Kind::Unreachable => 2,
-            Kind::Remote => 1,
-            _ => 0,
-        };
-        let Some(worst) = failures.iter().rev().max_by_key(|failure| severity(failure.kind)) else { return Ok(()) };
-        let names = failures.iter().filter_map(|failure| failure.host.as_deref()).collect::<Vec<_>>().join(", ");
-        let message = format!("{} of {of} hosts failed: {names}", failures.len());
-        Err(Failure { kind: worst.kind, ..Failure::new(&worst.code, message) })
     }
 }

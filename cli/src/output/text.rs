@@ -1,6 +1,7 @@
 //! Renders rows as a table, TSV or schema, and JSON values as YAML.
 
 use super::Section;
+use crate::report::{is_unprintable, printable};
 use comfy_table::{Table, presets};
 use serde_json::Value;
 use std::fmt::Write;
@@ -48,22 +49,6 @@ pub fn table(section: &Section, wide: bool, color: bool) -> String {
 /// Line breaks, tabs and other control characters would break the columns.
 fn one_line(text: &str) -> String {
     text.chars().map(|c| if is_unprintable(c) { ' ' } else { c }).collect()
-}
-
-/// Characters that a terminal or a YAML reader acts on: controls, line separators, and bidirectional controls.
-fn is_unprintable(c: char) -> bool {
-    c.is_control()
-        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
-        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
-}
-
-/// Escapes unprintable characters in one line of a message, which may contain names from a broker or a host.
-pub fn printable(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        if is_unprintable(c) && c != '\t' { out.extend(c.escape_default()) } else { out.push(c) }
-    }
-    out
 }
 
 /// Like [`printable`], but also escapes tabs, for text in a line whose fields a script may split.

@@ -4,7 +4,7 @@ use super::lag_history::LagHistory;
 use super::overview::Monitor;
 use crate::failure::Failure;
 use kq::config::excerpt;
-use std::fmt::Write;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -56,21 +56,12 @@ impl Request {
 
 /// Builds a query string, without the question mark.
 pub fn encode(query: &[(&str, &str)]) -> String {
-    let pairs: Vec<String> =
-        query.iter().map(|(name, value)| format!("{}={}", percent_encode(name), percent_encode(value))).collect();
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    let pairs: Vec<String> = query
+        .iter()
+        .map(|(name, value)| format!("{}={}", utf8_percent_encode(name, ESCAPED), utf8_percent_encode(value, ESCAPED)))
+        .collect();
     pairs.join("&")
-}
-
-fn percent_encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            let _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
 }
 
 #[cfg(test)]
@@ -95,5 +86,6 @@ mod tests {
     #[test]
     fn a_value_cannot_add_parameters_or_headers() {
         assert_eq!(encode(&[("name", "a&b=é\r\n"), ("page", "2")]), "name=a%26b%3D%C3%A9%0D%0A&page=2");
+        assert_eq!(encode(&[("a-b.c_d", "~ +")]), "a-b.c_d=%7E%20%2B");
     }
 }

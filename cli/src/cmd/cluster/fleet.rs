@@ -2,11 +2,12 @@
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::cmd::Ctx;
+use crate::cmd::plan_output::run_and_print;
 use crate::failure::Failure;
 use crate::fleet::agent::backup::BackUpNow;
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::State;
-use crate::fleet::plan::{Plan, RunOptions, run, start_agent_read_only, start_client_agent};
+use crate::fleet::plan::{Plan, RunOptions, start_agent_read_only, start_client_agent};
 use crate::fleet::revision::RevisionArgs;
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::output::{Settings, Ui};
@@ -48,7 +49,9 @@ impl FleetArgs {
     /// The file is missing, invalid or outdated.
     pub fn topology(&self, ui: &Ui) -> Result<Topology, Failure> {
         let topology = self.hosts.topology()?;
-        self.revision.check(ui, &topology, &self.hosts)?;
+        if !ui.wants_schema() {
+            self.revision.check(ui, &topology, &self.hosts)?;
+        }
         Ok(topology)
     }
 
@@ -57,7 +60,8 @@ impl FleetArgs {
     /// # Errors
     /// The error of the first step that failed.
     pub fn execute(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan) -> Result<(), Failure> {
-        run(ui, plan, &RunOptions { hosts: &self.hosts, dry_run: self.dry_run, resumes: ctx.resumes.as_deref() })
+        let options = RunOptions { hosts: &self.hosts, dry_run: self.dry_run, resumes: ctx.resumes.as_deref() };
+        run_and_print(ui, plan, &options)
     }
 
     /// Reports controllers that are not voters. A controller that joins an existing cluster starts as an observer.

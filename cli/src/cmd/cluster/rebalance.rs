@@ -9,7 +9,7 @@ use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
 use crate::signal::stop_flag;
-use indicatif::HumanBytes;
+use crate::units::format_size;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -191,13 +191,13 @@ fn moves(plan: &RebalancePlan) -> Vec<Move> {
 
 /// Says how much the plan copies, and how fast.
 fn describe(ui: &Ui, plan: &RebalancePlan, goal: &Goal) {
-    let (replicas, size) = (plan.replica_moves(), HumanBytes(plan.bytes()));
+    let (replicas, size) = (plan.replica_moves(), format_size(plan.bytes()));
     ui.note(format!("replicas to move: {replicas} ({size}); leaders to change: {}", plan.leader_changes));
     if plan.leftover_throttle {
         ui.note("the throttle of an earlier command is still set; it is removed when the rebalance finishes");
     }
     if let Some(rate) = goal.throttle.filter(|_| replicas > 0) {
-        ui.note(format!("copying is limited to {}/s for each broker; --throttle changes that", HumanBytes(rate)));
+        ui.note(format!("copying is limited to {}/s for each broker; --throttle changes that", format_size(rate)));
         for id in &plan.user_throttled {
             ui.warn(throttle::kept_rate_warning(*id));
         }

@@ -38,7 +38,7 @@ pub struct Args {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
-        return crate::fleet::plan::print_schema(ui);
+        return crate::cmd::plan_output::print_schema(ui);
     }
     let hosts = &args.fleet.hosts;
     if !hosts.nodes.is_empty() || hosts.role.is_some() {

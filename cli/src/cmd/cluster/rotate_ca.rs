@@ -3,8 +3,8 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use super::rotate_certs::require_security;
 use crate::cmd::Ctx;
+use crate::cmd::plan_output::print_schema;
 use crate::failure::Failure;
-use crate::fleet::plan::print_schema;
 use crate::fleet::rotate_ca::{RotationStep, plan};
 use crate::fleet::secrets::AUTHORITY_FILE;
 use crate::fleet::survey::Survey;

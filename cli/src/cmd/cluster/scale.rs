@@ -161,7 +161,7 @@ pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
 
 pub fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure> {
     if ui.wants_schema() {
-        return crate::fleet::plan::print_schema(ui);
+        return crate::cmd::plan_output::print_schema(ui);
     }
     let (options, fleet) = (unthrottled(&args.fleet, args.wait, ctx)?, &args.fleet);
     let topology = fleet.topology(ui)?;

@@ -30,7 +30,7 @@ use crate::failure::Failure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::io::{stdin, stdout};
+use std::io::{Read, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -57,8 +57,8 @@ pub trait AgentRequest: Serialize + DeserializeOwned {
 }
 
 /// Serves requests until the client closes the connection.
-pub fn main() -> ExitCode {
-    let mut link = Link::new(Box::new(stdin()), Box::new(stdout()));
+pub fn serve(input: Box<dyn Read + Send>, output: Box<dyn Write + Send>) -> ExitCode {
+    let mut link = Link::new(input, output);
     if link.hello(&facts::Facts::local()).is_err() {
         return ExitCode::FAILURE;
     }

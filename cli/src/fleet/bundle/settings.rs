@@ -1,7 +1,7 @@
 //! Removes secrets from broker settings before they enter a bundle.
 
 use crate::fleet::plan::HIDDEN;
-use crate::output::printable;
+use crate::report::printable;
 use kq::config::{Entry, table};
 
 /// The value of a broker setting, unless it may be a secret. A URL may contain a password or an access key.

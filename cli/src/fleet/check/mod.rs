@@ -8,7 +8,7 @@ mod zookeeper;
 use evaluate::Verdict;
 
 /// Category of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Category {
     Os,
     Disk,

@@ -6,28 +6,30 @@ use crate::fleet::agent::service::{ConfigStatus, InspectConfig, ListOverrides, O
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
-use crate::output::Ui;
+use crate::report::Reporter;
 use kq::config::{Entry, table};
 use std::collections::BTreeSet;
 
-/// Prints the preview without changing anything. With `write_only`, no running kqd is going to be updated. Hosts that
+/// Reports the preview without changing anything. With `write_only`, no running kqd is going to be updated. Hosts that
 /// cannot be inspected are left out, because the plan that follows reports them.
-pub fn preview(ui: &Ui, hosts: &HostArgs, topology: &Topology, nodes: &[&Node], write_only: bool) {
+pub fn preview(reporter: &dyn Reporter, hosts: &HostArgs, topology: &Topology, nodes: &[&Node], write_only: bool) {
     let inspected = each(nodes, hosts.concurrency(), |node| inspect(hosts, topology, node));
     // A set, because a cluster-wide override hides the same setting on many hosts.
     let mut warnings = BTreeSet::new();
     for (node, inspection) in nodes.iter().zip(inspected) {
         let Ok((status, overrides)) = inspection else { continue };
         for line in change_lines(&node.host, &status, &topology.server_properties(node), write_only) {
-            ui.note(line);
+            reporter.note(&line);
         }
         match overrides {
             Ok(overrides) => warnings.extend(override_warnings(topology, node, &overrides)),
-            Err(failure) => ui.warn(format!("{}: cannot check for dynamic overrides: {}", node.host, failure.message)),
+            Err(failure) => {
+                reporter.warn(&format!("{}: cannot check for dynamic overrides: {}", node.host, failure.message))
+            }
         }
     }
     for warning in warnings {
-        ui.warn(warning);
+        reporter.warn(&warning);
     }
 }
 

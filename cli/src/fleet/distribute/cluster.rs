@@ -5,13 +5,12 @@ use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::CONFIG_MODE;
 use crate::fleet::config_change::hide_secrets;
 use crate::fleet::host::split_results;
-use crate::fleet::plan::{HostContext, Plan, Record, RunOptions, Step, with_hosts};
+use crate::fleet::plan::{HostContext, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
 use crate::fleet::release::{Home, Release};
 use crate::fleet::revision::Publisher;
 use crate::fleet::step::{CheckSecurity, IssueCertificate, Prepare, PushConfig, Service, Switch};
 use crate::fleet::sync::{Options, Outcome, Source, put_with};
 use crate::fleet::topology::{Node, Topology};
-use crate::output::Ui;
 use std::path::Path;
 use std::time::Instant;
 
@@ -67,7 +66,7 @@ impl<'a> ClusterFiles<'a> {
     /// A host fails a preflight check, or the topology file is outdated. Nothing has changed then.
     pub fn copy(
         &self,
-        ui: &Ui,
+        reporter: &dyn PlanReporter,
         nodes: &[&Node],
         run: &RunOptions<'_>,
         options: &Options,
@@ -77,10 +76,10 @@ impl<'a> ClusterFiles<'a> {
         let scan = |release: &Release| release.scan(&self.topology.global.deploy_dir, options, nodes.len());
         let sources = self.release.as_ref().map(scan).transpose()?.unwrap_or_default();
         let plan = Plan::new(self.title(), self.topology, nodes);
-        let (rows, failures) = with_hosts(ui, &plan, run, record, |hosts, mut failures| {
+        let (rows, failures) = with_hosts(reporter, &plan, run, record, |hosts, mut failures| {
             let (_, unfit) = split_results(hosts.each(|host| self.check(host)));
             if !unfit.is_empty() || failures.iter().any(|failure| failure.kind == Kind::Preflight) {
-                Failure::of_hosts(ui, [failures.as_slice(), &unfit].concat(), nodes.len())
+                Failure::of_hosts(reporter, [failures.as_slice(), &unfit].concat(), nodes.len())
                     .map_err(|failure| failure.and_hint("nothing was changed"))?;
             }
             let mut publisher = Publisher::begin(self.topology, hosts, run)?;
@@ -93,9 +92,9 @@ impl<'a> ClusterFiles<'a> {
                 }
                 Ok(Row { host: host.node.host.clone(), outcome: outcome?, took: began.elapsed() })
             };
-            let (rows, failed) = split_results(with_progress(ui, || &sources, || hosts.each(deliver)));
+            let (rows, failed) = split_results(with_progress(reporter, || &sources, || hosts.each(deliver)));
             if rows.iter().any(|row| row.outcome.failed == 0) {
-                publisher.publish(ui, hosts)?;
+                publisher.publish(reporter, hosts)?;
             }
             failures.extend(failed);
             Ok::<_, Failure>((rows, failures))

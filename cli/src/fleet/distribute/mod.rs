@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::fleet::host::{Agent, connect, each, split_results};
 use crate::fleet::sync::{Excludes, Item, Options, Outcome, Source};
 use crate::fleet::topology::HostArgs;
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -32,7 +32,7 @@ pub struct Copied {
 
 /// Scans the local files once and copies them to every selected host.
 pub fn copy(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     hosts: &HostArgs,
     items: &[Item],
     exclude_path: &[String],
@@ -45,7 +45,7 @@ pub fn copy(
         Ok(source) => std::slice::from_ref(source),
         Err(_) => &[],
     };
-    let results = with_progress(ui, scan, || {
+    let results = with_progress(reporter, scan, || {
         each(&targets, hosts.concurrency(), |target| {
             let began = Instant::now();
             let mut agent = Agent::start(&connect(&target.host, hosts.connect_options())?)?;
@@ -61,13 +61,17 @@ pub fn copy(
 }
 
 /// Runs `work` while another thread gets the sources and shows how much of them has been sent.
-fn with_progress<'a, T>(ui: &Ui, sources: impl FnOnce() -> &'a [Source] + Send, work: impl FnOnce() -> T) -> T {
-    let (progress, ended) = (ui.transfer("Copying", 0), AtomicBool::new(false));
+fn with_progress<'a, T>(
+    reporter: &dyn Reporter,
+    sources: impl FnOnce() -> &'a [Source] + Send,
+    work: impl FnOnce() -> T,
+) -> T {
+    let (progress, ended) = (reporter.transfer("Copying", 0), AtomicBool::new(false));
     std::thread::scope(|scope| {
         let watcher = scope.spawn(|| {
             let sources = sources();
             while !ended.load(Ordering::Relaxed) {
-                progress.at(sources.iter().map(|source| source.bytes_sent.load(Ordering::Relaxed)).sum());
+                progress(sources.iter().map(|source| source.bytes_sent.load(Ordering::Relaxed)).sum());
                 std::thread::park_timeout(Duration::from_millis(100));
             }
         });

@@ -3,7 +3,6 @@
 use super::quoted;
 use crate::failure::Failure;
 use rustix::fs::{Access, access};
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -14,22 +13,12 @@ const NO_CONFIG: &str = "none";
 /// A larger file is not a key, and is not read.
 const KEY_BYTES_MAX: u64 = 1 << 20;
 
-/// Flags of the commands that use ssh. The values live until kq exits, which lets the flags be copied to any thread.
-#[derive(clap::Args, Clone, Copy, Debug, Default)]
+/// Unvalidated ssh settings. The values live until kq exits, which lets them be copied to any thread.
+#[derive(Clone, Copy, Debug, Default)]
 pub struct SshArgs {
-    /// Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]
-    #[arg(long, value_name = "FILE", value_parser = leak, overrides_with = "ssh_config", help_heading = "Hosts")]
-    ssh_config: Option<&'static str>,
-    /// Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]
-    #[arg(long, value_name = "USER", value_parser = leak, overrides_with = "ssh_user", help_heading = "Hosts")]
-    ssh_user: Option<&'static str>,
-    /// Log in with this private key [env: KQ_SSH_KEY]
-    #[arg(long, value_name = "FILE", value_parser = leak, overrides_with = "ssh_key", help_heading = "Hosts")]
-    ssh_key: Option<&'static str>,
-}
-
-fn leak(text: &str) -> Result<&'static str, Infallible> {
-    Ok(text.to_owned().leak())
+    pub ssh_config: Option<&'static str>,
+    pub ssh_user: Option<&'static str>,
+    pub ssh_key: Option<&'static str>,
 }
 
 /// Validated ssh settings. Paths are absolute.

@@ -1,10 +1,9 @@
 //! Merges the log lines of several hosts into one stream. Existing lines are merged in exact timestamp order. New lines
-//! are buffered briefly, so that earlier lines from other hosts can be printed first.
+//! are buffered briefly, so that earlier lines from other hosts can be delivered first.
 
 use super::source::Event;
 use crate::failure::Failure;
 use crate::fleet::agent::tail::timestamp;
-use crate::output::Ui;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
@@ -13,7 +12,17 @@ use std::time::{Duration, Instant};
 const HOLD: Duration = Duration::from_millis(300);
 const TICK: Duration = Duration::from_millis(20);
 
-type Show<'a> = &'a mut dyn FnMut(&mut Ui, usize, &[u8]) -> Result<(), Failure>;
+/// Receives the merged stream. A failure ends the merge.
+pub trait Sink {
+    /// A line of the source with this index.
+    fn line(&mut self, source: usize, line: &[u8]) -> Result<(), Failure>;
+
+    /// A message about a source, which is not part of its log.
+    fn note(&self, text: &str);
+
+    /// No line is ready, and the merge is about to wait.
+    fn flush(&mut self) -> Result<(), Failure>;
+}
 
 struct Source {
     events: Receiver<Event>,
@@ -25,11 +34,11 @@ struct Source {
 }
 
 impl Source {
-    fn take(&mut self, ui: &Ui, event: Event, failures: &mut Vec<Failure>) {
+    fn take(&mut self, sink: &dyn Sink, event: Event, failures: &mut Vec<Failure>) {
         match event {
             Event::Lines(text) => self.lines.extend(text.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec)),
             Event::Live => self.live = true,
-            Event::Note(text) => ui.note(text),
+            Event::Note(text) => sink.note(&text),
             Event::Failed(failure) => failures.push(failure),
         }
     }
@@ -50,15 +59,15 @@ fn sources(events: Vec<Receiver<Event>>) -> Vec<Source> {
     events.into_iter().map(source).collect()
 }
 
-/// Prints lines in timestamp order until all sources have ended.
-pub fn by_time(ui: &mut Ui, events: Vec<Receiver<Event>>, show: Show<'_>) -> Result<Vec<Failure>, Failure> {
+/// Delivers lines in timestamp order until all sources have ended.
+pub fn by_time(sink: &mut dyn Sink, events: Vec<Receiver<Event>>) -> Result<Vec<Failure>, Failure> {
     let (mut sources, mut failures) = (sources(events), Vec::new());
     loop {
         // Wait for the next line from every source that still has history before choosing the earliest.
         for source in &mut sources {
             while source.lines.is_empty() && !source.live && !source.ended {
                 match source.events.recv() {
-                    Ok(event) => source.take(ui, event, &mut failures),
+                    Ok(event) => source.take(sink, event, &mut failures),
                     Err(_) => source.ended = true,
                 }
             }
@@ -66,18 +75,17 @@ pub fn by_time(ui: &mut Ui, events: Vec<Receiver<Event>>, show: Show<'_>) -> Res
         let stamps = sources.iter_mut().enumerate().filter_map(|(at, source)| Some((source.next()?.to_vec(), at)));
         let Some((_, first)) = stamps.min() else { break };
         if let Some(line) = sources[first].lines.pop_front() {
-            show(ui, first, &line)?;
+            sink.line(first, &line)?;
         }
     }
-    follow(ui, sources, HOLD, show, failures)
+    follow(sink, sources, HOLD, failures)
 }
 
-/// Prints new lines, buffering each for `hold`.
+/// Delivers new lines, buffering each for `hold`.
 fn follow(
-    ui: &mut Ui,
+    sink: &mut dyn Sink,
     mut sources: Vec<Source>,
     hold: Duration,
-    show: Show<'_>,
     mut failures: Vec<Failure>,
 ) -> Result<Vec<Failure>, Failure> {
     // Maps (timestamp, source, sequence number) to (arrival time, line).
@@ -86,7 +94,7 @@ fn follow(
     loop {
         for (at, source) in sources.iter_mut().enumerate().filter(|(_, source)| !source.ended) {
             match source.events.try_recv() {
-                Ok(event) => source.take(ui, event, &mut failures),
+                Ok(event) => source.take(sink, event, &mut failures),
                 Err(TryRecvError::Empty) => {}
                 Err(TryRecvError::Disconnected) => source.ended = true,
             }
@@ -102,37 +110,67 @@ fn follow(
             && (over || first.get().0.elapsed() >= hold)
         {
             let ((_, at, _), (_, line)) = first.remove_entry();
-            show(ui, at, &line)?;
+            sink.line(at, &line)?;
             shown = true;
         }
         if over {
             return Ok(failures);
         }
         if !shown {
-            ui.flush()?;
+            sink.flush()?;
             std::thread::sleep(TICK);
         }
     }
 }
 
-/// Prints existing lines host by host and then, if following, new lines in arrival order.
-pub fn by_host(
-    ui: &mut Ui,
-    events: Vec<Receiver<Event>>,
-    followed: bool,
-    show: Show<'_>,
-) -> Result<Vec<Failure>, Failure> {
+/// Delivers existing lines host by host and then, if following, new lines in arrival order.
+pub fn by_host(sink: &mut dyn Sink, events: Vec<Receiver<Event>>, followed: bool) -> Result<Vec<Failure>, Failure> {
     let (mut sources, mut failures) = (sources(events), Vec::new());
     for (at, source) in sources.iter_mut().enumerate() {
         while !source.live && !source.ended {
             match source.events.recv() {
-                Ok(event) => source.take(ui, event, &mut failures),
+                Ok(event) => source.take(sink, event, &mut failures),
                 Err(_) => source.ended = true,
             }
             while let Some(line) = source.lines.pop_front() {
-                show(ui, at, &line)?;
+                sink.line(at, &line)?;
             }
         }
     }
-    if followed { follow(ui, sources, Duration::ZERO, show, failures) } else { Ok(failures) }
+    if followed { follow(sink, sources, Duration::ZERO, failures) } else { Ok(failures) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Lines(Vec<String>);
+
+    impl Sink for Lines {
+        fn line(&mut self, source: usize, line: &[u8]) -> Result<(), Failure> {
+            self.0.push(format!("{source} {}", String::from_utf8_lossy(line)));
+            Ok(())
+        }
+
+        fn note(&self, _: &str) {}
+
+        fn flush(&mut self) -> Result<(), Failure> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn lines_reach_the_sink_and_failures_are_returned() {
+        let events =
+            [Event::Lines(b"a\nb\n".to_vec()), Event::Failed(Failure::usage("no log")), Event::Lines(b"c\n".to_vec())];
+        let receivers = events.map(|event| {
+            let (sender, receiver) = std::sync::mpsc::channel();
+            assert!(sender.send(event).is_ok());
+            receiver
+        });
+        let mut lines = Lines(Vec::new());
+        let failures = by_host(&mut lines, receivers.into(), false).unwrap();
+        assert_eq!(lines.0.concat(), "0 a\n0 b\n2 c\n");
+        assert_eq!(failures.len(), 1);
+    }
 }

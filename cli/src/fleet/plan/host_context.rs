@@ -4,7 +4,7 @@ use super::Step;
 use super::interrupt::{Interrupt, interrupted};
 use super::journal::{Outcome, StepResult};
 use super::lock::HostLock;
-use super::progress::RunReporter;
+use super::progress::RunProgress;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::AgentRequest;
 use crate::fleet::agent::lock::Holder;
@@ -32,7 +32,7 @@ pub struct HostContext<'a> {
     completed_steps: Vec<String>,
     began_ms: i64,
     lock: Option<HostLock>,
-    reporter: &'a RunReporter<'a>,
+    progress: &'a dyn RunProgress,
     interrupt: &'a Interrupt,
 }
 
@@ -40,14 +40,14 @@ pub struct HostContext<'a> {
 #[derive(Clone, Copy)]
 pub struct Observer<'a> {
     host: &'a str,
-    reporter: &'a RunReporter<'a>,
+    progress: &'a dyn RunProgress,
     interrupt: &'a Interrupt,
 }
 
 impl Observer<'_> {
     /// See [`HostContext::report`].
     pub fn report(&self, text: &str) {
-        self.reporter.host_message(self.host, text);
+        self.progress.host_message(self.host, text);
     }
 
     /// See [`HostContext::is_interrupted`].
@@ -171,7 +171,7 @@ impl<'a> HostContext<'a> {
         node: &'a Node,
         begin: RunParams<'_>,
         holder: Option<&Holder>,
-        reporter: &'a RunReporter<'a>,
+        progress: &'a dyn RunProgress,
         interrupt: &'a Interrupt,
     ) -> Result<HostContext<'a>, Failure> {
         let host = connect(&node.host, begin.reach)?;
@@ -191,7 +191,7 @@ impl<'a> HostContext<'a> {
             completed_steps: through,
             began_ms: begin.at_ms,
             lock,
-            reporter,
+            progress,
             interrupt,
         })
     }
@@ -237,12 +237,12 @@ impl<'a> HostContext<'a> {
 
     /// Prints a progress message in the middle of a step.
     pub fn report(&self, text: &str) {
-        self.reporter.host_message(&self.node.host, text);
+        self.progress.host_message(&self.node.host, text);
     }
 
     /// Borrows the agent for a request that reports progress or can be interrupted.
     pub fn agent_and_observer(&mut self) -> (&mut Agent, Observer<'a>) {
-        let observer = Observer { host: &self.node.host, reporter: self.reporter, interrupt: self.interrupt };
+        let observer = Observer { host: &self.node.host, progress: self.progress, interrupt: self.interrupt };
         (&mut self.agent, observer)
     }
 

@@ -2,11 +2,10 @@
 
 use super::host_context::{HostContext, RunParams};
 use super::interrupt::Interrupt;
-use super::progress::RunReporter;
+use super::progress::{PlanReporter, RunProgress};
 use super::{Plan, Record, RunOptions};
 use crate::failure::Failure;
 use crate::fleet::host::{each, split_results};
-use crate::output::Ui;
 use crate::time::now_ms;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -18,14 +17,14 @@ pub struct Hosts<'a> {
 
 /// Opens the hosts of a plan for a command that runs steps itself. `work` also gets the failure of each other host.
 pub fn with_hosts<T>(
-    ui: &Ui,
+    reporter: &dyn PlanReporter,
     plan: &Plan,
     options: &RunOptions<'_>,
     record: Option<&Record>,
     work: impl FnOnce(&Hosts<'_>, Vec<Failure>) -> T,
 ) -> T {
-    let (reporter, interrupt) = (RunReporter::new(ui, plan), Interrupt::default());
-    let (hosts, failures) = Hosts::open(plan, options, record, &reporter, &interrupt);
+    let (progress, interrupt) = (reporter.begin_run(&plan.nodes), Interrupt::default());
+    let (hosts, failures) = Hosts::open(plan, options, record, &*progress, &interrupt);
     work(&hosts, failures)
 }
 
@@ -34,7 +33,7 @@ impl<'a> Hosts<'a> {
         plan: &'a Plan,
         options: &RunOptions<'_>,
         record: Option<&Record>,
-        reporter: &'a RunReporter<'a>,
+        progress: &'a dyn RunProgress,
         interrupt: &'a Interrupt,
     ) -> (Hosts<'a>, Vec<Failure>) {
         let begin = RunParams {
@@ -46,7 +45,7 @@ impl<'a> Hosts<'a> {
         let (nodes, concurrency): (Vec<_>, _) = (plan.nodes.iter().collect(), options.hosts.concurrency());
         let holder = record.map(|record| &record.holder);
         let (contexts, failures) = split_results(each(&nodes, concurrency, |node| {
-            let opened = HostContext::open(&plan.cluster, node, begin, holder, reporter, interrupt);
+            let opened = HostContext::open(&plan.cluster, node, begin, holder, progress, interrupt);
             opened.map(Mutex::new).map_err(|failure| failure.on(&node.host))
         }));
         (Hosts { contexts, concurrency }, failures)

@@ -1,4 +1,4 @@
-//! Plans: ordered steps, each run on all of its hosts in parallel. The plan is printed before anything changes. Each
+//! Plans: ordered steps, each run on all of its hosts in parallel. The plan is shown before anything changes. Each
 //! step first checks whether it is already done, so an interrupted run can be resumed ([`journal`]). A lock on each
 //! host excludes other operators ([`lock`]). Ctrl-C stops a run between steps ([`interrupt`]).
 
@@ -14,9 +14,10 @@ mod run;
 
 pub use host_context::{HostContext, start_agent, start_agent_read_only, start_client_agent};
 pub use hosts::{Hosts, with_hosts};
+pub use progress::{PlanReporter, RunProgress};
 pub use record::{Intent, Record, operator};
 pub use redact::HIDDEN;
-pub use run::{RunOptions, print_schema, run};
+pub use run::{RunOptions, run};
 
 use crate::failure::Failure;
 use crate::fleet::topology::{Node, Security, Topology};
@@ -171,5 +172,10 @@ impl Plan {
     /// The host names of a step.
     fn hosts(&self, planned: &Planned) -> Vec<String> {
         planned.on.iter().map(|at| self.nodes[*at].host.clone()).collect()
+    }
+
+    /// The title and the hosts of each step.
+    fn outline(&self) -> Vec<(String, Vec<String>)> {
+        self.steps.iter().map(|planned| (planned.step.title(), self.hosts(planned))).collect()
     }
 }

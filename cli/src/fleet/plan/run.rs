@@ -4,7 +4,7 @@
 use super::host_context::HostContext;
 use super::interrupt::Interrupt;
 use super::journal::{Entry, Outcome, StepResult};
-use super::progress::RunReporter;
+use super::progress::{PlanReporter, RunProgress};
 use super::record::{Intent, Record};
 use super::{Hosts, Plan, Planned, TopologyChange};
 use crate::failure::{Failure, Kind};
@@ -12,8 +12,7 @@ use crate::fleet::host::{each, split_results};
 use crate::fleet::revision::Publisher;
 use crate::fleet::survey::{check_start, record_new_cluster};
 use crate::fleet::topology::HostArgs;
-use crate::output::{Column, Ui};
-use serde_json::json;
+use crate::report::Reporter;
 use std::time::Instant;
 
 /// Options for executing a plan.
@@ -26,65 +25,48 @@ pub struct RunOptions<'a> {
     pub resumes: Option<&'a str>,
 }
 
-const OUTCOMES: &[Column<Outcome>] = &[
-    Column::new("step", "string: the title of the step", |o| json!(o.step)),
-    Column::new("host", "string: the ssh destination", |o| json!(o.host)),
-    Column::new("result", "string: done, already (nothing to do), failed, or due (--dry-run)", |o| json!(o.result)),
-    Column::new("detail", "string: a description of the result", |o| json!(o.detail)),
-    Column::new("took_ms", "integer: duration in milliseconds", |o| json!(o.took_ms)),
-];
-
-/// Describes the output of a run, for `-o schema`.
-///
-/// # Errors
-/// The output cannot be written.
-pub fn print_schema(ui: &mut Ui) -> Result<(), Failure> {
-    ui.rows(OUTCOMES, &[])
+/// A run that has ended, successfully or not.
+pub struct Finished {
+    pub outcomes: Vec<Outcome>,
+    /// The failure of the first step that failed, with its host, cause and hint, or the interruption.
+    pub result: Result<(), Failure>,
 }
 
-/// Prints the plan and executes it.
+/// Reports the plan and executes it.
 ///
 /// # Errors
-/// The failure of the first step that failed, with its host, cause and hint, or the interruption. A plan that starts
-/// kqd is refused if that could form a new cluster where one existed.
-pub fn run(ui: &mut Ui, plan: &Plan, order: &RunOptions<'_>) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return print_schema(ui);
-    }
+/// The run cannot begin. A plan that starts kqd is refused if that could form a new cluster where one existed.
+pub fn run(reporter: &dyn PlanReporter, plan: &Plan, order: &RunOptions<'_>) -> Result<Finished, Failure> {
     if plan.steps.iter().any(|planned| planned.step.topology_change().is_some()) {
         plan.cluster.require_secrets()?;
     }
     let starting = plan.guarded_starts();
-    let is_new = !starting.is_empty() && check_start(ui, &plan.cluster, &starting, order.hosts, order.dry_run)?;
+    let is_new = !starting.is_empty() && check_start(reporter, &plan.cluster, &starting, order.hosts, order.dry_run)?;
     let record = if order.dry_run { None } else { Some(open(plan, order)?) };
     let mut outcomes = Vec::new();
-    let result = {
-        let (reporter, interrupt) = (&RunReporter::new(ui, plan), &Interrupt::default());
-        Run { ui, plan, order, record: record.as_ref(), reporter, interrupt, is_new }
-            .perform_until_interrupted(&mut outcomes)
-    };
-    if !ui.is_for_people() {
-        ui.rows(OUTCOMES, &outcomes)?;
-    }
-    match record {
+    let (progress, interrupt) = (reporter.begin_run(&plan.nodes), &Interrupt::default());
+    let run = Run { reporter, plan, order, record: record.as_ref(), progress: &*progress, interrupt, is_new };
+    let result = run.perform_until_interrupted(&mut outcomes);
+    let result = match record {
         Some(record) => record.end(result),
         None => result,
-    }
+    };
+    Ok(Finished { outcomes, result })
 }
 
 fn open(plan: &Plan, order: &RunOptions<'_>) -> Result<Record, Failure> {
-    let steps = plan.steps.iter().map(|planned| (planned.step.title(), plan.hosts(planned))).collect();
+    let steps = plan.outline();
     let intent = Intent { cluster: &plan.cluster, title: &plan.title, steps, resume_args: &plan.resume_args };
     Record::open(intent, order.resumes)
 }
 
 struct Run<'a> {
-    ui: &'a Ui,
+    reporter: &'a dyn Reporter,
     plan: &'a Plan,
     order: &'a RunOptions<'a>,
     /// `None` in a dry run.
     record: Option<&'a Record>,
-    reporter: &'a RunReporter<'a>,
+    progress: &'a dyn RunProgress,
     interrupt: &'a Interrupt,
     /// The plan forms the cluster.
     is_new: bool,
@@ -92,23 +74,21 @@ struct Run<'a> {
 
 impl Run<'_> {
     fn perform_until_interrupted(&self, outcomes: &mut Vec<Outcome>) -> Result<(), Failure> {
-        let Run { ui, record, reporter, interrupt, .. } = *self;
+        let Run { record, progress, interrupt, .. } = *self;
         // A dry run changes nothing, so a signal can end it at any time.
         let Some(record) = record else { return self.perform(outcomes) };
-        let announce =
-            || reporter.line("interrupted: finishing the current step; press Ctrl-C again to exit immediately");
         let exit = || {
-            reporter.step_finished();
-            ui.exit(record.write_end(Err(interrupt.failure("interrupted before the current step finished"))));
+            progress.step_finished();
+            progress.exit(record.write_end(Err(interrupt.failure("interrupted before the current step finished"))));
         };
-        interrupt.watch(announce, exit, || self.perform(outcomes))
+        interrupt.watch(|| progress.interrupted(), exit, || self.perform(outcomes))
     }
 
     fn perform(&self, outcomes: &mut Vec<Outcome>) -> Result<(), Failure> {
-        let Run { ui, plan, order, record, reporter, interrupt, is_new } = *self;
-        reporter.plan(plan, record.map(|record| record.journal.id.as_str()));
+        let Run { reporter, plan, order, record, progress, interrupt, is_new } = *self;
+        progress.plan(&plan.title, &plan.outline(), record.map(|record| record.journal.id.as_str()));
         let connecting = Instant::now();
-        let (hosts, mut failures) = Hosts::open(plan, order, record, reporter, interrupt);
+        let (hosts, mut failures) = Hosts::open(plan, order, record, progress, interrupt);
         let (_, unfit) = split_results(hosts.each(|host| {
             let id = host.node.id;
             let mut own = plan.steps.iter().filter(|planned| planned.on.iter().any(|at| plan.nodes[*at].id == id));
@@ -116,7 +96,7 @@ impl Run<'_> {
         }));
         failures.extend(unfit);
         let out: Vec<_> = failures.iter().filter_map(|failure| failure.host.as_deref().map(str::to_owned)).collect();
-        Failure::of_hosts(ui, failures, plan.nodes.len()).map_err(|mut failure| {
+        Failure::of_hosts(reporter, failures, plan.nodes.len()).map_err(|mut failure| {
             if order.resumes.is_none() {
                 failure.hint.get_or_insert_with(|| {
                     format!("nothing was changed: fix these hosts, or exclude them with -x {}", out.join(","))
@@ -128,9 +108,9 @@ impl Run<'_> {
         let mut publisher = Publisher::begin(&plan.cluster, &hosts, order)?;
         self.perform_steps(&hosts, &mut publisher, outcomes)?;
         if is_new && !order.dry_run {
-            record_new_cluster(ui, &plan.cluster, order.hosts);
+            record_new_cluster(reporter, &plan.cluster, order.hosts);
         }
-        publisher.finish(ui, &hosts, plan.steps.iter().any(|planned| planned.step.starts_kqd()))
+        publisher.finish(reporter, &hosts, plan.steps.iter().any(|planned| planned.step.starts_kqd()))
     }
 
     fn perform_steps(
@@ -139,7 +119,7 @@ impl Run<'_> {
         publisher: &mut Publisher,
         outcomes: &mut Vec<Outcome>,
     ) -> Result<(), Failure> {
-        let Run { ui, plan, order, record, reporter, interrupt, .. } = *self;
+        let Run { reporter, plan, order, record, progress, interrupt, .. } = *self;
         for (number, planned) in (1..).zip(&plan.steps) {
             let title = planned.step.title();
             let stopped = |when: &str| {
@@ -148,7 +128,7 @@ impl Run<'_> {
             if interrupt.is_requested() {
                 return Err(stopped("before"));
             }
-            reporter.step(&title, planned.on.len());
+            progress.step(&title, planned.on.len());
             let together = planned.step.needs_all_hosts();
             let at_a_time = if together { planned.on.len() } else { order.hosts.concurrency() };
             // `None` stands for a host on which the interruption kept the step from starting or finishing.
@@ -162,15 +142,15 @@ impl Run<'_> {
                     site.report(&outcome.detail);
                     return None;
                 }
-                reporter.outcome(&outcome);
+                progress.outcome(&outcome);
                 let written = record.map_or(Ok(()), |record| record.journal.write(&Entry::Step(outcome.clone())));
                 Some((outcome, failure.or(written.err()).map(|failure| failure.on(&site.node.host))))
             });
-            reporter.step_finished();
+            progress.step_finished();
             let has_succeeded = done.iter().flatten().any(|(_, failure)| failure.is_none());
             match planned.step.topology_change().filter(|_| has_succeeded) {
-                Some(TopologyChange::Deploys) => publisher.publish(ui, hosts)?,
-                Some(TopologyChange::Saves) => publisher.publish_saved(ui, hosts)?,
+                Some(TopologyChange::Deploys) => publisher.publish(reporter, hosts)?,
+                Some(TopologyChange::Saves) => publisher.publish_saved(reporter, hosts)?,
                 None => {}
             }
             let (is_complete, mut failures) = (done.iter().all(Option::is_some), Vec::new());
@@ -178,7 +158,7 @@ impl Run<'_> {
                 outcomes.push(outcome);
                 failures.extend(failure);
             }
-            Failure::of_hosts(ui, failures, planned.on.len())?;
+            Failure::of_hosts(reporter, failures, planned.on.len())?;
             if !is_complete {
                 return Err(stopped("during"));
             }

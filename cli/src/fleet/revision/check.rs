@@ -7,14 +7,13 @@ use crate::fleet::host::each;
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::{operator, start_agent_read_only};
 use crate::fleet::topology::{HostArgs, Node, Topology};
-use crate::output::Ui;
+use crate::report::Reporter;
 
-/// The flag of the commands that compare the topology file with the hosts' revision.
-#[derive(clap::Args, Clone, Copy, Debug, Default)]
+/// How the topology file is compared with the hosts' revision.
+#[derive(Clone, Copy, Debug, Default)]
 pub struct RevisionArgs {
-    /// Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision's changes
-    #[arg(long, help_heading = "Hosts")]
-    force_topology: bool,
+    /// Accept an outdated file.
+    pub force_topology: bool,
 }
 
 /// How a file relates to the latest revision.
@@ -33,10 +32,7 @@ impl RevisionArgs {
     ///
     /// # Errors
     /// The file is outdated.
-    pub fn check(self, ui: &Ui, topology: &Topology, args: &HostArgs) -> Result<(), Failure> {
-        if ui.wants_schema() {
-            return Ok(());
-        }
+    pub fn check(self, reporter: &dyn Reporter, topology: &Topology, args: &HostArgs) -> Result<(), Failure> {
         let is_majority = |count: usize| count > topology.nodes.len() / 2;
         let included = HostArgs { exclude: args.exclude.clone(), ..HostArgs::default() }.nodes(topology)?;
         let nodes = if is_majority(included.len()) { included } else { topology.nodes.iter().collect() };
@@ -47,9 +43,9 @@ impl RevisionArgs {
         });
         let responses: Vec<_> = responses.into_iter().flatten().collect();
         if !responses.is_empty() && !is_majority(responses.len()) {
-            ui.warn(format!("too few hosts respond to confirm that {} is up to date", topology.path.display()));
+            reporter.warn(&format!("too few hosts respond to confirm that {} is up to date", topology.path.display()));
         }
-        self.compare(ui, topology, responses).map(drop)
+        self.compare(reporter, topology, responses).map(drop)
     }
 
     /// Compares the file with the latest of the hosts' revisions, and remembers that revision. Returns whether the file
@@ -59,13 +55,13 @@ impl RevisionArgs {
     /// The file is outdated.
     pub fn compare(
         self,
-        ui: &Ui,
+        reporter: &dyn Reporter,
         topology: &Topology,
         responses: Vec<(&Node, Result<Option<Revision>, Failure>)>,
     ) -> Result<bool, Failure> {
         let (mut hosts, mut stored) = (Vec::new(), Vec::new());
         for (node, response) in responses {
-            if let Ok(Some(revision)) = response.inspect_err(|failure| ui.warn(failure.message_with_host())) {
+            if let Ok(Some(revision)) = response.inspect_err(|failure| reporter.warn(&failure.message_with_host())) {
                 hosts.push(node.host.as_str());
                 stored.push(revision);
             }
@@ -84,7 +80,7 @@ impl RevisionArgs {
             }
         });
         if let Err(failure) = remembered {
-            ui.warn(failure.message);
+            reporter.warn(&failure.message);
         }
         Ok(state != FileState::Current)
     }

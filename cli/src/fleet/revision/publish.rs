@@ -10,7 +10,7 @@ use crate::fleet::config_change::diff;
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::{Hosts, RunOptions};
 use crate::fleet::topology::Topology;
-use crate::output::Ui;
+use crate::report::Reporter;
 
 /// Keeps the hosts' revision up to date during a run. In a dry run, it does nothing.
 pub struct Publisher {
@@ -52,27 +52,27 @@ impl Publisher {
     ///
     /// # Errors
     /// This machine cannot record it.
-    pub fn publish(&mut self, ui: &Ui, hosts: &Hosts<'_>) -> Result<(), Failure> {
+    pub fn publish(&mut self, reporter: &dyn Reporter, hosts: &Hosts<'_>) -> Result<(), Failure> {
         if self.dry_run || self.is_published {
             return Ok(());
         }
         self.latest = Some(Revision::of(self.topology.text.expose(), self.latest.as_ref())?);
         self.is_published = true;
-        self.write(ui, hosts)
+        self.write(reporter, hosts)
     }
 
     /// Like [`Publisher::publish`], after the run has edited the file.
     ///
     /// # Errors
     /// The file cannot be read, or this machine cannot record the revision.
-    pub fn publish_saved(&mut self, ui: &Ui, hosts: &Hosts<'_>) -> Result<(), Failure> {
+    pub fn publish_saved(&mut self, reporter: &dyn Reporter, hosts: &Hosts<'_>) -> Result<(), Failure> {
         if self.latest.is_none() && !self.dry_run {
             // The first revision of a cluster from release 0.3.0 still has the nodes that leave now.
             let first = Revision::of(self.topology.text.expose(), None)?;
             self.latest = Some(Revision { cluster_id: self.cluster_id(hosts), ..first });
         }
         (self.topology, self.is_published) = (Topology::load(Some(&self.topology.path), None)?, false);
-        self.publish(ui, hosts)
+        self.publish(reporter, hosts)
     }
 
     /// Ends a successful run: updates the hosts that have missed a revision. A run that `starts_kqd` has verified the
@@ -80,18 +80,18 @@ impl Publisher {
     ///
     /// # Errors
     /// This machine cannot record the revision.
-    pub fn finish(mut self, ui: &Ui, hosts: &Hosts<'_>, starts_kqd: bool) -> Result<(), Failure> {
+    pub fn finish(mut self, reporter: &dyn Reporter, hosts: &Hosts<'_>, starts_kqd: bool) -> Result<(), Failure> {
         if self.dry_run {
             return Ok(());
         }
         if self.latest.is_none() && self.is_deployed(hosts) {
-            self.publish(ui, hosts)?;
+            self.publish(reporter, hosts)?;
         }
         let id = if starts_kqd { self.cluster_id(hosts) } else { None };
         if let (Some(latest), Some(id)) = (&mut self.latest, id) {
             latest.cluster_id = Some(id);
         }
-        self.write(ui, hosts)
+        self.write(reporter, hosts)
     }
 
     /// Whether every host has the configuration of the file. Release 0.3.0 deployed files without a revision.
@@ -111,7 +111,7 @@ impl Publisher {
     }
 
     /// A host that cannot store the revision does not fail the run, which may be the remedy for its full disk.
-    fn write(&self, ui: &Ui, hosts: &Hosts<'_>) -> Result<(), Failure> {
+    fn write(&self, reporter: &dyn Reporter, hosts: &Hosts<'_>) -> Result<(), Failure> {
         let Some(revision) = &self.latest else { return Ok(()) };
         KnownCluster::update(&self.topology, |known| {
             known.latest = Some(revision.clone());
@@ -124,7 +124,7 @@ impl Publisher {
             host.agent.call(&WriteRevision { deployment: host.deployment.clone(), revision: revision.clone() })
         });
         for failure in results.into_iter().filter_map(Result::err) {
-            ui.warn(format!(
+            reporter.warn(&format!(
                 "revision {} of the topology is not stored: {}",
                 revision.number,
                 failure.message_with_host()

@@ -9,7 +9,7 @@ use crate::fleet::agent::membership::MembershipChange;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{CheckSecurity, Healthy, Membership, MoveReplicas, SaveTopology, UpdateConfig};
 use crate::fleet::topology::{Edit, NewNode, Node, Role, Topology, check_writable, host_list, node_ids};
-use crate::output::Ui;
+use crate::report::Reporter;
 
 /// New nodes become controllers by default until there are this many. More voters only slow down metadata changes.
 const DEFAULT_VOTERS_MAX: usize = 5;
@@ -30,7 +30,12 @@ pub struct NewHosts {
 ///
 /// # Errors
 /// The input is invalid, the cluster is not healthy, or a new host is unusable.
-pub fn scale_out(ui: &Ui, before: &Topology, new: &NewHosts, options: &ScaleOptions<'_>) -> Result<Plan, Failure> {
+pub fn scale_out(
+    reporter: &dyn Reporter,
+    before: &Topology,
+    new: &NewHosts,
+    options: &ScaleOptions<'_>,
+) -> Result<Plan, Failure> {
     let Some(member) = before.nodes.iter().find(|node| !new.hosts.contains(&node.host)) else {
         return Err(Failure::usage(format!("all of these hosts are already in {}", before.path.display()))
             .hint("to deploy a new cluster, run `kq cluster deploy --start`"));
@@ -51,7 +56,7 @@ pub fn scale_out(ui: &Ui, before: &Topology, new: &NewHosts, options: &ScaleOpti
     if !options.resumed {
         require_unregistered(&joining, &report)?;
         require_running(before, &report, &[])?;
-        check_hosts(ui, &after, &nodes, &joining, &report, options)?;
+        check_hosts(reporter, &after, &nodes, &joining, &report, options)?;
     }
 
     let (installation, new_ids, within) =

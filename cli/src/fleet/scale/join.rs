@@ -9,7 +9,7 @@ use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::Release;
 use crate::fleet::step::{Boot, Check, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Start, Switch};
 use crate::fleet::topology::{Node, Topology};
-use crate::output::Ui;
+use crate::report::Reporter;
 use std::time::Duration;
 
 /// How kqd is installed on new hosts.
@@ -62,7 +62,7 @@ impl Installation {
 /// Checks that the `joining` hosts and the others among `nodes` reach each other, and that the former hold no other
 /// node's data.
 pub(super) fn check_hosts(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     topology: &Topology,
     nodes: &[&Node],
     joining: &[&Node],
@@ -96,5 +96,5 @@ pub(super) fn check_hosts(
         Ok(())
     };
     let failures = nodes.iter().copied().zip(collected).filter_map(|host| check(host).err()).collect();
-    Failure::of_hosts(ui, failures, hosts.len()).map_err(|failure| failure.hint("nothing was changed"))
+    Failure::of_hosts(reporter, failures, hosts.len()).map_err(|failure| failure.hint("nothing was changed"))
 }

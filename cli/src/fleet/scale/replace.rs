@@ -10,7 +10,7 @@ use crate::fleet::plan::Plan;
 use crate::fleet::step::{CheckSecurity, ElectLeaders, Rejoined, SaveTopology, UpdateConfig};
 use crate::fleet::survey::Survey;
 use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, node_ids};
-use crate::output::Ui;
+use crate::report::Reporter;
 
 /// A node and its new host.
 pub struct Replacement<'a> {
@@ -27,7 +27,7 @@ pub struct Replacement<'a> {
 /// # Errors
 /// The old host's kqd is running, the cluster has no controller, or the new host is unusable.
 pub fn replace(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     before: &Topology,
     replacement: &Replacement<'_>,
     options: &ScaleOptions<'_>,
@@ -48,7 +48,7 @@ pub fn replace(
     let joining = after.member(new)?;
 
     let survey = Survey::take(before, options.hosts);
-    let others = reachable_others(ui, &survey, old)?;
+    let others = reachable_others(reporter, &survey, old)?;
     let Some(member) = survey.nodes(|host| host.node.id != old.id && host.is_running()).first().copied() else {
         return Err(Failure::refusal("NOT_RUNNING", format!("no other node of cluster {} is running", before.name))
             .hint("run `kq cluster start`, or `kq cluster recover` if a majority of the voters is lost"));
@@ -58,8 +58,8 @@ pub fn replace(
         let (mut agent, report) = inspect(before, member, options)?;
         require_down(&survey, old, &report, &mut agent)?;
         require_controller(before, &report)?;
-        check_hosts(ui, &after, &nodes, &[joining], &report, options)?;
-        warn(ui, old, joining, &report);
+        check_hosts(reporter, &after, &nodes, &[joining], &report, options)?;
+        warn(reporter, old, joining, &report);
     }
 
     let installation = Installation::like(before, member, options)?;
@@ -77,12 +77,12 @@ pub fn replace(
 }
 
 /// The IDs of the other nodes whose hosts respond.
-fn reachable_others(ui: &Ui, survey: &Survey<'_>, old: &Node) -> Result<Vec<i32>, Failure> {
+fn reachable_others(reporter: &dyn Reporter, survey: &Survey<'_>, old: &Node) -> Result<Vec<i32>, Failure> {
     for host in survey.hosts.iter().filter(|host| host.node.id != old.id) {
         match &host.data {
             Ok(_) => {}
             Err(failure) if failure.kind == Kind::Unreachable => {
-                ui.warn(format!("{}: if it returns, run `kq cluster apply`", failure.message_with_host()));
+                reporter.warn(&format!("{}: if it returns, run `kq cluster apply`", failure.message_with_host()));
             }
             Err(failure) => return Err(failure.clone()),
         }
@@ -122,15 +122,15 @@ fn require_controller(topology: &Topology, report: &HealthReport) -> Result<(), 
     .hint(hint))
 }
 
-fn warn(ui: &Ui, old: &Node, new: &Node, report: &HealthReport) {
+fn warn(reporter: &dyn Reporter, old: &Node, new: &Node, report: &HealthReport) {
     let (host, leaderless) = (&old.host, report.health.leaderless);
     if leaderless > 0 {
-        ui.warn(format!(
+        reporter.warn(&format!(
             "partitions without a leader: {leaderless}; any whose only replica is on {host} stays offline"
         ));
     }
     if new.address != old.address && new.advertised == old.advertised {
-        ui.warn(format!("node {} still advertises {}, which must lead to {}", new.id, new.advertised, new.host));
+        reporter.warn(&format!("node {} still advertises {}, which must lead to {}", new.id, new.advertised, new.host));
     }
-    ui.warn(format!("kqd must not start on {host} again, not even at boot"));
+    reporter.warn(&format!("kqd must not start on {host} again, not even at boot"));
 }

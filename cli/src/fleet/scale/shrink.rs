@@ -9,7 +9,7 @@ use crate::fleet::agent::rebalance::Rebalance;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
 use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, host_list, node_ids};
-use crate::output::Ui;
+use crate::report::Reporter;
 
 /// The smallest quorum that survives the loss of a voter.
 const TOLERANT_VOTERS_MIN: usize = 3;
@@ -28,7 +28,7 @@ pub struct Leaving<'a> {
 /// # Errors
 /// The cluster is not healthy, or would be too small.
 pub fn scale_in(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     before: &Topology,
     leaving: &Leaving<'_>,
     options: &ScaleOptions<'_>,
@@ -65,7 +65,7 @@ pub fn scale_in(
         })?;
     }
     if voters(&after) < TOLERANT_VOTERS_MIN && voters(before) >= TOLERANT_VOTERS_MIN {
-        ui.warn(format!("with {} voters left, losing one stops the metadata quorum", voters(&after)));
+        reporter.warn(&format!("with {} voters left, losing one stops the metadata quorum", voters(&after)));
     }
 
     let reachable: &[&Node] = if leaving.dead { &[] } else { &leaving.nodes };

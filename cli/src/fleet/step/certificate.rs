@@ -4,10 +4,9 @@ use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::{
     AwaitCertificate, CertificateStatus, InspectCertificate, InspectConfig, InstallCertificate,
 };
-use crate::fleet::plan::{HostContext, Plan, RunOptions, Step, with_hosts};
+use crate::fleet::plan::{HostContext, Plan, PlanReporter, RunOptions, Step, with_hosts};
 use crate::fleet::secrets::Trust;
 use crate::fleet::topology::{HostArgs, Node, Security, SecurityStage, Topology};
-use crate::output::Ui;
 use kq::config::{BrokerSettings, parse_properties};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,17 +45,23 @@ impl Step for CheckSecurity {
 ///
 /// # Errors
 /// One of them has a newer CA.
-pub fn check_other_hosts(ui: &Ui, topology: &Topology, nodes: &[&Node], hosts: &HostArgs) -> Result<(), Failure> {
+pub fn check_other_hosts(
+    reporter: &dyn PlanReporter,
+    topology: &Topology,
+    nodes: &[&Node],
+    hosts: &HostArgs,
+) -> Result<(), Failure> {
     let others: Vec<&Node> = topology.nodes.iter().filter(|node| nodes.iter().all(|own| own.id != node.id)).collect();
     let Some(security) = topology.security.as_ref().filter(|_| !others.is_empty()) else { return Ok(()) };
     let Ok(own) = security.secrets.trust() else { return Ok(()) };
     let plan = Plan::new("check the CA".to_owned(), topology, &others);
-    let refusals = with_hosts(ui, &plan, &RunOptions { hosts, dry_run: true, resumes: None }, None, |hosts, _| {
-        hosts.each(|host| match inspect(host) {
-            Ok(status) if trusted(&status).is_newer_than(&own) => Err(other_authority(security, host, &status)),
-            _ => Ok(()),
-        })
-    });
+    let refusals =
+        with_hosts(reporter, &plan, &RunOptions { hosts, dry_run: true, resumes: None }, None, |hosts, _| {
+            hosts.each(|host| match inspect(host) {
+                Ok(status) if trusted(&status).is_newer_than(&own) => Err(other_authority(security, host, &status)),
+                _ => Ok(()),
+            })
+        });
     refusals.into_iter().collect()
 }
 

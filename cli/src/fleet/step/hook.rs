@@ -12,15 +12,12 @@ use std::process::{Command, Stdio};
 const IGNORE_CTRL_C: &str = r#"trap '' INT; exec "$0""#;
 
 /// User-supplied programs to run around each restart.
-#[derive(clap::Args, Clone, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Hooks {
-    /// Run this program locally before stopping kqd on a host; if it fails, the host is left unchanged. KQ_HOST,
-    /// KQ_NODE and KQ_CLUSTER_NAME identify the host
-    #[arg(long, value_name = "FILE")]
-    pre_hook: Option<PathBuf>,
-    /// Run this program locally after kqd on a host has restarted and caught up
-    #[arg(long, value_name = "FILE")]
-    post_hook: Option<PathBuf>,
+    /// Runs before kqd stops.
+    pub pre_hook: Option<PathBuf>,
+    /// Runs after kqd has restarted and caught up.
+    pub post_hook: Option<PathBuf>,
 }
 
 impl Hooks {

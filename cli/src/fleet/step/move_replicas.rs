@@ -4,7 +4,7 @@ use crate::client::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::rebalance::{Moved, Rebalance};
 use crate::fleet::plan::{HostContext, Step};
-use indicatif::HumanBytes;
+use crate::units::format_size;
 use std::time::{Duration, Instant};
 
 /// Interval between progress lines.
@@ -24,7 +24,7 @@ impl MoveReplicas {
         Rebalance { access, goal, dry_run, within: self.within }.call(agent, |progress| {
             if reported.elapsed() >= REPORT_INTERVAL {
                 reported = Instant::now();
-                let (done, all) = (HumanBytes(progress.bytes_done), HumanBytes(progress.bytes));
+                let (done, all) = (format_size(progress.bytes_done), format_size(progress.bytes));
                 let partitions = format!("{} of {} partitions", progress.partitions_done, progress.partitions);
                 observer.report(&format!("moved {partitions}, {done} of {all}"));
             }
@@ -64,5 +64,5 @@ impl Step for MoveReplicas {
 }
 
 fn describe(moved: Moved) -> String {
-    format!("{} replicas, {}", moved.replicas, HumanBytes(moved.bytes))
+    format!("{} replicas, {}", moved.replicas, format_size(moved.bytes))
 }

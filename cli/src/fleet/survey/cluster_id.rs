@@ -2,7 +2,7 @@
 
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::Topology;
-use crate::output::Ui;
+use crate::report::Reporter;
 
 /// The ID that this machine has recorded, or else the one in the hosts' latest revision.
 pub fn load(topology: &Topology) -> Option<String> {
@@ -11,8 +11,8 @@ pub fn load(topology: &Topology) -> Option<String> {
 }
 
 /// Records the ID. A failure is only a warning, because the hosts' data still shows that the cluster exists.
-pub fn save(ui: &Ui, topology: &Topology, id: &str) {
+pub fn save(reporter: &dyn Reporter, topology: &Topology, id: &str) {
     if let Err(failure) = KnownCluster::update(topology, |known| known.id = Some(id.to_owned())) {
-        ui.warn(format!("the cluster's ID is not recorded: {failure}"));
+        reporter.warn(&format!("the cluster's ID is not recorded: {failure}"));
     }
 }

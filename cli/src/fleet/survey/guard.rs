@@ -5,7 +5,7 @@ use super::{DataState, Survey, cluster_id};
 use crate::failure::{Failure, Kind};
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::{HostArgs, Role, Topology, host_list};
-use crate::output::Ui;
+use crate::report::Reporter;
 use kq::log::checkpoint::META_PROPERTIES;
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub const RECOVER_HINT: &str = "`kq cluster recover` restores the cluster from t
 /// # Errors
 /// They could form a new cluster in place of the old one, or they belong to different clusters or formations.
 pub fn check_start(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     topology: &Topology,
     starting: &[i32],
     args: &HostArgs,
@@ -34,25 +34,25 @@ pub fn check_start(
         return Err(Failure { kind: Kind::Preflight, ..failure });
     }
     if let Some(warning) = survey.new_cluster_warning() {
-        ui.warn(warning);
+        reporter.warn(&warning);
     }
     if !dry_run {
-        record(ui, &survey);
+        record(reporter, &survey);
     }
     Ok(survey.is_complete() && !survey.was_formed())
 }
 
 /// Records the ID of a cluster that has just formed.
-pub fn record_new_cluster(ui: &Ui, topology: &Topology, args: &HostArgs) {
-    record(ui, &Survey::take(topology, args));
+pub fn record_new_cluster(reporter: &dyn Reporter, topology: &Topology, args: &HostArgs) {
+    record(reporter, &Survey::take(topology, args));
 }
 
 /// A host that did not respond may hold the real cluster, so a new ID needs a response from all.
-fn record(ui: &Ui, survey: &Survey<'_>) {
+fn record(reporter: &dyn Reporter, survey: &Survey<'_>) {
     if let Some(id) = &survey.cluster_id
         && (survey.is_complete() || survey.recorded.is_some())
     {
-        cluster_id::save(ui, survey.topology, id);
+        cluster_id::save(reporter, survey.topology, id);
     }
 }
 

@@ -33,7 +33,7 @@ pub use source::Source;
 pub use switch::Switch;
 
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -93,10 +93,10 @@ impl Outcome {
         self.paths.extend(changed.then(|| what.to_owned()));
     }
 
-    /// Summarises the host's failures as one. If there are several, each is printed first.
-    pub fn failure(&self, ui: &Ui, host: &str) -> Option<Failure> {
+    /// Summarises the host's failures as one. If there are several, each is reported first.
+    pub fn failure(&self, reporter: &dyn Reporter, host: &str) -> Option<Failure> {
         if self.failures.len() > 1 {
-            self.failures.iter().for_each(|failure| ui.error(failure));
+            self.failures.iter().for_each(|failure| reporter.error(failure));
             let message = format!("{} paths could not be updated on {host}", self.failed);
             return Some(Failure::new(&self.failures[0].code, message).on(host));
         }

@@ -94,7 +94,7 @@ pub enum Service {
 }
 
 /// A node's role, as in `process.roles`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// Stores partitions and serves clients.

@@ -3,36 +3,21 @@
 use super::{Node, Role, Topology};
 use crate::failure::Failure;
 use crate::fleet::host::{ConnectOptions, SshArgs};
-use crate::time::parse_duration;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Flags shared by all commands that operate on hosts.
-#[derive(clap::Args, Clone, Debug, Default)]
+/// The hosts to operate on, and how to connect to them.
+#[derive(Clone, Debug, Default)]
 pub struct HostArgs {
-    /// Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh
-    /// destinations
-    #[arg(short = 'N', long = "node", value_name = "HOSTS", help_heading = "Hosts")]
+    /// Hosts or node ids, such as `kq1,kq3`, `kq[1-3]` or `id=2`. Empty selects all.
     pub nodes: Vec<String>,
-    /// Only nodes with this role
-    #[arg(short = 'R', long = "role", value_name = "ROLE", value_enum, help_heading = "Hosts")]
     pub role: Option<Role>,
-    /// Exclude these hosts or node ids
-    #[arg(short = 'x', long = "exclude", value_name = "HOSTS", help_heading = "Hosts")]
     pub exclude: Vec<String>,
-    /// Number of hosts to work on in parallel [default: 16]
-    #[arg(short = 'c', long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Hosts")]
     pub concurrency: Option<u16>,
-    /// Treat a host as unreachable if it does not respond within this time [default: 5s]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Hosts")]
     pub connect_timeout: Option<Duration>,
-    /// Use the cluster with this name, as recorded by `kq cluster start`
-    #[arg(short = 'C', long, value_name = "NAME", help_heading = "Hosts")]
+    /// The name of a recorded cluster.
     pub cluster: Option<String>,
-    /// The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
-    #[arg(long, value_name = "FILE", help_heading = "Hosts")]
     pub topology: Option<PathBuf>,
-    #[command(flatten)]
     pub ssh: SshArgs,
 }
 

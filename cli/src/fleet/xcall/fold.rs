@@ -1,6 +1,6 @@
 //! Groups hosts with identical output, and diffs the groups.
 
-use super::tally::CapturedOutput;
+use super::state::CapturedOutput;
 use std::collections::BTreeMap;
 
 /// Groups hosts by output, largest group first. Hosts, and groups of equal size, keep their order.

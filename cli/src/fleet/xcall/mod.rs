@@ -3,5 +3,4 @@
 pub mod call;
 pub mod fold;
 mod lines;
-pub mod screen;
-pub mod tally;
+pub mod state;

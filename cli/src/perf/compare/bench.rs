@@ -10,34 +10,19 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-/// Flags that control how the benchmarked brokers are run.
-#[derive(clap::Args, Debug)]
+/// How the benchmarked brokers are run.
+#[derive(Debug)]
 pub struct RunArgs {
-    /// Duration of each run in seconds. Above about 4, disk throughput affects the results
-    #[arg(long, value_name = "S", default_value_t = 3.0, value_parser = positive)]
+    /// Duration of each run.
     pub seconds: f64,
-    /// Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles (at
-    /// most 5 minutes); for kqd it is capped at 1 second
-    #[arg(long, value_name = "S", default_value_t = 8.0, value_parser = not_negative)]
+    /// Duration of the unmeasured load before each workload.
     pub warm_seconds: f64,
-    /// Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache
-    #[arg(long, value_name = "BYTES", default_value_t = 4 << 30)]
+    /// Maximum bytes to write and delete before each run, to pre-fault the memory of the page cache.
     pub warm_bytes: u64,
-    /// Directory for broker data, on the disk to measure [default: the system's temporary directory]
-    #[arg(long, value_name = "DIR")]
+    /// Defaults to the system's temporary directory.
     pub data_dir: Option<PathBuf>,
-    /// kqd binary to measure [default: the kqd built into kq]
-    #[arg(long, value_name = "FILE")]
+    /// Defaults to the kqd built into kq.
     pub kqd: Option<PathBuf>,
-}
-
-fn not_negative(text: &str) -> Result<f64, String> {
-    let seconds = text.parse::<f64>().map_err(|_| "expected a number of seconds".to_string())?;
-    if (0.0..=3600.0).contains(&seconds) { Ok(seconds) } else { Err("expected 0 to 3600 seconds".into()) }
-}
-
-fn positive(text: &str) -> Result<f64, String> {
-    not_negative(text).and_then(|seconds| if seconds > 0.0 { Ok(seconds) } else { Err("expected more than 0".into()) })
 }
 
 /// State shared by all runs. The work directory is deleted on drop.

@@ -17,7 +17,7 @@ use crate::client::configs::{Change, Entity, ValidateOnly};
 use crate::client::consumer::fetcher::{Fetched, Fetcher, Next};
 use crate::client::consumer::limits::{Limits, OutOfRange};
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::report::Reporter;
 use crate::time::now_ms;
 use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig};
 use kq::record::{Builder, Codec};
@@ -44,15 +44,15 @@ const COMPACTION_TIMEOUT: Duration = Duration::from_secs(600);
 ///
 /// # Errors
 /// Fails if the broker fails, does not finish in time, or removes the first of the records that it must keep.
-pub fn sample(ui: &Ui, bench: &Bench<'_>, broker: &SharedBroker, keys: u32) -> Result<Sample, Failure> {
+pub fn sample(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, keys: u32) -> Result<Sample, Failure> {
     if broker.kind() == Kind::Kafka && broker.previous.is_none() && bench.warm_seconds(Kind::Kafka) > 0.0 {
-        compact(ui, bench, broker, keys / WARM_UP_DIVISOR)?;
+        compact(reporter, bench, broker, keys / WARM_UP_DIVISOR)?;
         broker.settle(bench)?;
     }
-    compact(ui, bench, broker, keys)
+    compact(reporter, bench, broker, keys)
 }
 
-fn compact(ui: &Ui, bench: &Bench<'_>, broker: &SharedBroker, keys: u32) -> Result<Sample, Failure> {
+fn compact(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, keys: u32) -> Result<Sample, Failure> {
     let (mut kafka, topic, kind) = (client(broker.bootstrap())?, temporary_topic_name(), broker.kind());
     create(&mut kafka, &topic)?;
     fill(bench, &mut kafka, &topic, keys)?;
@@ -63,7 +63,7 @@ fn compact(ui: &Ui, bench: &Bench<'_>, broker: &SharedBroker, keys: u32) -> Resu
         let began = Instant::now();
         kafka.reset_deadline();
         kafka.alter_configs(&Entity::Topic(topic.clone()), &[policy], ValidateOnly::No)?;
-        while first_offset_from(ui, &mut kafka, &topic, first_padding)? == first_padding {
+        while first_offset_from(reporter, &mut kafka, &topic, first_padding)? == first_padding {
             if began.elapsed() > COMPACTION_TIMEOUT {
                 let message = format!("{kind} did not compact {keys} keys within {COMPACTION_TIMEOUT:?}");
                 return Err(Failure::timed_out(message));
@@ -72,7 +72,7 @@ fn compact(ui: &Ui, bench: &Bench<'_>, broker: &SharedBroker, keys: u32) -> Resu
         }
         Ok(began.elapsed())
     })?;
-    let first = first_offset_from(ui, &mut kafka, &topic, 0)?;
+    let first = first_offset_from(reporter, &mut kafka, &topic, 0)?;
     if first != first_kept {
         let message =
             format!("after compaction on {kind}, the first record has offset {first} instead of {first_kept}");
@@ -129,7 +129,7 @@ fn keyed_batch(keys: Range<u32>) -> Vec<u8> {
 }
 
 /// The offset of the first record at or after `offset`.
-fn first_offset_from(ui: &Ui, kafka: &mut Kafka, topic: &str, offset: i64) -> Result<i64, Failure> {
+fn first_offset_from(reporter: &dyn Reporter, kafka: &mut Kafka, topic: &str, offset: i64) -> Result<i64, Failure> {
     let limits = Limits { out_of_range: OutOfRange::Nearest, ..Limits::from_settings(kafka.settings(), None)? };
     let mut fetcher = Fetcher::at(BTreeMap::from([((topic.to_owned(), 0), offset)]), None, limits);
     let deadline = Instant::now() + kafka.settings().timeout;
@@ -139,7 +139,7 @@ fn first_offset_from(ui: &Ui, kafka: &mut Kafka, topic: &str, offset: i64) -> Re
             found = Some(fetched.record.offset);
             Ok(Next::Done)
         };
-        fetcher.poll(kafka, ui, &mut take_first)?;
+        fetcher.poll(kafka, reporter, &mut take_first)?;
         if let Some(found) = found {
             return Ok(found);
         }

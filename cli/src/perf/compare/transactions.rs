@@ -16,9 +16,9 @@ use crate::client::consumer::limits::{Limits, OutOfRange};
 use crate::client::offsets::{LATEST, select_partitions};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
-use crate::output::Ui;
 use crate::perf::engine::Engine;
 use crate::perf::transactions::{TRANSACTION_TIMEOUT_MS, TransactionLoad, TransactionalProducer, is_supported};
+use crate::report::Reporter;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// # Errors
 /// Fails if the broker or a transaction fails, or if the records of the acknowledged commits cannot be read.
 pub fn sample(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     bench: &Bench<'_>,
     shared: &SharedBroker,
     plan: &Transactions,
@@ -60,7 +60,7 @@ pub fn sample(
     let sample = measure_warm(bench, || run(bench.seconds))?;
 
     let expected: Vec<u64> = records.iter().map(|count| count * commits).collect();
-    let found = count_committed(ui, bench, &mut kafka, &topic)?;
+    let found = count_committed(reporter, bench, &mut kafka, &topic)?;
     if found != expected {
         let message = format!("{kind} acknowledged {commits} commits, but a read_committed consumer disagrees");
         let cause = format!("records per partition of topic {topic}: expected {expected:?}, read {found:?}");
@@ -123,7 +123,12 @@ fn measure(
 
 /// Counts each partition's records with `read_committed`, up to the high watermark. Stops early if no more arrive,
 /// which means that a transaction was left open.
-fn count_committed(ui: &Ui, bench: &Bench<'_>, kafka: &mut Kafka, topic: &str) -> Result<Vec<u64>, Failure> {
+fn count_committed(
+    reporter: &dyn Reporter,
+    bench: &Bench<'_>,
+    kafka: &mut Kafka,
+    topic: &str,
+) -> Result<Vec<u64>, Failure> {
     kafka.reset_deadline();
     let partitions = select_partitions(kafka, topic, &[])?;
     let (mut from, mut to) = (BTreeMap::new(), BTreeMap::new());
@@ -147,7 +152,7 @@ fn count_committed(ui: &Ui, bench: &Bench<'_>, kafka: &mut Kafka, topic: &str) -
             }
             Ok(Next::More)
         };
-        let next = fetcher.poll(kafka, ui, &mut count_record)?;
+        let next = fetcher.poll(kafka, reporter, &mut count_record)?;
         if counts != before {
             progress_at = Instant::now();
         }

@@ -26,8 +26,8 @@ use super::tools::whole_process;
 use super::transactions;
 use super::trio::{self, WarmCluster};
 use crate::failure::Failure;
-use crate::output::Ui;
 use crate::perf::compare::bench::Bench;
+use crate::report::Reporter;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
@@ -62,7 +62,7 @@ pub struct RunningBrokers {
 /// # Errors
 /// Fails if the broker or the workload fails.
 pub fn sample(
-    ui: &Ui,
+    reporter: &dyn Reporter,
     bench: &Bench<'_>,
     row: &Row,
     kind: Kind,
@@ -95,14 +95,14 @@ pub fn sample(
             turn(&|broker| measure_fetch(bench, broker, &FILL, bytes, connections).map(Some))
         }
         Workload::ColdRead(plan) => turn(&|broker| measure_cold_read(bench, broker, &plan).map(Some)),
-        Workload::Compaction(keys) => turn(&|broker| compaction::sample(ui, bench, broker, keys).map(Some)),
+        Workload::Compaction(keys) => turn(&|broker| compaction::sample(reporter, bench, broker, keys).map(Some)),
         Workload::ProducerTool(records, bytes, partitions) => {
             turn(&|broker| measure_producer_tool(bench, broker, (records, bytes), partitions).map(Some))
         }
         Workload::ConsumerTool(records, bytes) => turn(&|broker| measure_consumer_tool(bench, broker, records, bytes)),
         Workload::GroupJoin(members) => turn(&|broker| groups::join(bench, &broker.process, members as usize)),
         Workload::GroupCommits(groups, rate) => turn(&|broker| groups::commits(bench, broker, groups as usize, rate)),
-        Workload::Transactions(plan) => turn(&|broker| transactions::sample(ui, bench, broker, &plan)),
+        Workload::Transactions(plan) => turn(&|broker| transactions::sample(reporter, bench, broker, &plan)),
         Workload::Share(plan) => turn(&|broker| share::sample(bench, broker, &plan)),
         Workload::TopicList => turn(&|broker| measure_topic_list(bench, &broker.process).map(Some)),
         Workload::Acls(plan, count) => secure::measure_acls(bench, kind, &plan, count).map(Some),

@@ -5,7 +5,7 @@ pub mod point;
 pub mod sparse;
 
 /// The dimension to scale.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Curve {
     /// Number of partitions, written round-robin
     Partitions,

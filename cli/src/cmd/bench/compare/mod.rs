@@ -2,6 +2,7 @@
 //! durability settings, and reports medians, ratios and targets.
 
 mod args;
+mod table;
 
 use crate::perf::compare::limits;
 use crate::perf::compare::report;
@@ -60,7 +61,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         }
         format => {
             let all = matches!(format, Format::Wide | Format::Tsv);
-            ui.rows(&report::columns(), &report::lines(&outcomes, all))?;
+            ui.rows(&table::columns(), &report::lines(&outcomes, all))?;
             ui.flush()?;
         }
     }

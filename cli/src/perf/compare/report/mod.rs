@@ -1,10 +1,9 @@
-//! Renders the results as a table, as JSON, or as Markdown for a README.
+//! The results as the lines of a table, as JSON, or as Markdown for a README.
 
 use super::measure::Measure;
 use super::rows::Row;
 use super::target::{Finding, Goal, Verdict, median};
 use super::warm_up::COMPILING_MAX;
-use crate::output::Column;
 use serde_json::{Value, json};
 use std::fmt::Write;
 
@@ -29,8 +28,8 @@ pub struct Outcome {
 
 /// One line of the table.
 pub struct ReportLine<'a> {
-    outcome: &'a Outcome,
-    finding: &'a Finding,
+    pub outcome: &'a Outcome,
+    pub finding: &'a Finding,
 }
 
 /// The lines of the table. Unless `all` is set, a row that has targets shows only its main metrics.
@@ -47,36 +46,16 @@ pub fn lines(outcomes: &[Outcome], all: bool) -> Vec<ReportLine<'_>> {
         .collect()
 }
 
-fn shown(measure: Measure, value: Option<f64>) -> String {
+pub fn shown(measure: Measure, value: Option<f64>) -> String {
     value.map_or_else(|| "-".into(), |value| measure.show(value))
 }
 
-fn times(ratio: Option<f64>) -> String {
+pub fn times(ratio: Option<f64>) -> String {
     ratio.map_or_else(|| "-".into(), |ratio| format!("{} ×", super::measure::number(ratio)))
 }
 
-fn goal(finding: &Finding) -> String {
+pub fn goal(finding: &Finding) -> String {
     finding.goal.map_or_else(|| "-".into(), |goal| goal.show(finding.measure))
-}
-
-/// The table's columns. This is a function because it is generic over the lifetime of the lines.
-pub fn columns<'a>() -> Vec<Column<ReportLine<'a>>> {
-    vec![
-        Column::new("row", "string: the row name, as accepted by --row", |line| json!(line.outcome.row.name)),
-        Column::new("measure", "string: the metric", |line| json!(line.finding.measure.label_and_unit().0)),
-        Column::new("kqd", "string: kqd's median", |line| {
-            json!(shown(line.finding.measure, median(&line.finding.kqd)))
-        }),
-        Column::new("kafka", "string: Apache Kafka's median", |line| {
-            json!(shown(line.finding.measure, median(&line.finding.kafka)))
-        }),
-        Column::new("ratio", "string: kqd's median divided by Kafka's", |line| json!(times(line.finding.ratio()))),
-        Column::new("target", "string: the performance target", |line| json!(goal(line.finding))),
-        Column::new("verdict", "string: reached or missed", |line| json!(line.finding.verdict().to_string())),
-        Column::wide("runs", "string: number of runs of kqd and of Kafka", |line| {
-            json!(format!("{}+{}", line.finding.kqd.len(), line.finding.kafka.len()))
-        }),
-    ]
 }
 
 /// The description of the JSON output for `-o schema`.

@@ -1,7 +1,6 @@
 //! Tests of the report formats, using fixed numbers.
 
 use super::*;
-use crate::output::section;
 use crate::perf::compare::rows::ROWS;
 use crate::perf::compare::target::{Sample, findings};
 use expect_test::expect;
@@ -25,29 +24,6 @@ pub fn outcomes() -> Vec<Outcome> {
     second.limit = Some(Limit { about: "socket to page cache".into(), measure: MbPerSec, value: 400.0 });
     let third = outcome("topic-list", &[Sample::from([(WholeProcess, 12.0)])], &[]);
     vec![first, second, third]
-}
-
-#[test]
-fn the_table_shows_goals_and_with_wide_everything() {
-    let section = |all| section("", &columns(), &lines(&outcomes(), all));
-    let table = |all| crate::output::text_table(&section(all), all, false);
-    expect![[r#"
-        ROW         MEASURE          KQD        KAFKA     RATIO   TARGET     VERDICT
-        tiny        requests         200,000/s  55,000/s  3.64 ×  -          -
-        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  -          -
-        16k-1       throughput       100 MB/s   200 MB/s  0.50 ×  ≥ 3 ×      missed
-        topic-list  whole process    12.0 ms    -         -       ≤ 15.0 ms  reached
-    "#]]
-    .assert_eq(&table(false));
-    expect![[r#"
-        ROW         MEASURE          KQD        KAFKA     RATIO   TARGET     VERDICT  RUNS
-        tiny        requests         200,000/s  55,000/s  3.64 ×  -          -        3+2
-        tiny        p50              0.50 ms    1.50 ms   0.33 ×  -          -        3+2
-        tiny        CPU per request  3.50 µs    20.5 µs   0.17 ×  -          -        3+2
-        16k-1       throughput       100 MB/s   200 MB/s  0.50 ×  ≥ 3 ×      missed   1+1
-        topic-list  whole process    12.0 ms    -         -       ≤ 15.0 ms  reached  1+0
-    "#]]
-    .assert_eq(&table(true));
 }
 
 #[test]

@@ -1,16 +1,18 @@
 //! `kq xcall`: runs one command on all hosts in parallel.
 
+mod screen;
+mod tally;
+
 use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::host::quoted;
 use crate::fleet::topology::HostArgs;
 use crate::fleet::xcall::call::{Event, Plan, Stream, shell_text, start_all};
-use crate::fleet::xcall::screen::{Screen, ScreenOptions};
-use crate::fleet::xcall::tally;
-use crate::fleet::xcall::tally::{Call, End, tally};
+use crate::fleet::xcall::state::{Call, End};
 use crate::output::Ui;
 use crate::signal::stop_flag_on;
 use crate::time::parse_duration;
+use screen::{Screen, ScreenOptions};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -127,7 +129,7 @@ fn run_on_hosts(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool)
     }
     screen.end(ui, &calls)?;
     ui.flush()?;
-    tally(ui, &calls, began.elapsed(), &|names| retry_command(args, names))
+    tally::tally(ui, &calls, began.elapsed(), &|names| retry_command(args, names))
 }
 
 fn handle_event(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize, event: Event) -> Result<(), Failure> {

@@ -1,9 +1,10 @@
 //! Prints the hosts' output as it arrives, writes it to files, or gathers it until the end.
 
-use super::call::Stream;
-use super::fold::{differences, folded};
-use super::tally::{COLUMNS, Call, End};
+use super::tally::COLUMNS;
 use crate::failure::Failure;
+use crate::fleet::xcall::call::Stream;
+use crate::fleet::xcall::fold::{differences, folded};
+use crate::fleet::xcall::state::{Call, End};
 use crate::output::{Paint, Ui};
 use std::fs::File;
 use std::io::{Write, stderr, stdout};
