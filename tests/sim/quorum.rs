@@ -151,8 +151,8 @@ impl World {
             ..QuorumConfig::default()
         };
         let node = &mut self.nodes[id as usize];
-        let journal = node.disk.synced.concat();
-        let (quorum, restored) = Quorum::open(config, self.now, &journal).map_err(|e| format!("node {id}: {e}"))?;
+        let raft_log = node.disk.synced.concat();
+        let (quorum, restored) = Quorum::open(config, self.now, &raft_log).map_err(|e| format!("node {id}: {e}"))?;
         node.quorum = Some(quorum);
         node.state = State::default();
         self.trace(|| format!("node {id} starts with {} entries", restored.entries.len()));

@@ -3,7 +3,7 @@
 use super::releases::list_remote;
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::fleet::release::{Home, Keys, Mirror, Outcome, ReleaseRequirements, TARGETS, Version, target, unpack};
+use crate::fleet::release::{Home, Keys, Outcome, ReleaseRequirements, Repository, TARGETS, Version, target, unpack};
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::fs::File;
@@ -79,10 +79,10 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let (manifest, outcome) = match &args.from_file {
         Some(path) => from_file(ui, &home, path, &wanted)?,
         None => {
-            let mirror = Mirror::find(args.mirror.as_deref())?;
-            let offer = mirror.choose(wanted.version.as_ref(), &wanted.target)?;
+            let repository = Repository::find(args.mirror.as_deref())?;
+            let offer = repository.choose(wanted.version.as_ref(), &wanted.target)?;
             let wanted = ReleaseRequirements { version: Some(offer.version.clone()), ..wanted };
-            let fetched = mirror.fetch(&offer, &home, ui)?;
+            let fetched = repository.fetch(&offer, &home, ui)?;
             let installed = from_file(ui, &home, &fetched.path, &wanted);
             fetched.cleanup();
             installed?

@@ -1,8 +1,8 @@
-//! `kq releases`: lists installed releases, or those on a mirror.
+//! `kq releases`: lists installed releases, or those in a repository.
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::fleet::release::{Home, Mirror, Offer, Version, target};
+use crate::fleet::release::{Home, Offer, Repository, Version, target};
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::path::PathBuf;
@@ -81,15 +81,15 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     ui.rows(COLUMNS, &rows)
 }
 
-/// Prints the releases that a mirror has for a platform.
+/// Prints the releases that a repository has for a platform.
 ///
 /// # Errors
-/// If the mirror cannot be read.
-pub fn list_remote(ui: &mut Ui, mirror: Option<&str>, home: &Home, target: &str) -> Result<(), Failure> {
+/// If the repository cannot be read.
+pub fn list_remote(ui: &mut Ui, repository: Option<&str>, home: &Home, target: &str) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(REMOTE, &[]);
     }
-    let (offers, installed) = (Mirror::find(mirror)?.offers(target)?, home.installed()?);
+    let (offers, installed) = (Repository::find(repository)?.offers(target)?, home.installed()?);
     let row = |offer: Offer| Remote { installed: installed.contains(&offer.version), offer };
     ui.rows(REMOTE, &offers.into_iter().map(row).collect::<Vec<_>>())
 }

@@ -27,7 +27,7 @@ fn readme(stage: &mut Stage) {
     // This stands for the README's build.
     pack(stage);
     std::fs::create_dir(stage.home.join("target")).expect("a directory");
-    symlink("../mirror", stage.home.join("target/dist")).expect("a link");
+    symlink("../repo", stage.home.join("target/dist")).expect("a link");
     let install = README.lines().find(|line| line.starts_with("kq install ")).expect("the README installs a release");
     shell(stage, env!("CARGO_BIN_EXE_kq").as_ref(), "env", install).exits_with(0);
     follow_readme(stage, env!("CARGO_BIN_EXE_kq").as_ref(), "env");

@@ -101,8 +101,8 @@ fn portable_glibc(stage: &mut Stage) {
         stage,
         &format!("mkdir old; for name in kq kqd; do {patch} --output old/$name '{built}'/$name; done; chmod +x old/*"),
     );
-    stage.run("release pack --binaries old --to mirror").exits_with(0);
-    stage.run("install --mirror mirror").exits_with(0);
+    stage.run("release pack --binaries old --to repo").exits_with(0);
+    stage.run("install --mirror repo").exits_with(0);
     stage.machines.iter().for_each(|machine| machine.shadow("getconf", "echo glibc 2.17"));
     follow_readme(stage, &stage.home.join("old/kq"), limit_system_calls(stage));
     on(stage, "kq2", "grep libc-2.17.so /proc/$(pidof kqd)/maps");

@@ -25,22 +25,22 @@ pub fn next() -> String {
 /// The directory, next to the stories' homes, with the releases that they share and the key that signed them.
 pub const SHARED_DIR: &str = "shared-releases";
 
-/// Puts a release of this kq and its kqd into `mirror`, and returns the archive's path.
+/// Puts a release of this kq and its kqd into `repo`, and returns the archive's path.
 pub fn pack(stage: &Stage) -> PathBuf {
     copy_shared(stage, OWN, || env!("CARGO_BIN_EXE_kq").into())
 }
 
-/// Puts a second release into `mirror`.
+/// Puts a second release into `repo`.
 pub fn pack_next(stage: &Stage) {
     copy_shared(stage, &next(), || next_programs(stage));
 }
 
-/// Copies a release into `mirror` and gives the user its signing key. Packing is slow, so only the first story that
+/// Copies a release into `repo` and gives the user its signing key. Packing is slow, so only the first story that
 /// needs the release packs it, with the kq that `packer` returns.
 fn copy_shared(stage: &Stage, version: &str, packer: impl FnOnce() -> PathBuf) -> PathBuf {
     let (shared, name) = (stage.home.with_file_name(SHARED_DIR), archive(version));
-    let (mirror, config) = (stage.home.join("mirror"), stage.home.join("config"));
-    for dir in [&shared, &mirror, &config] {
+    let (repo, config) = (stage.home.join("repo"), stage.home.join("config"));
+    for dir in [&shared, &repo, &config] {
         fs::create_dir_all(dir).expect("a directory");
     }
     let lock = fs::File::create(shared.join("lock")).expect("a lock file");
@@ -50,13 +50,13 @@ fn copy_shared(stage: &Stage, version: &str, packer: impl FnOnce() -> PathBuf) -
         kq.env("KQ_CONFIG_HOME", &shared).args(["release", "pack", "--to"]).arg(&shared);
         CommandOutput::run(&mut kq).exits_with(0);
     }
-    for (file, to) in [(name.as_str(), &mirror), ("release.key", &config), ("trusted-keys", &config)] {
+    for (file, to) in [(name.as_str(), &repo), ("release.key", &config), ("trusted-keys", &config)] {
         fs::copy(shared.join(file), to.join(file)).expect("a copy");
     }
     let list = fs::read_to_string(shared.join("SHA256SUMS")).expect("the list of archives");
-    let is_copied = |line: &&str| line.split_once("  ").is_some_and(|(_, file)| mirror.join(file.trim_end()).exists());
-    stage.write("mirror/SHA256SUMS", &list.split_inclusive('\n').filter(is_copied).collect::<String>());
-    mirror.join(name)
+    let is_copied = |line: &&str| line.split_once("  ").is_some_and(|(_, file)| repo.join(file.trim_end()).exists());
+    stage.write("repo/SHA256SUMS", &list.split_inclusive('\n').filter(is_copied).collect::<String>());
+    repo.join(name)
 }
 
 /// The file name of a release archive.
@@ -105,7 +105,7 @@ fn install(stage: &mut Stage) {
     let path = pack(stage);
     let first = fs::read(&path).expect("an archive");
     fs::remove_file(&path).expect("remove the archive");
-    stage.kq(&["release", "pack", "--to", "mirror"]).exits_with(0);
+    stage.kq(&["release", "pack", "--to", "repo"]).exits_with(0);
     assert!(first == fs::read(&path).expect("an archive"), "packing is reproducible");
     let file = path.to_str().expect("a path");
     let said = stage.kq(&["install", "--from-file", file]).exits_with(0).prints("installed");
@@ -122,13 +122,13 @@ fn install(stage: &mut Stage) {
 
     pack_next(stage);
     stage
-        .kq(&["install", "--list", "--mirror", "mirror", "-o", "tsv"])
+        .kq(&["install", "--list", "--mirror", "repo", "-o", "tsv"])
         .exits_with(0)
         .prints(&format!("{}\tfalse", next()));
-    stage.kq(&["install", "--mirror", "mirror"]).exits_with(0).prints(&format!("{OWN} is still the active release"));
-    stage.kq(&["install", &next(), "--mirror", "mirror", "--use"]).exits_with(0).prints("already there");
+    stage.kq(&["install", "--mirror", "repo"]).exits_with(0).prints(&format!("{OWN} is still the active release"));
+    stage.kq(&["install", &next(), "--mirror", "repo", "--use"]).exits_with(0).prints("already there");
     stage
-        .kq(&["install", "9.9.9", "--mirror", "mirror"])
+        .kq(&["install", "9.9.9", "--mirror", "repo"])
         .exits_with(1)
         .prints(&format!("available releases: {}, {OWN}", next()));
     stage.kq(&["install"]).exits_with(2).prints("--from-file FILE or --mirror");
@@ -165,7 +165,7 @@ fn until(done: impl Fn() -> bool) {
 /// An interrupted download resumes where it stopped, both within a run and in the next run.
 fn download(stage: &mut Stage) {
     let size = fs::metadata(pack(stage)).expect("an archive").len() as usize;
-    let server = Server::of(stage.home.join("mirror"));
+    let server = Server::of(stage.home.join("repo"));
     let install = ["install", "--mirror", server.url.as_str()];
     let begins = || std::mem::take(&mut *server.requested_offsets.lock().expect("a lock"));
     let third = size / 3 + 1;
@@ -183,14 +183,14 @@ fn download(stage: &mut Stage) {
 
     over_tls(stage, third);
 
-    // The archive on the mirror is corrupt.
+    // The archive in the repository is corrupt.
     stage.kq(&["uninstall", OWN, "-y"]).exits_with(0);
-    let path = stage.home.join("mirror").join(archive(OWN));
+    let path = stage.home.join("repo").join(archive(OWN));
     let mut content = fs::read(&path).expect("an archive");
     content[size / 2] ^= 1;
     fs::write(&path, content).expect("an archive");
-    for mirror in ["mirror", &server.url] {
-        stage.kq(&["install", "--mirror", mirror]).exits_with(1).prints("does not match its checksum in SHA256SUMS");
+    for repo in ["repo", &server.url] {
+        stage.kq(&["install", "--mirror", repo]).exits_with(1).prints("does not match its checksum in SHA256SUMS");
     }
     stage.kq(&["install", "--from-file", path.to_str().expect("a path")]).exits_with(1).prints("download it again");
     assert_eq!(partial(stage), [""; 0]);
@@ -200,7 +200,7 @@ fn download(stage: &mut Stage) {
 
 /// Downloads over TLS. No request is sent to a server with an untrusted certificate.
 fn over_tls(stage: &Stage, third: usize) {
-    let server = Server::over_tls(stage.home.join("mirror"), &certificate(&stage.home));
+    let server = Server::over_tls(stage.home.join("repo"), &certificate(&stage.home));
     let install = ["install", "--mirror", server.url.as_str()];
     stage.kq(&["uninstall", OWN, "-y"]).exits_with(0);
     let said = stage.kq(&install).exits_with(1).prints("the server's certificate is not trusted");
@@ -218,7 +218,7 @@ fn over_tls(stage: &Stage, third: usize) {
 /// Copies the archive, replacing `from` with `to` in its paths and manifest. If `sign` is set, signs it again with the
 /// user's key.
 fn altered(stage: &Stage, from: &str, to: &str, sign: bool) -> String {
-    let path = stage.home.join("mirror").join(archive(OWN));
+    let path = stage.home.join("repo").join(archive(OWN));
     let mut old = tar::Archive::new(flate2::read::GzDecoder::new(fs::File::open(path).expect("an archive")));
     let mut new = tar::Builder::new(flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none()));
     let mut manifest = String::new();

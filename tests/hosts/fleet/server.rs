@@ -1,4 +1,4 @@
-//! An HTTP or HTTPS mirror that can drop connections. It serves the files of a directory and supports range requests.
+//! A release repository over HTTP or HTTPS that can drop connections. It supports range requests.
 
 use crate::private::run;
 use rustls::pki_types::pem::PemObject;
@@ -66,10 +66,10 @@ impl Server {
 pub fn certificate(dir: &Path) -> PathBuf {
     let script = r#"cd "$1" && new="-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes"
       openssl req -x509 $new -keyout ca.key -out ca.pem -days 2 -subj "/CN=authority of the test" &&
-      openssl req $new -keyout mirror.key -out mirror.csr -subj /CN=mirror -addext subjectAltName=IP:127.0.0.1 &&
-      openssl x509 -req -in mirror.csr -CA ca.pem -CAkey ca.key -copy_extensions copy -days 2 -out mirror.pem"#;
+      openssl req $new -keyout repo.key -out repo.csr -subj /CN=repo -addext subjectAltName=IP:127.0.0.1 &&
+      openssl x509 -req -in repo.csr -CA ca.pem -CAkey ca.key -copy_extensions copy -days 2 -out repo.pem"#;
     run("sh", &["-ec", script, "certificate", dir.to_str().expect("a path")]).expect("openssl");
-    dir.join("mirror.pem")
+    dir.join("repo.pem")
 }
 
 fn respond(

@@ -26,8 +26,8 @@ pub const STORIES: &[Story] = &[
 fn running(stage: &Stage) {
     pack(stage);
     pack_next(stage);
-    stage.kq(&["install", OWN, "--mirror", "mirror"]).exits_with(0);
-    stage.kq(&["install", &next(), "--mirror", "mirror"]).exits_with(0);
+    stage.kq(&["install", OWN, "--mirror", "repo"]).exits_with(0);
+    stage.kq(&["install", &next(), "--mirror", "repo"]).exits_with(0);
     topology(stage);
     stage.kq(&["cluster", "deploy", OWN, "--start"]).exits_with(0);
 }
@@ -151,7 +151,7 @@ fn upgrade_released(stage: &Stage, commit: &str, version: &str) {
     assert_eq!(versions(stage), [version; 3]);
 
     pack(stage);
-    stage.kq(&["install", OWN, "--mirror", "mirror", "--use"]).exits_with(0);
+    stage.kq(&["install", OWN, "--mirror", "repo", "--use"]).exits_with(0);
     let bootstrap: Vec<String> = (1..=3).map(|id| format!("{}:9092", address(id))).collect();
     let loads = Load::start(stage, &bootstrap.join(","));
     let upgrade = || {

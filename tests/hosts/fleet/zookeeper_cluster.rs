@@ -62,7 +62,7 @@ fn deploy(stage: &Stage) {
     pack(stage);
     pack_next(stage);
     for version in [OWN, &next()] {
-        stage.kq(&["install", version, "--mirror", "mirror"]).exits_with(0);
+        stage.kq(&["install", version, "--mirror", "repo"]).exits_with(0);
     }
     let deployed = stage.kq(&["cluster", "deploy", OWN, "--start"]).exits_with(0).prints("is the controller");
     assert!(!deployed.stderr.contains("quorum") && !deployed.stderr.contains("voter"), "{}", deployed.stderr);

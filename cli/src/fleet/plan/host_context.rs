@@ -235,7 +235,7 @@ impl<'a> HostContext<'a> {
         Ok(!matches!(self.run(step, dry_run)?.0, StepResult::Already))
     }
 
-    /// Prints a progress message in the middle of a step.
+    /// Reports a progress message in the middle of a step.
     pub fn report(&self, text: &str) {
         self.progress.host_message(&self.node.host, text);
     }

@@ -29,7 +29,8 @@ fn client(url: &str) -> Result<Client, Failure> {
             .connect_timeout(TIMEOUT)
             .timeout(TIMEOUT)
     };
-    // An http mirror may redirect to https. A machine without CA certificates can still use a plain one: releases are signed.
+    // An http repository may redirect to https. A machine without CA certificates can still use a plain one:
+    // releases are signed.
     let client = match builder().build() {
         Err(_) if url.starts_with("http://") => builder().tls_certs_only([]).build(),
         client => client,

@@ -1,10 +1,10 @@
-//! Releases: packed into a signed archive, fetched from a file or a mirror, verified, and installed atomically.
+//! Releases: packed into a signed archive, fetched from a file or a repository, verified, and installed atomically.
 //!
 //! ```text
 //! version manifest keys    a release's version, file list and signature
 //! pack                     builds an archive from kq, kqd and the bundled files
 //! links                    the links to kq that replace Kafka's scripts
-//! mirror download          fetch archives
+//! repository download      fetch archives
 //! unpack                   extracts an archive, writing nothing before the signature is verified
 //! home                     the layout on a machine: `releases/VERSION`, `current`
 //! choice                   selects the release to deploy
@@ -18,8 +18,8 @@ mod home;
 pub mod keys;
 pub mod links;
 pub mod manifest;
-mod mirror;
 mod pack;
+mod repository;
 #[cfg(test)]
 mod tests;
 mod unpack;
@@ -30,8 +30,8 @@ pub use features::{StoredFeature, missing_features};
 pub use home::{Home, damaged};
 pub use keys::{Key, Keys};
 pub use manifest::Manifest;
-pub use mirror::{Mirror, Offer};
 pub use pack::{Packed, pack};
+pub use repository::{Offer, Repository};
 pub use unpack::{Outcome, ReleaseRequirements, unpack};
 pub use version::Version;
 

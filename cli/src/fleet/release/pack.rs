@@ -3,7 +3,7 @@
 
 use super::features::contains;
 use super::keys::hex;
-use super::{Keys, Manifest, Version, links, manifest, mirror};
+use super::{Keys, Manifest, Version, links, manifest, repository};
 use crate::failure::Failure;
 use crate::fleet::host::{required_platform, strip_debug_data};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -80,7 +80,7 @@ pub fn pack(to: &Path, binaries: Option<&Path>, more: Files, keys: &Keys) -> Res
     let (path, sum) = (to.join(&name), hex(digest(&SHA256, &archive).as_ref()));
     let written = fs::create_dir_all(to).and_then(|()| write_atomically(&path, &archive));
     written
-        .and_then(|()| mirror::add_to_list(to, &name, &sum))
+        .and_then(|()| repository::add_to_list(to, &name, &sum))
         .map_err(|error| super::home::cannot("write", &path, &error))?;
     Ok(Packed { path, manifest, sum, bytes: archive.len() as u64 })
 }

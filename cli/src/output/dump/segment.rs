@@ -157,7 +157,7 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &DumpOptions, ou
         let text = share_state::to_text(record.offset, record.key, record.value);
         put(out, format_args!("{gap}{}", escape_json(&text)));
     } else if depth.contents && !batch.is_control() {
-        // The metadata decoder includes a Raft Raft log record's key in its own output.
+        // The metadata decoder includes a Raft log record's key in its own output.
         if let Some(key) = record.key.filter(|_| !depth.cluster) {
             put(out, format_args!("{gap}key: "));
             gap = " ";

@@ -1,4 +1,4 @@
-//! Release mirrors: a directory, either local or served over HTTP. Its `SHA256SUMS` file, written by `kq release pack`,
+//! A release repository: a directory, local or served over HTTP. Its `SHA256SUMS` file, written by `kq release pack`,
 //! lists the archives. Unlisted archives are ignored.
 
 use super::home::{cannot, sum_of};
@@ -17,14 +17,14 @@ pub const LIST: &str = "SHA256SUMS";
 
 /// A source of releases.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Mirror {
+pub enum Repository {
     /// A local directory.
     Directory(PathBuf),
     /// A URL without a trailing `/`.
     Web(String),
 }
 
-/// An archive that a mirror has for a platform.
+/// An archive that a repository has for a platform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offer {
     /// The version in the file name. The archive's manifest must match it.
@@ -41,22 +41,22 @@ pub struct Fetched {
     pub temporary: bool,
 }
 
-impl Mirror {
+impl Repository {
     /// Parses an `http://` or `https://` URL. Anything else is a directory.
-    pub fn new(text: &str) -> Mirror {
+    pub fn new(text: &str) -> Repository {
         match text.starts_with("http://") || text.starts_with("https://") {
-            true => Mirror::Web(text.trim_end_matches('/').to_owned()),
-            false => Mirror::Directory(PathBuf::from(text)),
+            true => Repository::Web(text.trim_end_matches('/').to_owned()),
+            false => Repository::Directory(PathBuf::from(text)),
         }
     }
 
-    /// The mirror given by the flag or by `KQ_MIRROR`.
+    /// The repository given by the flag or by `KQ_MIRROR`.
     ///
     /// # Errors
-    /// Neither is set. There is no default mirror.
-    pub fn find(flag: Option<&str>) -> Result<Mirror, Failure> {
+    /// Neither is set. There is no default repository.
+    pub fn find(flag: Option<&str>) -> Result<Repository, Failure> {
         let named = flag.map(str::to_owned).or_else(|| std::env::var("KQ_MIRROR").ok()).filter(|text| !text.is_empty());
-        named.map(|text| Mirror::new(&text)).ok_or_else(|| {
+        named.map(|text| Repository::new(&text)).ok_or_else(|| {
             Failure::usage("no release source was given")
                 .hint("use --from-file FILE or --mirror DIR-or-URL, or set KQ_MIRROR")
         })
@@ -65,13 +65,13 @@ impl Mirror {
     /// The archives for a platform, newest first.
     ///
     /// # Errors
-    /// The mirror is unreachable or has no list.
+    /// The repository is unreachable or has no list.
     pub fn offers(&self, target: &str) -> Result<Vec<Offer>, Failure> {
         let text = match self {
-            Mirror::Directory(dir) => kq_connect::input::read_config(&dir.join(LIST)).map_err(|error| {
+            Repository::Directory(dir) => kq_connect::input::read_config(&dir.join(LIST)).map_err(|error| {
                 cannot("read", &dir.join(LIST), &error).hint("`kq release pack --to DIR` packs a release and lists it")
             })?,
-            Mirror::Web(url) => download::text(&format!("{url}/{LIST}"))?,
+            Repository::Web(url) => download::text(&format!("{url}/{LIST}"))?,
         };
         let end = format!("-{target}.tar.gz");
         let offer = |(file, sum): (String, Sum)| {
@@ -105,8 +105,8 @@ impl Mirror {
     /// The archive cannot be fetched or does not match the listed checksum.
     pub fn fetch(&self, offer: &Offer, home: &Home, reporter: &dyn Reporter) -> Result<Fetched, Failure> {
         let fetched = match self {
-            Mirror::Directory(dir) => Fetched { path: dir.join(&offer.file), temporary: false },
-            Mirror::Web(url) => {
+            Repository::Directory(dir) => Fetched { path: dir.join(&offer.file), temporary: false },
+            Repository::Web(url) => {
                 let dir = home.dir().join("downloads");
                 fs::create_dir_all(&dir).map_err(|error| cannot("make", &dir, &error))?;
                 // The file name includes the checksum, so that parts of different archives are never combined.
@@ -129,11 +129,11 @@ impl Mirror {
     }
 }
 
-impl std::fmt::Display for Mirror {
+impl std::fmt::Display for Repository {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Mirror::Directory(dir) => write!(f, "{}", dir.display()),
-            Mirror::Web(url) => f.write_str(url),
+            Repository::Directory(dir) => write!(f, "{}", dir.display()),
+            Repository::Web(url) => f.write_str(url),
         }
     }
 }
@@ -177,8 +177,8 @@ mod tests {
     #[test]
     fn a_directory_lists_what_was_packed_into_it() {
         let dir = tempfile::tempdir().unwrap();
-        let mirror = Mirror::new(dir.path().to_str().unwrap());
-        assert!(mirror.offers(&target()).unwrap_err().hint.is_some());
+        let repository = Repository::new(dir.path().to_str().unwrap());
+        assert!(repository.offers(&target()).unwrap_err().hint.is_some());
         let (one, two) = ("1".repeat(64), "2".repeat(64));
         let file = |version: &str| format!("kq-{version}-{}.tar.gz", target());
         for (name, sum) in [(file("0.2.0"), &one), (file("0.10.0"), &one), (file("0.10.0"), &two)] {
@@ -186,17 +186,17 @@ mod tests {
         }
         add_to_list(dir.path(), "kq-0.11.0-other-machine.tar.gz", &one).unwrap();
         let there: Vec<String> =
-            mirror.offers(&target()).unwrap().iter().map(|o| format!("{} {}", o.version, o.sum)).collect();
+            repository.offers(&target()).unwrap().iter().map(|o| format!("{} {}", o.version, o.sum)).collect();
         assert_eq!(there, [format!("0.10.0 {two}"), format!("0.2.0 {one}")]);
-        assert_eq!(mirror.choose(None, &target()).unwrap().version.as_str(), "0.10.0");
-        let missing = mirror.choose(Some(&"0.3.0".parse().unwrap()), &target()).unwrap_err();
+        assert_eq!(repository.choose(None, &target()).unwrap().version.as_str(), "0.10.0");
+        let missing = repository.choose(Some(&"0.3.0".parse().unwrap()), &target()).unwrap_err();
         assert_eq!(missing.hint.unwrap(), "available releases: 0.10.0, 0.2.0");
     }
 
     #[test]
     fn a_url_is_not_treated_as_a_directory() {
-        assert_eq!(Mirror::new("http://host/kq/"), Mirror::Web("http://host/kq".into()));
-        assert_eq!(Mirror::new("/srv/kq"), Mirror::Directory("/srv/kq".into()));
+        assert_eq!(Repository::new("http://host/kq/"), Repository::Web("http://host/kq".into()));
+        assert_eq!(Repository::new("/srv/kq"), Repository::Directory("/srv/kq".into()));
         assert!(list("x  ../up\n").is_empty() && list(&format!("{}  ../up\n", "1".repeat(64))).is_empty());
     }
 }
