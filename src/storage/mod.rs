@@ -242,7 +242,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::Remote(mut job) => {
                 if let Some((log, generation)) = job.log {
                     self.write_appends(now, pass);
-                    job.snapshot = self.open_log(log, generation).ok().map(|(_, open)| open.export());
+                    job.set_snapshot(self.open_log(log, generation).ok().map(|(_, open)| open.export()));
                 }
                 return Some(Effect::Remote(job));
             }

@@ -50,7 +50,9 @@ fn has_components(file: &File) -> bool {
 
 #[test]
 fn components_poll_no_futures() {
-    let polls = |file: &File| has_components(file) && ["Waker", "poll_fn", "task::Poll"].iter().any(|word| file.text.contains(word));
+    let polls = |file: &File| {
+        has_components(file) && ["Waker", "poll_fn", "task::Poll"].iter().any(|word| file.text.contains(word))
+    };
     let wrong: Vec<String> = core_sources().into_iter().filter(polls).map(|file| file.path).collect();
     none(&wrong, "write a state machine, or a job that the driver runs");
 }

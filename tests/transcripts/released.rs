@@ -123,3 +123,5 @@ fn the_text_of_a_close_names_its_kind() {
     program.call(8, &produce_request(0));
     assert_eq!(CloseKind::of(&program.closed.expect("a close")), Some(CloseKind::FailedProduce));
 }
+
+const _: fn(&LogManager<MemoryDisk>) -> &dyn Sync = |manager| manager;
