@@ -8,16 +8,33 @@ pub type Offset = i64;
 pub type Millis = i64;
 /// A leader epoch or other fencing epoch. It never decreases.
 pub type Epoch = i32;
-/// The leader epoch that a mirrored partition jumps to when it starts to accept writes. Batches with an earlier epoch are
-/// the source's, whose producer ids mean nothing here: every replica forgets those producers where this epoch begins.
-/// No partition reaches it by elections, and it is above any epoch that a client remembers from the source.
+/// The leader epoch that a partition jumps to when its mirror first stops or is reversed. No partition reaches it by
+/// elections, and it is above any epoch that a client remembers from an Apache Kafka source.
 pub(crate) const PROMOTED_EPOCH: Epoch = 1_000_000_000;
+/// The distance between later jumps.
+const EPOCHS_PER_RANGE: Epoch = 1_000_000;
 
-/// The offset at which a log with these leader epochs changes from mirrored records to its own, if it has both.
-pub(crate) fn promotion_offset(epochs: &[(Epoch, Offset)]) -> Option<Offset> {
-    let first_own = epochs.partition_point(|(epoch, _)| *epoch < PROMOTED_EPOCH);
-    epochs.get(first_own).filter(|_| first_own > 0).map(|(_, offset)| *offset)
+/// The leader epoch that follows `epoch` when a partition changes between copying and accepting writes.
+pub(crate) fn next_epoch_range(epoch: Epoch) -> Epoch {
+    PROMOTED_EPOCH.max((epoch - epoch % EPOCHS_PER_RANGE).saturating_add(EPOCHS_PER_RANGE))
 }
+
+/// Whether a partition can be reversed and promoted once more.
+pub(crate) fn has_epoch_ranges_left(epoch: Epoch) -> bool {
+    epoch < Epoch::MAX - 3 * EPOCHS_PER_RANGE
+}
+
+/// Whether there is a jump between two leader epochs. The producer ids on its two sides belong to different clusters, so
+/// every replica forgets its producers there. `earlier` is -1 for an empty log.
+pub(crate) fn changes_producers(earlier: Epoch, later: Epoch) -> bool {
+    earlier >= 0 && later >= next_epoch_range(earlier)
+}
+
+/// The offset of the last such jump in a log with these leader epochs.
+pub(crate) fn promotion_offset(epochs: &[(Epoch, Offset)]) -> Option<Offset> {
+    epochs.windows(2).rfind(|pair| changes_producers(pair[0].0, pair[1].0)).map(|pair| pair[1].1)
+}
+
 /// A partition's index in its topic.
 pub type Partition = i32;
 /// A broker's id.

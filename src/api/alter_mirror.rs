@@ -1,5 +1,5 @@
-//! AlterMirror (16003, kq only), v0. Creates, changes, pauses, resumes, promotes, fails over or deletes a mirror. The
-//! response comes once the change is committed; a promotion or a failover then continues by itself.
+//! AlterMirror (16003, kq only), v0. Creates, changes, pauses, resumes, promotes, fails over, reverses or deletes a
+//! mirror. The response comes once the change is committed; a promotion or a failover then continues by itself.
 
 use super::security_changes::error_fields;
 use super::{Api, Context, ServedBy};
@@ -35,9 +35,10 @@ message! {
         /// To create or update: all security settings for the source, as in a `client.properties`. Null keeps them,
         /// and is refused if they hold credentials and a bootstrap server is new.
         source_settings: Option<Vec<MirrorSetting<'a>>> [0.., null 0..],
-        /// To pause, resume, promote or fail over: the topics. None means the whole mirror.
+        /// To pause, resume, promote or fail over: the topics. None means the whole mirror. To fence: exactly
+        /// these topics. To reverse: the topics that are copied afresh.
         topics: Vec<Str<'a>> [0..],
-        /// To resume: partitions that continue at a later offset.
+        /// To resume: partitions that continue at a later offset. To reverse: where each partition diverges.
         skips: Vec<MirrorSkip<'a>> [0..],
     }
     struct MirrorSetting<'a> {

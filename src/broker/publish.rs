@@ -8,6 +8,8 @@ use super::{Broker, WaitFor, cx};
 use crate::config::BrokerSettings;
 use crate::event::Level;
 use crate::log_message::LogMessage;
+use crate::meta::mirror::MirroredTopicField;
+use crate::meta::tables::TableRecord;
 use crate::meta::{Image, MetadataRecord, Reply, ResourceType};
 use crate::step::Effect;
 use crate::types::{LogId, TopicId};
@@ -136,6 +138,10 @@ impl Broker {
                     self.cluster.lifecycle.expedite_heartbeat(self.state.now);
                 }
             }
+            MetadataRecord::Table(TableRecord::MirroredTopic(
+                topic,
+                MirroredTopicField::State(_) | MirroredTopicField::Id(_),
+            )) => self.replicas.update_mirror_state(cx!(self, out), topic),
             MetadataRecord::FeatureLevel(_) => self.check_cluster_id(out),
             _ => {}
         }

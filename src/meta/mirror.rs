@@ -23,12 +23,21 @@ pub enum MirrorAction {
     /// Stops topics without the source.
     Failover = 5,
     Delete = 6,
+    /// Makes existing topics read-only, so that they can follow the source. It creates the mirror, or replaces a stopped
+    /// one. A failover lifts the fence.
+    Fence = 7,
+    /// Has a stopped mirror take the last changes to rights, users, quotas and group settings from its fenced source.
+    Merge = 8,
+    /// Truncates fenced topics where they diverge from the source, and copies from there.
+    Reverse = 9,
 }
 
 impl MirrorAction {
     pub(crate) fn from_code(code: i8) -> Option<MirrorAction> {
         use MirrorAction::*;
-        [Create, Update, Pause, Resume, Promote, Failover, Delete].into_iter().find(|action| *action as i8 == code)
+        [Create, Update, Pause, Resume, Promote, Failover, Delete, Fence, Merge, Reverse]
+            .into_iter()
+            .find(|action| *action as i8 == code)
     }
 }
 
@@ -42,9 +51,15 @@ pub(crate) struct MirrorChange {
     pub skips: Vec<(String, Partition, Offset)>,
 }
 
-/// The state of a topic, in the order of a cutover. A mirror is only ever mirroring, paused or stopped.
+/// The state of a topic, in the order of a reversal and a cutover. A mirror is only ever fenced, mirroring, paused or stopped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum State {
+    /// Refuses records, while its open transactions end and its leaders commit what they have.
+    Fencing = -3,
+    /// The ends are recorded, and the records that the source lacks can be saved.
+    Fenced,
+    /// `ends` has the offsets where the logs diverge. Replicas truncate, and coordinators clamp group offsets.
+    Truncating,
     #[default]
     Mirroring,
     Paused,
@@ -59,7 +74,10 @@ pub(crate) enum State {
 }
 
 impl State {
-    const NAMES: [(State, &'static str); 6] = [
+    const NAMES: [(State, &'static str); 9] = [
+        (State::Fencing, "fencing"),
+        (State::Fenced, "fenced"),
+        (State::Truncating, "truncating"),
         (State::Mirroring, "mirroring"),
         (State::Paused, "paused"),
         (State::Promoting, "promoting"),
@@ -69,7 +87,7 @@ impl State {
     ];
 
     pub fn name(self) -> &'static str {
-        State::NAMES[self as usize].1
+        State::NAMES[(self as i8 - State::Fencing as i8) as usize].1
     }
 
     pub fn is_copied(self) -> bool {
@@ -77,7 +95,17 @@ impl State {
     }
 
     pub fn is_in_cutover(self) -> bool {
-        matches!(self, State::Promoting | State::Stopping | State::Sealing)
+        matches!(self, State::Fencing | State::Truncating | State::Promoting | State::Stopping | State::Sealing)
+    }
+
+    /// Whether the topic is read-only and still has all of its own records.
+    pub fn is_fenced(self) -> bool {
+        self < State::Truncating
+    }
+
+    /// Whether coordinators lower group offsets to the topic's `ends`.
+    pub fn clamps_groups(self) -> bool {
+        matches!(self, State::Truncating | State::Sealing)
     }
 }
 
@@ -178,6 +206,9 @@ row! {
         promotion: Option<Promotion> => Promotion("promotion"),
         /// Why the last promotion was refused.
         refusal: Option<String> => Refusal("refusal"),
+        /// [`MirrorAction::Merge`] was requested, and has been done.
+        wants_merge: bool => WantsMerge("merge.wanted"),
+        is_merged: bool => Merged("merge.done"),
     }
 }
 
@@ -213,6 +244,12 @@ row! {
         /// The settings that the mirror has set, and the source's overrides that it has not.
         copied_settings: Vec<String> => CopiedSettings("settings.copied"),
         skipped_settings: Vec<String> => SkippedSettings("settings.skipped"),
+        /// The settings that this cluster keeps, whatever the source has.
+        own_settings: Vec<String> => OwnSettings("settings.own"),
+        /// The topic existed before its mirror, and its settings have yet to be compared with the source's.
+        is_adopted: bool => Adopted("adopted"),
+        /// The logs are emptied, instead of being truncated at their `ends`.
+        is_copied_afresh: bool => CopiedAfresh("afresh"),
     }
 }
 
@@ -220,6 +257,13 @@ impl MirroredTopic {
     /// The records that store this for the topic `name`.
     pub fn records(&self, image: &Image, name: &str) -> Vec<MetadataRecord> {
         image.tables().mirrored_topics.replace(name, self)
+    }
+
+    /// The offset to which a partition is being truncated. Nothing is truncated before the source is known to have the
+    /// topic.
+    pub fn truncation(&self, index: Partition) -> Option<Offset> {
+        let end = self.ends.get(&index).filter(|_| self.state == State::Truncating && !self.source_id.is_zero())?;
+        Some(if self.is_copied_afresh { 0 } else { *end })
     }
 
     /// The failure of the topic, or of its first failed partition.
@@ -280,9 +324,15 @@ impl Image {
 
     /// Whether a mirror writes this topic, so that no client may.
     pub(crate) fn is_mirrored(&self, topic: &str) -> bool {
+        self.mirror_state(topic).is_some()
+    }
+
+    /// The state of a topic that no client may write.
+    pub(crate) fn mirror_state(&self, topic: &str) -> Option<State> {
         // An incomplete row protects its topic too.
         let row = self.tables().mirrored_topics.get_or_default(topic);
-        !row.id.is_zero() && row.state != State::Stopped && self.topic(topic).is_some_and(|topic| topic.id == row.id)
+        let is_current = !row.id.is_zero() && self.topic(topic).is_some_and(|topic| topic.id == row.id);
+        Some(row.state).filter(|state| is_current && *state != State::Stopped)
     }
 }
 

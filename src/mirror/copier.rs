@@ -13,9 +13,10 @@ use crate::api::fetch::{Fetch, FetchResponse};
 use crate::broker::{MirrorInput, ReplicaManager, to_mirrors};
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
+use crate::log::Truncation;
 use crate::meta::mirror::{MirroredTopic, State};
 use crate::record::BatchHeader;
-use crate::types::{LogId, Millis, NodeId, Offset, PROMOTED_EPOCH, Partition, TopicId};
+use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
 use lookup::Lookup;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -100,6 +101,12 @@ impl Copier {
         (topic, is_copied): (&MirroredTopic, bool),
         follows_log_start: bool,
     ) {
+        if topic.state < State::Mirroring {
+            // A broker that is not ready may be replaying the metadata of an earlier reversal.
+            let to = topic.truncation(copy.index).filter(|_| cx.base.status.is_ready());
+            copy.is_truncated = to.is_some_and(|to| truncate(cx, log, to));
+            return;
+        }
         let leader = cx.replicas.leader_at(log, -1).expect("the partition is led here");
         let (start, high_watermark, end) = (leader.log_start(), leader.high_watermark(), leader.end());
         let is_tiered = leader.is_tiered();
@@ -289,7 +296,8 @@ impl Copier {
             else {
                 continue;
             };
-            assert!(leader.epoch < PROMOTED_EPOCH, "nothing is copied into a partition that accepts writes");
+            let is_read_only = replicas.hosted(*log).is_some_and(|hosted| hosted.is_read_only());
+            assert!(is_read_only || !copy.is_active(), "nothing is copied into a partition that accepts writes");
             assert!(copy.window <= leader.end(), "a fetch waits only for records that were appended");
             match copy.last_batch {
                 LastBatch::Reading(token) => assert!(self.reads.contains(&token), "the read is in flight"),
@@ -307,6 +315,18 @@ impl Copier {
         let source_leader = copy.source_leader;
         self.mark_changed(log, source_leader);
     }
+}
+
+/// Takes the next step in truncating a partition that is led here. Returns whether it is truncated.
+fn truncate(cx: &mut Cx<'_, '_>, log: LogId, to: Offset) -> bool {
+    if !cx.remote.truncate(&mut cx.base, cx.replicas, log, to) {
+        return false;
+    }
+    let is_done = cx.replicas.leader_at(log, -1).expect("the partition is led here").end() <= to;
+    if !is_done {
+        cx.replicas.truncate_leader(&mut cx.base, log, if to == 0 { Truncation::All(0) } else { Truncation::From(to) });
+    }
+    is_done
 }
 
 fn header_of(result: QueryResult) -> Result<Option<BatchHeader>, String> {

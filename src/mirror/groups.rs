@@ -231,7 +231,7 @@ impl GroupSync {
         }
         self.clamp_at = cx.now + RETRY_MS / 4;
         let shards = loaded_shards(cx);
-        let mut due = plan.topics.iter().filter(|(_, topic)| topic.state == State::Sealing).collect::<BTreeMap<_, _>>();
+        let mut due = plan.topics.iter().filter(|(_, topic)| topic.state.clamps_groups()).collect::<BTreeMap<_, _>>();
         self.clamped.retain(|id, _| cx.image().topic_by_id(*id).is_some_and(|topic| due.contains_key(&topic.name)));
         due.retain(|_, topic| self.clamped.get(&topic.id) != Some(&shards));
         if due.is_empty() {
@@ -280,7 +280,7 @@ impl GroupSync {
     }
 
     pub fn report_clamped(&self, plan: &Plan, reports: &mut Vec<TopicReport<'static>>) {
-        for topic in plan.topics.values().filter(|topic| topic.state == State::Sealing) {
+        for topic in plan.topics.values().filter(|topic| topic.state.clamps_groups()) {
             let clamped = self.clamped.get(&topic.id).map(listed).unwrap_or_default();
             reports.push(TopicReport { topic_id: topic.id, clamped, ..TopicReport::default() });
         }

@@ -45,6 +45,8 @@ pub(super) struct Copy {
     /// The source's leader epoch in the last batch, or -1 if that was copied by another leader.
     source_epoch: Epoch,
     pub is_verified: bool,
+    /// Neither the log nor the bucket has anything beyond the offset to which the topic is being truncated.
+    pub is_truncated: bool,
     /// The source has refused the offset, and its log start offset shows why.
     pub needs_start: bool,
     /// Copying continues here, if that is beyond the log end.
@@ -78,6 +80,7 @@ impl Copy {
             last_batch: LastBatch::Unknown,
             source_epoch: -1,
             is_verified: false,
+            is_truncated: false,
             needs_start: false,
             skip_to: 0,
             first_offset: 0,
@@ -372,7 +375,7 @@ fn check_format(rest: &[u8], offset: Offset) -> Result<(), String> {
 
 /// Whether the source's batch can be the one that was copied. Compaction on either side removes records from a batch,
 /// but keeps its offset range and its producer.
-fn is_same_batch(own: &BatchHeader, theirs: &BatchHeader, is_compacted: bool) -> bool {
+pub(super) fn is_same_batch(own: &BatchHeader, theirs: &BatchHeader, is_compacted: bool) -> bool {
     let is_filler = |header: &BatchHeader| header.count == 0 && !header.has_producer();
     if is_filler(own) || is_filler(theirs) {
         return true;

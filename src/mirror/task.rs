@@ -183,7 +183,10 @@ impl Task {
 
     pub fn check_invariants(&self, replicas: &ReplicaManager) {
         for (name, topic) in &self.plan.topics {
-            assert!(topic.state < State::Sealing || !topic.ends.is_empty(), "{name} is sealed at recorded ends");
+            assert!(
+                !topic.state.clamps_groups() || !topic.ends.is_empty(),
+                "{name} is sealed or truncated at recorded ends"
+            );
             assert!(!self.plan.deleted.contains(name), "{name} exists or was deleted");
         }
         self.source.iter().for_each(Source::check_invariants);

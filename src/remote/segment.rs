@@ -12,7 +12,7 @@ use crate::record::batch;
 use crate::record::crc::crc32c;
 use crate::record::producer::Producers;
 use crate::record::transactions::AbortedTxn;
-use crate::types::{Millis, Offset, PROMOTED_EPOCH};
+use crate::types::{Millis, Offset, changes_producers};
 use std::ops::Range;
 
 pub(super) const INDEX_MAGIC: &[u8; 4] = b"KQRI";
@@ -166,7 +166,7 @@ impl SegmentUploader<'_> {
             };
             let manifest = &mut *self.manifest;
             let last_epoch = manifest.epochs.last().map_or(-1, |(epoch, _)| *epoch);
-            if (0..PROMOTED_EPOCH).contains(&last_epoch) && header.leader_epoch >= PROMOTED_EPOCH {
+            if changes_producers(last_epoch, header.leader_epoch) {
                 self.producers.forget_mirrored();
             }
             if last_epoch < header.leader_epoch {

@@ -1,6 +1,6 @@
 //! The leader epoch cache: the start offset of each leader epoch (KIP-101, KIP-279).
 
-use crate::types::{Epoch, Offset, PROMOTED_EPOCH};
+use crate::types::{Epoch, Offset};
 
 /// The leader epochs of one log, oldest first. Both epochs and offsets increase.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,11 +22,6 @@ impl Epochs {
     /// The latest epoch that has records, or -1.
     pub fn latest(&self) -> Epoch {
         self.entries.last().map_or(-1, |(epoch, _)| *epoch)
-    }
-
-    /// Whether the log has records, and none from [`PROMOTED_EPOCH`] on.
-    pub(crate) fn ends_before_promotion(&self) -> bool {
-        (0..PROMOTED_EPOCH).contains(&self.latest())
     }
 
     /// Records that `epoch` starts at `offset`, unless it is not newer than the latest epoch.

@@ -16,7 +16,7 @@ use crate::planted::Flaw;
 use crate::record::batch;
 use crate::record::compact::filler;
 use crate::record::producer::Producers;
-use crate::types::{Epoch, LogId, Millis, NodeId, Offset, PROMOTED_EPOCH, ProducerId};
+use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId, changes_producers};
 use std::borrow::Cow;
 
 /// Fetch backoff after a transient error, such as a leader that does not know the topic or its epoch yet.
@@ -350,7 +350,7 @@ impl Follower {
 
     /// Notes the leader epoch of the batch at `offset`, before the batch is applied. Returns whether it is new.
     fn assign_epoch(&mut self, epoch: Epoch, offset: Offset) -> bool {
-        if epoch >= PROMOTED_EPOCH && self.local.epochs.ends_before_promotion() {
+        if changes_producers(self.local.epochs.latest(), epoch) {
             self.local.producers.forget_mirrored();
         }
         self.local.epochs.assign(epoch, offset) == Assigned::New

@@ -231,6 +231,11 @@ impl Leader {
         self.isr.member_range(node)
     }
 
+    /// Whether every replica that can be elected has confirmed to this leader that it has exactly its log.
+    pub(crate) fn is_matched_by_isr(&self) -> bool {
+        self.isr.committed(self.end()) == Some(self.end())
+    }
+
     /// Changes the durability setting. Records that are already acknowledged stay acknowledged.
     pub fn set_durability(&mut self, durability: Durability) -> Moved {
         self.local.durability = durability;

@@ -101,7 +101,7 @@ impl ReplicaManager {
         }));
     }
 
-    fn truncate_follower_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
+    pub(super) fn truncate_follower_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
         let generation = self.begin_truncation(cx, log, truncation);
         cx.out.push(match truncation {
             Truncation::From(to) => Effect::Truncate { log, generation, to },

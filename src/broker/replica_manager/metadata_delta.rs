@@ -90,7 +90,7 @@ impl ReplicaManager {
         hosted.remote.settings = hosted.internal.remote;
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         (hosted.must_exist, hosted.may_have_moved) = (must_exist, may_have_moved);
-        hosted.was_created_by_mirror = cx.image.is_mirrored(&topic.name);
+        hosted.mirror_state = cx.image.mirror_state(&topic.name);
         self.pre_leadership_batches.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
         self.hosted.push(Some(Box::new(hosted)));
         self.traffic.topics.entry(id).or_default();
@@ -191,6 +191,7 @@ impl ReplicaManager {
         for (id, partition) in all_partitions(cx.image) {
             self.reconcile_partition(cx, id, partition);
         }
+        cx.image.topics().for_each(|topic| self.update_mirror_state(cx, &topic.name));
     }
 
     /// The partition's assignment and leader according to the image, and whether this node should lead.

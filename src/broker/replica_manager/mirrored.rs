@@ -3,12 +3,16 @@
 use super::append::append;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::Cx;
+use crate::error::ErrorCode;
+use crate::log::Truncation;
+use crate::meta::mirror::State as MirrorState;
 use crate::planted::Flaw;
 use crate::record::compact::filler;
 use crate::record::producer::Producer;
 use crate::record::{BatchHeader, Marker};
+use crate::replica::Follower;
 use crate::step::Effect;
-use crate::types::{Epoch, LogId, Offset, PROMOTED_EPOCH};
+use crate::types::{Epoch, LogId, Offset, PROMOTED_EPOCH, changes_producers};
 
 /// The most offsets that one empty batch spans.
 const FILLER_OFFSETS_MAX: Offset = 1 << 30;
@@ -16,7 +20,12 @@ const FILLER_OFFSETS_MAX: Offset = 1 << 30;
 impl HostedPartition {
     /// Whether this node leads the partition, and only its mirror may write to it.
     pub(crate) fn is_read_only(&self) -> bool {
-        self.was_created_by_mirror && self.leader().is_ok_and(|leader| leader.epoch < PROMOTED_EPOCH)
+        self.mirror_state.is_some() && self.leader().is_ok()
+    }
+
+    /// Whether the partition is read-only, and its open transactions are this cluster's.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.mirror_state.is_some_and(|state| state.is_fenced())
     }
 
     /// The leader epoch of the replica's role, if its log is open.
@@ -30,6 +39,38 @@ impl HostedPartition {
 }
 
 impl ReplicaManager {
+    /// Follows a change of a topic's row. A promotion changes the leader epochs first.
+    pub(crate) fn update_mirror_state(&mut self, cx: &mut Cx<'_, '_>, topic: &str) {
+        let logs = cx.image.topic(topic).and_then(|topic| self.by_topic.get(&topic.id)).cloned().unwrap_or_default();
+        let state = cx.image.mirror_state(topic);
+        for log in logs.into_iter().flatten() {
+            let earlier = std::mem::replace(&mut self.expect_hosted_mut(log).mirror_state, state);
+            if state.is_none() && earlier.is_some_and(|earlier| earlier >= MirrorState::Mirroring) {
+                self.forget_source_if_promoted(cx, log, None);
+            }
+        }
+    }
+
+    /// Truncates the log of a read-only leader, which leads again afterwards. Its followers then find that they diverge.
+    pub(crate) fn truncate_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
+        self.suspend_leader(cx, log);
+        self.truncate_follower_log(cx, log, truncation);
+    }
+
+    /// Makes a read-only leader a follower of itself, which is the role in which a log is truncated.
+    pub(crate) fn suspend_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let hosted = self.expect_hosted_mut(log);
+        assert_eq!(hosted.mirror_state, Some(MirrorState::Truncating), "only a reversal truncates a leader");
+        let State::Online(leader) = std::mem::replace(&mut hosted.state, State::Opening) else {
+            unreachable!("the partition is led here")
+        };
+        let epoch = leader.epoch;
+        hosted.proposed = leader.proposed().cloned();
+        hosted.state = State::Following(Box::new(Follower::step_down(*leader, epoch, cx.node)));
+        self.update_role_index(cx, log);
+        self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
+    }
+
     /// Appends a source's intact batch at its own offset, which is not below the log end. Only its leader epoch changes.
     pub(crate) fn append_mirrored<'a>(
         &mut self,
@@ -85,14 +126,13 @@ impl ReplicaManager {
     /// A follower with records does that when it copies the first later one, since it may lack some of the source's.
     pub(super) fn forget_source_if_promoted(&mut self, cx: &mut Cx<'_, '_>, log: LogId, earlier: Option<Epoch>) {
         let hosted = self.expect_hosted_mut(log);
-        if hosted.role_epoch().is_none_or(|epoch| epoch < PROMOTED_EPOCH) {
-            return;
-        }
+        let Some(epoch) = hosted.role_epoch().filter(|epoch| *epoch >= PROMOTED_EPOCH) else { return };
+        let is_writable = hosted.mirror_state.is_none();
         // An empty log has no epochs to show whose producers its snapshot has.
-        let is_promoted_now = earlier.is_some_and(|epoch| epoch < PROMOTED_EPOCH);
+        let is_promoted_now = earlier.is_some_and(|earlier| changes_producers(earlier, epoch));
         let generation = hosted.generation;
         let (has_forgotten, offset, producers) = match &mut hosted.state {
-            State::Online(leader) if is_promoted_now || leader.epochs().ends_before_promotion() => {
+            State::Online(leader) if is_promoted_now || changes_producers(leader.epochs().latest(), epoch) => {
                 (leader.forget_mirrored_producers(), leader.end(), leader.producers())
             }
             State::Following(follower) if is_promoted_now && follower.start() == follower.end() => {
@@ -103,7 +143,9 @@ impl ReplicaManager {
         if has_forgotten {
             cx.out.push(Effect::SaveProducers { log, generation, offset, bytes: producers.encode() });
         }
-        // After an unclean election, the leader may lack the abort markers.
-        self.abort_mirrored_transactions(cx, log, usize::MAX);
+        // After an unclean election, the leader may lack the abort markers. A reversed mirror copies them instead.
+        if is_writable {
+            self.abort_mirrored_transactions(cx, log, usize::MAX);
+        }
     }
 }

@@ -90,8 +90,8 @@ pub struct HostedPartition {
     /// Producer state is complete for ids from this one up: such a producer has written nothing if it is unknown here.
     /// Ids are allocated in order, and no higher one had been allocated when the log was opened.
     pub producers_complete_from: ProducerId,
-    /// The topic was mirrored when this replica was added. It may have been promoted since.
-    pub(super) was_created_by_mirror: bool,
+    /// The state of the topic, while a mirror keeps it read-only.
+    pub(super) mirror_state: Option<crate::meta::mirror::State>,
     pub(crate) remote: RemoteState,
 }
 
@@ -123,7 +123,7 @@ impl HostedPartition {
             backoff_until: Millis::MIN,
             stash: None,
             producers_complete_from: ProducerId::MAX,
-            was_created_by_mirror: false,
+            mirror_state: None,
             remote: RemoteState::default(),
         }
     }

@@ -138,9 +138,13 @@ impl ReplicaManager {
         protocol: Protocol,
     ) -> Result<Offset, ErrorCode> {
         let leader = self.leader_at(log, -1)?;
-        if self.expect_hosted(log).is_read_only() {
+        let hosted = self.expect_hosted(log);
+        let is_open =
+            || leader.producers().get(marker.producer_id).is_some_and(|known| known.txn_first_offset.is_some());
+        if hosted.is_read_only() && !(hosted.is_fenced() && is_open()) {
             // A local transaction has written nothing here, and a marker would take one of the source's offsets.
-            return Ok(leader.high_watermark());
+            // The marker that has ended it in a fenced partition may be uncommitted.
+            return Ok(if hosted.is_fenced() { leader.end() } else { leader.high_watermark() });
         }
         if leader.is_under_min_isr() || is_being_restored(cx.image, self.expect_hosted(log)) {
             return Err(ErrorCode::NotEnoughReplicas);

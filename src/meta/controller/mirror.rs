@@ -1,5 +1,6 @@
 //! An operator's changes to a mirror. Each tolerates being executed twice.
 
+use super::mirror_reversal::check_not_reversing;
 use super::{Controller, Refusal, check_topic_name};
 use crate::config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
 use crate::config::{ConfigError, excerpt};
@@ -14,7 +15,7 @@ const MIRRORS_MAX: usize = 100;
 const SETTINGS_BYTES_MAX: usize = 512 << 10;
 const SETTINGS_MAX: usize = 200;
 
-type Topics = Vec<(String, MirroredTopic)>;
+pub(super) type Topics = Vec<(String, MirroredTopic)>;
 
 impl Controller {
     pub(crate) fn decide_mirror_change(
@@ -27,6 +28,9 @@ impl Controller {
         if change.action == MirrorAction::Create {
             return self.create_mirror(wall_clock, stored, &change);
         }
+        if change.action == MirrorAction::Fence {
+            return self.fence_topics(wall_clock, stored, &change);
+        }
         let mut mirror = stored.ok_or_else(|| {
             let message = format!("There is no mirror named '{}'. `kq mirror list` shows them.", excerpt(name));
             Refusal::new(ErrorCode::ResourceNotFound, message)
@@ -35,8 +39,13 @@ impl Controller {
         let chosen = chosen(&topics, &change)?;
         let is_whole = change.topics.is_empty();
         let mut records = Vec::new();
+        check_not_reversing(&mirror, &topics, &chosen, change.action)?;
         match change.action {
-            MirrorAction::Create | MirrorAction::Update => records = self.configure_mirror(&mut mirror, &change)?,
+            MirrorAction::Merge => self.request_merge(&mut mirror)?,
+            MirrorAction::Reverse => records = self.reverse(&mut mirror, &mut topics, &change, wall_clock)?,
+            MirrorAction::Create | MirrorAction::Fence | MirrorAction::Update => {
+                records = self.configure_mirror(&mut mirror, &change)?
+            }
             MirrorAction::Pause => pause(&mut mirror, &mut topics, &chosen, is_whole)?,
             MirrorAction::Resume => {
                 resume(&mut mirror, &mut topics, &chosen, is_whole, wall_clock)?;
@@ -51,7 +60,7 @@ impl Controller {
         Ok(records)
     }
 
-    fn create_mirror(
+    pub(super) fn create_mirror(
         &self,
         at: Millis,
         stored: Option<Mirror>,
@@ -84,7 +93,11 @@ impl Controller {
     }
 
     /// Changes the mirror's settings, and returns the records for those of its source.
-    fn configure_mirror(&self, mirror: &mut Mirror, change: &MirrorChange) -> Result<Vec<MetadataRecord>, Refusal> {
+    pub(super) fn configure_mirror(
+        &self,
+        mirror: &mut Mirror,
+        change: &MirrorChange,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
         let invalid = |error: ConfigError| Refusal::new(ErrorCode::InvalidConfig, error.to_string());
         let old = mirror.settings.clone();
         set_all(&mut mirror.settings, &change.settings)?;
@@ -94,7 +107,7 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::InvalidConfig, message));
         }
         let Some(values) = &change.source_settings else {
-            if change.action == MirrorAction::Update
+            if change.action != MirrorAction::Create
                 && let Some(source) = self.state.tables().mirror_sources.get(&change.name)
             {
                 check_kept_credentials(&source.settings, &old, &settings).map_err(invalid)?;
@@ -109,7 +122,7 @@ impl Controller {
     }
 }
 
-fn refuse(message: String) -> Refusal {
+pub(super) fn refuse(message: String) -> Refusal {
     Refusal::new(ErrorCode::PolicyViolation, message)
 }
 
@@ -129,7 +142,7 @@ fn set_all(row: &mut Overrides, values: &[(String, Option<String>)]) -> Result<(
 }
 
 /// The position of a topic among the mirror's, which are sorted by name.
-fn position(topics: &Topics, mirror: &str, topic: &str) -> Result<usize, Refusal> {
+pub(super) fn position(topics: &Topics, mirror: &str, topic: &str) -> Result<usize, Refusal> {
     topics.binary_search_by(|(name, _)| name.as_str().cmp(topic)).map_err(|_| {
         let message = format!("Mirror '{mirror}' has no topic '{}'. `kq mirror status` lists them.", excerpt(topic));
         Refusal::new(ErrorCode::UnknownTopicOrPartition, message)
@@ -235,7 +248,11 @@ fn fail_over(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whol
     if is_promoted || (is_whole && mirror.promotion.is_some()) {
         cancel_promotion(mirror, topics, "a failover has replaced it");
     }
-    chosen.iter().for_each(|at| topics[*at].1.state = State::Stopping);
+    for at in chosen {
+        // A fenced topic has only its own records and producers, so there is nothing to seal.
+        let row = &mut topics[*at].1;
+        row.state = if row.state < State::Mirroring { State::Stopped } else { State::Stopping };
+    }
     if is_whole {
         mirror.state = State::Stopped;
     }

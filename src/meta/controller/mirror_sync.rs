@@ -11,7 +11,7 @@ use crate::meta::security::SecurityChange;
 use crate::meta::snapshot::full_partition_record;
 use crate::meta::{MetadataRecord, PartitionImage, Refusal};
 use crate::security::acl::Acl;
-use crate::types::{Millis, PROMOTED_EPOCH, Partition, TopicId};
+use crate::types::{Millis, Partition, TopicId, next_epoch_range};
 use std::collections::BTreeSet;
 
 /// Maximum number of ACLs that one decision changes.
@@ -40,8 +40,11 @@ impl Controller {
         change(&mut mirror, &mut topics);
         let mut records = mirror.records(image, name);
         for (topic, row) in &topics {
-            // The new leader epoch is what allows writes.
-            if row.state == State::Stopped && image.is_mirrored(topic) {
+            // The records that follow have another cluster's producers.
+            let before = image.mirror_state(topic);
+            if before.is_some_and(|before| {
+                row.state == State::Stopped || (before, row.state) == (State::Truncating, State::Mirroring)
+            }) {
                 records.extend(image.topic(topic).into_iter().flat_map(promoted_partitions));
             }
             records.extend(row.records(image, topic));
@@ -170,7 +173,7 @@ fn accepted((records, reply): (Vec<MetadataRecord>, Reply)) -> Result<Vec<Metada
 
 fn promoted_partitions(topic: &TopicImage) -> impl Iterator<Item = MetadataRecord> {
     topic.partitions.iter().enumerate().map(|(index, partition)| {
-        let leader_epoch = PROMOTED_EPOCH.max(partition.leader_epoch + 1);
+        let leader_epoch = next_epoch_range(partition.leader_epoch);
         let promoted =
             PartitionImage { leader_epoch, partition_epoch: partition.partition_epoch + 1, ..partition.clone() };
         full_partition_record(topic.id, index as Partition, &promoted)

@@ -5,6 +5,7 @@
 
 use super::Controller;
 use super::command::{Refusal, Registration, Reply};
+use super::mirror_reversal::REVERSAL_FEATURE;
 use super::tables::TABLES_FEATURE;
 use crate::config::BrokerSettings;
 use crate::config::listener::SecurityProtocol;
@@ -44,7 +45,7 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         };
         Some((format!("{PROTOCOL_FEATURE_PREFIX}{}", listener.name), id, id))
     });
-    protocols.chain([RECORDS_FEATURE, TABLES_FEATURE].map(|name| (name.to_owned(), 1, 1)))
+    protocols.chain([RECORDS_FEATURE, TABLES_FEATURE, REVERSAL_FEATURE].map(|name| (name.to_owned(), 1, 1)))
 }
 
 /// Kafka's id of the security protocol of a registered listener. 0 is PLAINTEXT.

@@ -16,10 +16,11 @@ impl Control {
         let (now, mirror) = (state.now, &plan.mirror);
         let setting = |(name, value): (&String, &String)| MirrorSetting { name: text(name), value: Some(text(value)) };
         let coordinators = self.reports.fresh_brokers(now).filter(|broker| broker.group_sync_age_ms >= 0);
-        let warnings = self.promoter.grown.iter().filter(|(name, _)| plan.topics.contains_key(*name));
+        let warnings =
+            self.promoter.grown.iter().filter(|(name, _)| !mirror.wants_merge && plan.topics.contains_key(*name));
         DescribedMirror {
             name: text(&plan.name),
-            state: mirror.state.name().into(),
+            state: if mirror.is_merged { "reversed" } else { mirror.state.name() }.into(),
             settings: mirror.settings.iter().map(setting).collect(),
             source_cluster_id: mirror.source_cluster.as_deref().map(text),
             topic_sync_age_ms: self.topics.synced_at.map_or(-1, |at| now - at),
@@ -84,13 +85,13 @@ impl Control {
                 if report.contact_age_ms < 0 { -1 } else { report.contact_age_ms + state.now - entry.at };
             described.delay = report.delay.clone().filter(|_| topic.state != State::Stopped);
         }
-        if topic.state >= State::Sealing {
+        if topic.state >= State::Sealing || topic.state == State::Fenced {
             described.copied_offset = topic.ends.get(&index).copied().unwrap_or(-1);
             described.source_end_offset = topic.source_ends.get(&index).copied().unwrap_or(-1);
         }
         if leader_id == NO_LEADER && topic.state != State::Stopped {
             described.delay = Some("the partition has no leader in this cluster".into());
-        } else if topic.state == State::Sealing && !self.reports.has_clamped_groups(&state.image, topic) {
+        } else if topic.state.clamps_groups() && !self.reports.has_clamped_groups(&state.image, topic) {
             described.delay = Some("waiting for this cluster's group coordinators".into());
         }
         described

@@ -120,7 +120,8 @@ impl Promoter {
 
     /// Warns if records are written at the source after their topic was promoted. A source that is gone is no problem.
     fn watch(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
-        if self.reader.is_none() && cx.is_due(self.read_at) {
+        // The source of a reversed mirror grows because it copies this cluster.
+        if self.reader.is_none() && !plan.mirror.wants_merge && cx.is_due(self.read_at) {
             let promoted = plan.topics.iter().filter(|(_, topic)| topic.is_promoted && topic.state == State::Stopped);
             let names = promoted.map(|(name, _)| name.clone()).collect::<std::collections::BTreeSet<_>>();
             self.reader = (!names.is_empty()).then(|| EndsReader::new(cx.now, names));

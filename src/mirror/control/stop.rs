@@ -1,4 +1,4 @@
-//! Stops topics step by step, as the brokers report each step done, and records the failures that they report.
+//! Stops and reverses topics step by step, as the brokers report each step done, and records the failures that they report.
 
 use super::reports::{Reports, indexes};
 use super::{decide, log};
@@ -57,12 +57,18 @@ pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
                     stopped.push(name.clone());
                     continue;
                 }
+                if topic.state == State::Truncating {
+                    (topic.state, topic.is_copied_afresh) = (State::Mirroring, false);
+                    topic.ends.clear();
+                    topic.source_ends.clear();
+                    continue;
+                }
                 for index in indexes(image, topic) {
                     let report = reports.current(image, topic, index).expect("every leader has reported");
                     let promoted_at = topic.ends.insert(index, report.high_watermark).filter(|_| topic.is_promoted);
                     topic.source_ends.insert(index, promoted_at.unwrap_or(-1).max(report.source_end_offset));
                 }
-                topic.state = State::Sealing;
+                topic.state = if topic.state == State::Fencing { State::Fenced } else { State::Sealing };
             }
         })
     });
@@ -75,6 +81,7 @@ pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
 
 fn is_step_done(image: &Image, reports: &Reports, topic: &MirroredTopic) -> bool {
     let is_committed = |index| reports.current(image, topic, index).is_some_and(|report| report.is_committed);
-    (topic.state == State::Stopping || (topic.state == State::Sealing && reports.has_clamped_groups(image, topic)))
+    (matches!(topic.state, State::Fencing | State::Stopping)
+        || (topic.state.clamps_groups() && reports.has_clamped_groups(image, topic)))
         && indexes(image, topic).all(is_committed)
 }

@@ -9,7 +9,7 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::ResourceType;
 use crate::meta::controller::mirror_sync::SourceTopic;
-use crate::meta::mirror::State;
+use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::source::{Purpose, Reply, Source};
 use crate::mirror::task::Plan;
 use crate::mirror::{Cx, copied_settings, is_internal_topic};
@@ -164,11 +164,15 @@ impl TopicSync {
         wants_all: bool,
     ) -> Vec<Topic> {
         let failed = self.find_failures(cx.now, plan, &cluster);
-        if plan.mirror.source_cluster.is_none() || !failed.is_empty() {
+        let lacks_id = |topic: &MirroredTopic| topic.state == State::Truncating && topic.source_id.is_zero();
+        if plan.mirror.source_cluster.is_none() || !failed.is_empty() || plan.topics.values().any(lacks_id) {
             decide(cx, |controller| {
                 controller.decide_mirror_rows(&plan.name, |mirror, topics| {
                     mirror.source_cluster = mirror.source_cluster.take().or(cluster.id.clone());
                     for (name, topic) in topics.iter_mut().filter(|(_, topic)| topic.state < State::Stopping) {
+                        if let Some(found) = cluster.topics.get(name).filter(|_| lacks_id(topic)) {
+                            topic.source_id = found.id;
+                        }
                         let is_same = plan.topics.get(name).is_some_and(|planned| planned.id == topic.id);
                         topic.failure = topic.failure.take().or(failed.get(name).filter(|_| is_same).cloned());
                     }

@@ -29,9 +29,19 @@ impl Copier {
             let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), replicas.leader_at(*log, -1)) else {
                 continue;
             };
-            let is_sealed = topic.state != State::Sealing
-                || leader.producers().first_open_txn().is_none()
-                || Flaw::OpenTransactionsKept.is_planted();
+            let has_open_transaction = leader.producers().first_open_txn().is_some();
+            let is_sealed = match topic.state {
+                State::Fencing => !has_open_transaction,
+                State::Truncating => copy.is_truncated && leader.is_matched_by_isr(),
+                State::Sealing => !has_open_transaction || Flaw::OpenTransactionsKept.is_planted(),
+                _ => true,
+            };
+            let waiting = || match topic.state {
+                State::Fencing if !is_sealed => Some("waiting for a transaction to end or time out".to_owned()),
+                State::Truncating if topic.source_id.is_zero() => Some("waiting for the source's topic".to_owned()),
+                State::Truncating if !is_sealed => Some("waiting for the replicas and the remote store".to_owned()),
+                _ => copy.delay.clone(),
+            };
             let under_min_isr = || leader.is_under_min_isr().then(|| "the ISR is below min.insync.replicas".to_owned());
             let partition = PartitionReport {
                 partition_index: copy.index,
@@ -44,7 +54,7 @@ impl Copier {
                 lag_ms: copy.lag_ms(state.clocks().1, leader.end()),
                 contact_age_ms: if copy.source_end < 0 { -1 } else { state.now - copy.contact_at },
                 failure: copy.failure.clone().map(Into::into),
-                delay: under_min_isr().or_else(|| copy.delay.clone()).map(Into::into),
+                delay: under_min_isr().or_else(waiting).map(Into::into),
             };
             let new = || TopicReport {
                 topic_id: topic.id,

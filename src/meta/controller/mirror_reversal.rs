@@ -1,0 +1,160 @@
+//! Makes topics that this cluster already has follow a source: they are fenced, and then truncated where they diverge.
+
+use super::mirror::{Topics, position, refuse};
+use super::{Controller, Refusal};
+use crate::config::{TopicSettings, excerpt};
+use crate::error::ErrorCode;
+use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirroredTopic, State};
+use crate::meta::{MetadataRecord, ResourceType};
+use crate::types::{Millis, Offset, Partition, has_epoch_ranges_left};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The feature with which a broker registers that it knows fenced topics and later epoch ranges.
+pub(super) const REVERSAL_FEATURE: &str = "kq.mirror.reversal";
+
+const COORDINATOR_TOPICS: [&str; 3] = ["__consumer_offsets", "__share_group_state", "__transaction_state"];
+
+impl Controller {
+    pub(super) fn fence_topics(
+        &self,
+        at: Millis,
+        stored: Option<Mirror>,
+        change: &MirrorChange,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        let (image, name) = (&self.state, change.name.as_str());
+        self.check_brokers_reverse()?;
+        let is_new = stored.as_ref().is_none_or(|stored| stored.state == State::Stopped);
+        let mut mirror = match stored {
+            Some(stored) if !is_new => stored,
+            Some(stored) => {
+                Mirror { created_at: at.max(stored.created_at + 1), settings: stored.settings, ..Mirror::default() }
+            }
+            None => self.create_mirror(at, None, change).map(|_| Mirror { created_at: at, ..Mirror::default() })?,
+        };
+        let is_stopping =
+            image.mirrored_topics(name).any(|(_, row)| matches!(row.state, State::Stopping | State::Sealing));
+        if is_stopping || mirror.promotion.is_some() {
+            return Err(refuse("A promotion or a failover of this mirror is in progress. Wait for it.".to_owned()));
+        }
+        let mut records = self.configure_mirror(&mut mirror, change)?;
+        let named: BTreeSet<&str> = change.topics.iter().map(String::as_str).collect();
+        if is_new {
+            mirror.state = State::Fenced;
+            for (topic, _) in image.mirrored_rows(name).filter(|(topic, _)| !named.contains(topic)) {
+                records.extend(image.tables().mirrored_topics.remove(topic));
+            }
+        }
+        records.extend(mirror.records(image, name));
+        for topic in named {
+            records.extend(self.fenced_row(name, topic)?.records(image, topic));
+        }
+        Ok(records)
+    }
+
+    fn fenced_row(&self, mirror: &str, name: &str) -> Result<MirroredTopic, Refusal> {
+        let topic = self.state.topic(name).filter(|_| !COORDINATOR_TOPICS.contains(&name)).ok_or_else(|| {
+            Refusal::new(ErrorCode::UnknownTopicOrPartition, format!("There is no topic '{}' to fence.", excerpt(name)))
+        })?;
+        let own_settings = match self.state.mirrored_row(name).filter(|row| row.id == topic.id) {
+            Some(row) if row.state == State::Stopped => row.own_settings,
+            Some(row) if row.mirror == mirror => return Ok(row),
+            Some(row) => {
+                return Err(refuse(format!(
+                    "Topic '{name}' is copied by mirror '{}'. Stop it there first.",
+                    row.mirror
+                )));
+            }
+            None => Vec::new(),
+        };
+        if !topic.partitions.iter().all(|partition| has_epoch_ranges_left(partition.leader_epoch)) {
+            return Err(refuse(format!(
+                "Topic '{name}' has used up its leader epochs. Delete it here, to copy it afresh."
+            )));
+        }
+        Ok(MirroredTopic {
+            mirror: mirror.to_owned(),
+            id: topic.id,
+            state: State::Fencing,
+            own_settings,
+            is_adopted: true,
+            ..MirroredTopic::default()
+        })
+    }
+
+    pub(super) fn request_merge(&self, mirror: &mut Mirror) -> Result<(), Refusal> {
+        self.check_brokers_reverse()?;
+        if mirror.state != State::Stopped {
+            return Err(refuse("The mirror has not stopped. Promote it or fail it over first.".to_owned()));
+        }
+        mirror.wants_merge = true;
+        Ok(())
+    }
+
+    /// `change.skips` has the offsets where the partitions diverge, and `change.topics` the topics to copy afresh.
+    pub(super) fn reverse(
+        &self,
+        mirror: &mut Mirror,
+        topics: &mut Topics,
+        change: &MirrorChange,
+        at: Millis,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        let mut wanted: BTreeMap<usize, BTreeMap<Partition, Offset>> = BTreeMap::new();
+        for (topic, index, offset) in &change.skips {
+            wanted.entry(position(topics, &change.name, topic)?).or_default().insert(*index, *offset);
+        }
+        for (position, offsets) in wanted {
+            let (name, row) = &mut topics[position];
+            if !row.state.is_fenced() {
+                // The request is a repetition.
+                continue;
+            }
+            let is_within = |(index, offset)| row.ends.get(index).is_some_and(|end| (0..=*end).contains(offset));
+            if offsets.len() != row.ends.len() || !offsets.iter().all(is_within) {
+                return Err(refuse(format!(
+                    "Topic '{name}' must be fenced, and needs an offset within each partition."
+                )));
+            }
+            // Compaction may have removed a key's record because of a later one that is truncated.
+            let is_compacted =
+                TopicSettings::in_force(&self.settings, self.state.overrides(ResourceType::Topic, name)).compact;
+            row.is_copied_afresh = change.topics.contains(name) || (is_compacted && offsets != row.ends);
+            (row.state, row.ends, row.attempt_at) = (State::Truncating, offsets, at);
+        }
+        if mirror.state != State::Fenced {
+            return Ok(Vec::new());
+        }
+        mirror.state = State::Mirroring;
+        Ok(self.adopt_local_entries(&change.name, mirror))
+    }
+
+    /// A broker of an earlier release would accept writes to a fenced topic.
+    fn check_brokers_reverse(&self) -> Result<(), Refusal> {
+        let mut others = self.state.brokers().filter(|broker| broker.id != self.node);
+        let Some(old) = others.find(|broker| broker.features.iter().all(|(name, ..)| name != REVERSAL_FEATURE)) else {
+            return Ok(());
+        };
+        let message =
+            format!("Broker {} runs a release that cannot reverse a mirror. Upgrade or unregister it first.", old.id);
+        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
+    }
+}
+
+/// Refuses the actions that would skip a step of a reversal.
+pub(super) fn check_not_reversing(
+    mirror: &Mirror,
+    topics: &Topics,
+    chosen: &[usize],
+    action: MirrorAction,
+) -> Result<(), Refusal> {
+    let mut rows = chosen.iter().map(|at| &topics[*at].1);
+    let is_refused = match action {
+        MirrorAction::Pause | MirrorAction::Promote => {
+            mirror.state == State::Fenced || rows.any(|row| row.state < State::Mirroring)
+        }
+        MirrorAction::Resume => mirror.state == State::Fenced,
+        MirrorAction::Failover => rows.any(|row| row.truncation(0).is_some()),
+        _ => false,
+    };
+    let message = "The mirror is being reversed. Repeat `kq mirror failback` or `kq mirror switch` to finish that.";
+    if is_refused { Err(refuse(message.to_owned())) } else { Ok(()) }
+}
