@@ -12,6 +12,8 @@
 mod context;
 mod control;
 mod copier;
+#[doc(hidden)]
+pub mod failback;
 mod fetcher;
 mod groups;
 mod offsets;

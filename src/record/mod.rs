@@ -12,6 +12,8 @@
 //! The checksum (CRC-32C) covers the bytes from the attributes to the end, so a broker can set the base offset and the
 //! leader epoch without recomputing it.
 
+#[doc(hidden)]
+pub mod aborted;
 pub mod batch;
 pub mod builder;
 pub mod compact;

@@ -41,7 +41,7 @@ impl Controller {
         if is_new {
             mirror.state = State::Fenced;
             for (topic, _) in image.mirrored_rows(name).filter(|(topic, _)| !named.contains(topic)) {
-                records.extend(image.tables().mirrored_topics.remove(topic));
+                records.extend(image.tables().mirrored_topics.delete(topic));
             }
         }
         records.extend(mirror.records(image, name));

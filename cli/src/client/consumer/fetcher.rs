@@ -9,6 +9,7 @@ use crate::report::Reporter;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::client::{Response, Retry, Verdict, verdict};
 use kq::error::ErrorCode;
+use kq::record::aborted::AbortedBatches;
 use kq::record::{Record, TimestampType, batches, decode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -238,14 +239,13 @@ impl Fetcher {
             let (a, t, p) = batch.at;
             let partition = &responses[a].responses[t].partitions[p];
             let bytes = partition.records.as_ref().map_or(&[][..], |records| records.bytes());
-            let mut aborted: Vec<(i64, i64)> = partition
+            let aborted: Vec<(i64, i64)> = partition
                 .aborted_transactions
                 .iter()
                 .flatten()
                 .filter(|_| self.limits.isolation_level == 1)
                 .map(|aborted| (aborted.first_offset, aborted.producer_id))
                 .collect();
-            aborted.sort_unstable();
             let Some(reading) = self.states.get(&batch.partition) else { continue };
             let mut last = batch.from;
             let mut counted = |fetched: Fetched<'_>| {
@@ -459,22 +459,17 @@ fn deliver_records(
     unreadable: &mut dyn FnMut(Failure) -> Result<(), Failure>,
 ) -> Result<Next, Failure> {
     let (topic, partition) = (batch.partition.0.as_str(), batch.partition.1);
-    let mut pending_aborts = aborted.iter().copied().peekable();
-    let mut open: BTreeSet<i64> = BTreeSet::new();
+    let mut aborted = AbortedBatches::new(aborted);
     for found in batches(bytes) {
         let damaged = |offset: i64, error: &dyn std::fmt::Display| {
             Failure::new("CORRUPT_MESSAGE", format!("{topic}-{partition} at offset {offset}")).because(error)
         };
         let (header, bytes) = found.map_err(|error| damaged(batch.from, &error))?;
-        while let Some((_, producer)) = pending_aborts.next_if(|(first, _)| *first <= header.last_offset()) {
-            open.insert(producer);
-        }
+        let is_aborted = aborted.is_aborted(&header);
         if header.is_control() {
-            open.remove(&header.producer_id);
             continue;
         }
         let transactional_producer = header.is_transactional().then_some(header.producer_id);
-        let is_aborted = transactional_producer.is_some_and(|producer| open.contains(&producer));
         if is_aborted && !keep_aborted {
             continue;
         }

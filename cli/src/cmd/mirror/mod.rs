@@ -3,6 +3,7 @@
 mod create;
 mod cutover;
 mod delete;
+mod failback;
 mod list;
 mod pause;
 mod settings;
@@ -12,6 +13,7 @@ mod verify;
 
 use super::{Ctx, perform};
 use clap::Subcommand;
+use kq::mirror::failback::Side;
 
 /// Subcommands of `kq mirror`.
 #[derive(Subcommand, Debug)]
@@ -27,6 +29,8 @@ pub enum Verb {
     Resume(pause::ResumeArgs),
     Promote(cutover::PromoteArgs),
     Failover(cutover::FailoverArgs),
+    Failback(Box<failback::FailbackArgs>),
+    Switch(Box<failback::SwitchArgs>),
     #[command(alias = "rm")]
     Delete(delete::Args),
 }
@@ -48,6 +52,12 @@ impl Verb {
             Verb::Failover(args) => {
                 perform("mirror.failover", args.common.settings(), |ui| cutover::failover(ui, ctx, &args))
             }
+            Verb::Failback(args) => perform("mirror.failback", args.pair.common.settings(), |ui| {
+                failback::run(ui, ctx, &args.pair, Side::Primary, args.catch_up)
+            }),
+            Verb::Switch(args) => perform("mirror.switch", args.pair.common.settings(), |ui| {
+                failback::run(ui, ctx, &args.pair, Side::Standby, false)
+            }),
             Verb::Delete(args) => perform("mirror.delete", args.common.settings(), |ui| delete::run(ui, ctx, &args)),
         }
     }

@@ -1,0 +1,122 @@
+//! Runs [`kq::mirror::failback`] over two clients.
+
+use super::POLL_INTERVAL;
+use crate::client::{Kafka, To};
+use crate::failure::Failure;
+use crate::report::{ProgressFn, Reporter};
+use kq::api::Api;
+use kq::client::Response;
+use kq::mirror::failback::{Clusters, Entry, Error, Failback, Plan, Side, Step, saved_topic};
+use kq::types::NodeId;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// A step that differs from the last one only in its numbers is reported this often.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+
+pub struct Pair<'a> {
+    standby: &'a mut Kafka,
+    primary: &'a mut Kafka,
+    reporter: &'a dyn Reporter,
+    /// For how long nothing may change.
+    patience: Duration,
+    /// The records saved and not reported yet, by topic.
+    saved: BTreeMap<String, u64>,
+    progress: Option<ProgressFn>,
+}
+
+impl<'a> Pair<'a> {
+    pub fn new(standby: &'a mut Kafka, primary: &'a mut Kafka, reporter: &'a dyn Reporter, patience: Duration) -> Self {
+        Pair { standby, primary, reporter, patience, saved: BTreeMap::new(), progress: None }
+    }
+
+    /// # Errors
+    /// The clusters cannot be compared, or their mirrors do not fit together.
+    pub fn plan(&mut self, failback: &mut Failback) -> Result<Plan, Failure> {
+        let began = Instant::now();
+        loop {
+            match failback.plan(self) {
+                Ok(plan) => return Ok(plan),
+                Err(Error::Refused(why)) => return Err(refusal(&why)),
+                Err(Error::Retry(why)) if began.elapsed() >= self.standby.settings().timeout => {
+                    return Err(Failure::timed_out(why));
+                }
+                Err(Error::Retry(_)) => std::thread::sleep(POLL_INTERVAL),
+            }
+        }
+    }
+
+    /// Advances until the failback is done, or ready to switch.
+    ///
+    /// # Errors
+    /// A step is refused, or makes no progress.
+    pub fn run(&mut self, failback: &mut Failback) -> Result<Step, Failure> {
+        // When each text first appeared. A stuck step may alternate between several.
+        let (mut seen, mut shown) = (BTreeMap::<String, Instant>::new(), BTreeMap::<String, Instant>::new());
+        let mut changed = Instant::now();
+        loop {
+            let step = failback.advance(self);
+            self.progress = None;
+            for (topic, count) in std::mem::take(&mut self.saved) {
+                self.reporter.note(&format!("saved {count} records of {topic} to {}", saved_topic(&topic)));
+                changed = Instant::now();
+            }
+            let (text, is_retry) = match step {
+                Ok(Step::Working(text)) => (text, false),
+                Ok(step) => return Ok(step),
+                Err(Error::Refused(why)) => return Err(refusal(&why)),
+                Err(Error::Retry(why)) => (format!("waiting: {why}"), true),
+            };
+            let first_seen = *seen.entry(text.clone()).or_insert_with(Instant::now);
+            changed = changed.max(first_seen);
+            if changed.elapsed() >= self.patience {
+                let failure = Failure::timed_out(format!("no progress for {} s while {text}", self.patience.as_secs()));
+                return Err(failure.hint("fix the cause, and repeat the command to continue"));
+            }
+            let kind = text.replace(|c: char| c.is_ascii_digit(), "");
+            let is_news = shown.get(&kind).is_none_or(|at| at.elapsed() >= REPORT_INTERVAL && first_seen > *at);
+            if is_news && (!is_retry || first_seen.elapsed() >= Duration::from_secs(1)) {
+                self.reporter.note(&text);
+                shown.insert(kind, Instant::now());
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+impl Clusters for Pair<'_> {
+    fn call<A: Api>(
+        &mut self,
+        side: Side,
+        broker: Option<NodeId>,
+        request: &A::Request<'_>,
+    ) -> Result<Response<A>, Error> {
+        let kafka = if side == Side::Primary { &mut *self.primary } else { &mut *self.standby };
+        kafka.reset_deadline();
+        let is_known = broker.is_none_or(|id| kafka.cluster.brokers.contains_key(&id));
+        let refreshed = if is_known { Ok(()) } else { kafka.refresh::<&str>(&[]) };
+        refreshed.and_then(|()| kafka.call::<A>(broker.map_or(To::Any, To::Broker), request)).map_err(|failure| {
+            let why = format!("{}: {failure}", side.name());
+            if failure.is_authentication() { Error::Refused(why) } else { Error::Retry(why) }
+        })
+    }
+
+    fn on_saved(&mut self, topic: &str, records: usize) {
+        *self.saved.entry(topic.to_owned()).or_default() += records as u64;
+        self.progress.get_or_insert_with(|| self.reporter.progress("Saving records", 0))(self.saved.values().sum());
+    }
+
+    fn merge_schemas(&mut self, active: &[Entry], old: &[Entry]) -> Vec<Entry> {
+        let merged = kq_registry::merge::merge(active, old);
+        merged.warnings.iter().for_each(|warning| self.reporter.warn(warning));
+        merged.records
+    }
+}
+
+fn refusal(why: &str) -> Failure {
+    let failure = |message| Failure::new("FAILBACK_REFUSED", message);
+    match why.strip_suffix(')').and_then(|why| why.rsplit_once(" (hint: ")) {
+        Some((message, hint)) => failure(message).hint(hint),
+        None => failure(why),
+    }
+}

@@ -1,0 +1,226 @@
+//! `kq mirror failback` and `kq mirror switch`.
+
+use super::settings::{SourceArgs, source_client};
+use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::Kafka;
+use crate::client::mirror::NO_MIRRORS;
+use crate::client::mirror::differences::after_cutover;
+use crate::client::mirror::failback::Pair;
+use crate::client::mirror::source::{at_source, connect, inline_security};
+use crate::cmd::Ctx;
+use crate::failure::Failure;
+use crate::output::{Column, Ui};
+use kq::mirror::failback::{Divergence, Failback, Options, Plan, Side, Step, saved_topic};
+use serde_json::json;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// For how long a step may make no progress. It covers the default timeout of a transaction.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// Return to the primary after a failover or a switch, and make this cluster its standby again
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "Connect to the standby. The primary's records that never reached it are saved to TOPIC.unreplicated. The \
+         primary then copies what it lacks, and the writes move. If the command is interrupted, repeat it.\n\n\
+         Examples:\n  kq mirror failback primary --dry-run\n  kq mirror failback primary --catch-up\n  \
+         kq mirror failback primary"
+)]
+pub struct FailbackArgs {
+    /// Stop once the primary has caught up, before any write is refused
+    #[arg(long)]
+    pub catch_up: bool,
+    #[command(flatten)]
+    pub pair: PairArgs,
+}
+
+/// Move the writes to this cluster without a loss, and make the primary copy it
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "Connect to the standby. `kq mirror failback` goes back. If the command is interrupted, repeat it.\n\n\
+         Examples:\n  kq mirror switch primary --dry-run\n  kq mirror switch primary"
+)]
+pub struct SwitchArgs {
+    #[command(flatten)]
+    pub pair: PairArgs,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct PairArgs {
+    /// The mirror's name
+    #[arg(value_name = "NAME")]
+    name: String,
+    #[command(flatten)]
+    source: SourceArgs,
+    /// The standby's brokers, as the primary's nodes reach them [default: as before, or as advertised]
+    #[arg(long, value_name = "HOST:PORT")]
+    standby: Option<String>,
+    /// A client.properties with which the primary's nodes log in to the standby. They store it
+    #[arg(long, value_name = "FILE")]
+    standby_config: Option<PathBuf>,
+    /// The topic of the schema registry
+    #[arg(long, value_name = "TOPIC", default_value = "_schemas")]
+    schemas_topic: String,
+    #[command(flatten)]
+    change: ChangeArgs,
+    #[command(flatten)]
+    pub common: CommonArgs,
+}
+
+const COLUMNS: &[Column<Divergence>] = &[
+    Column::new("topic", "string: topic name", |d| json!(d.topic)),
+    Column::new("partition", "integer: partition index", |d| json!(d.partition)),
+    Column::new("diverges_at", "integer: both clusters have the same records below this offset", |d| json!(d.offset)),
+    Column::new("unreplicated", "integer: offsets that are saved and then truncated", |d| {
+        json!(d.end - d.offset.max(d.start))
+    }),
+    Column::new("to_copy", "integer: offsets that are copied afterwards", |d| {
+        json!(d.active.map_or(0, |(start, end)| end - if d.is_copied_afresh { start } else { d.offset.max(start) }))
+    }),
+    Column::new("saved_to", "string or null: the topic that gets the saved records", |d| {
+        json!((d.offset < d.end).then(|| saved_topic(&d.topic)))
+    }),
+];
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up: bool) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(COLUMNS, &[]);
+    }
+    let (timeout, name, to, from) = (args.common.timeout.get(), &args.name, goal.name(), goal.other().name());
+    let mut standby = ctx.kafka(ui, &args.common.connect, timeout)?;
+    let mirror = standby.mirror(name)?;
+    let servers = args.source.from.as_deref().unwrap_or(mirror.source());
+    let mut primary = source_client(ui, servers, args.source.from_config.as_deref(), timeout)?;
+    connect(&mut primary, &mirror)?;
+    let mirrors = primary.mirrors().map_err(|failure| match failure.code == NO_MIRRORS {
+        true => at_source(failure).hint("only a mirror between two kq clusters can be reversed"),
+        false => at_source(failure),
+    })?;
+    let is_new = mirrors.iter().all(|mirror| mirror.name != *name);
+    let mut failback = Failback::new(options(ui, args, &mut standby, goal, is_new)?);
+    let patience = timeout.unwrap_or(PATIENCE);
+    let plan = Pair::new(&mut standby, &mut primary, ui, patience).plan(&mut failback)?;
+    show(ui, &plan, goal, only_catches_up)?;
+    if let Some(side) = plan.truncated.filter(|_| plan.divergences.iter().any(|found| found.offset < found.end)) {
+        warn_of_consumers(ui, if side == Side::Primary { &mut primary } else { &mut standby }, side);
+    }
+    let warn_of_differences = |ui: &Ui, standby: &mut Kafka, primary: &mut Kafka| {
+        let (target, source) = if goal == Side::Primary { (primary, standby) } else { (standby, primary) };
+        target.reset_deadline();
+        if let Some(mirror) = target.mirror(name).ok().filter(|mirror| mirror.state == "mirroring") {
+            after_cutover(target, Some(source), &mirror)
+                .iter()
+                .for_each(|line| ui.warn(format!("on the {to}: {line}")));
+        }
+    };
+    if args.change.dry_run {
+        warn_of_differences(ui, &mut standby, &mut primary);
+        ui.note("dry run: nothing was changed");
+        return Ok(());
+    }
+    if let Some(side) = plan.truncated {
+        args.change
+            .confirm(ui, &format!("make these topics read-only on the {}, and truncate them there?", side.name()))?;
+    }
+    if Pair::new(&mut standby, &mut primary, ui, patience).run(&mut failback)? == Step::ReadyToSwitch {
+        warn_of_differences(ui, &mut standby, &mut primary);
+        if only_catches_up {
+            ui.note(
+                "the primary has caught up and keeps copying; repeat the command without --catch-up to move the writes",
+            );
+            return Ok(());
+        }
+        args.change.confirm(ui, &format!("the {to} has caught up: stop the writes on the {from}, and move them?"))?;
+        failback.allow_switch();
+        Pair::new(&mut standby, &mut primary, ui, patience).run(&mut failback)?;
+    }
+    ui.note(format!("the {to} accepts writes, and the {from} copies it; run the clients against the {to}"));
+    Ok(())
+}
+
+/// `is_new`: the primary has no mirror yet that knows how to reach the standby.
+fn options(ui: &mut Ui, args: &PairArgs, standby: &mut Kafka, goal: Side, is_new: bool) -> Result<Options, Failure> {
+    standby.refresh::<&str>(&[])?;
+    let address = |broker: &kq::client::Broker| match broker.host.contains(':') {
+        true => format!("[{}]:{}", broker.host, broker.port),
+        false => format!("{}:{}", broker.host, broker.port),
+    };
+    let advertised = standby.cluster.brokers.values().map(address).collect::<Vec<_>>().join(",");
+    let own = standby.settings().security.config();
+    let standby_security = match &args.standby_config {
+        Some(file) => {
+            let renamed = |failure: Failure| Failure {
+                message: failure.message.replace("--from-config", "--standby-config"),
+                ..failure
+            };
+            let client = source_client(ui, &advertised, Some(file), None).map_err(renamed)?;
+            Some(
+                inline_security(client.settings())?
+                    .into_iter()
+                    .map(|(name, value)| (name, value.expose().to_owned()))
+                    .collect(),
+            )
+        }
+        // The operator's own credentials are not stored in another cluster unless they are named.
+        None if is_new && (own.tls.is_some() || own.sasl.is_some()) => {
+            return Err(Failure::usage("the primary needs credentials to copy from the standby")
+                .hint("pass a client.properties for the standby with --standby-config"));
+        }
+        None => None,
+    };
+    let standby_servers = args.standby.clone().or(is_new.then_some(advertised));
+    Ok(Options {
+        name: args.name.clone(),
+        goal,
+        standby_servers,
+        standby_security,
+        schemas_topic: args.schemas_topic.clone(),
+    })
+}
+
+fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(), Failure> {
+    if !plan.divergences.is_empty() || !ui.is_for_people() {
+        ui.rows(COLUMNS, &plan.divergences)?;
+        ui.flush()?;
+    }
+    let (to, from) = (goal.name(), goal.other().name());
+    let mut steps = Vec::new();
+    if let Some(side) = plan.truncated {
+        let (old, new) = (side.name(), side.other().name());
+        steps.push(format!("Make these topics read-only on the {old}"));
+        let added = plan.divergences.iter().filter(|found| found.active.is_none());
+        let added: std::collections::BTreeSet<&str> = added.map(|found| found.topic.as_str()).collect();
+        steps.extend(added.iter().map(|topic| format!("Add the missing partitions of {topic} to the {new}")));
+        steps.push(format!("Save the unreplicated records on the {new}, and truncate them on the {old}"));
+    }
+    if plan.moves_writes {
+        steps.push(format!("Copy until the {to} has caught up"));
+    }
+    if plan.moves_writes && !only_catches_up {
+        steps.push(format!("Stop the writes on the {from}, copy the rest, and allow writes on the {to}"));
+    }
+    if !plan.is_done && !only_catches_up {
+        steps.push(format!("Make the {from} copy the {to}"));
+    }
+    ui.note(if plan.is_done { "Nothing is left to do." } else { "Plan:" });
+    (1..).zip(steps).for_each(|(number, step)| ui.note(format!("  {number}. {step}")));
+    if !plan.kept_topics.is_empty() {
+        ui.note(format!(
+            "These topics exist on one side only, and keep their records: {}",
+            plan.kept_topics.join(", ")
+        ));
+    }
+    Ok(())
+}
+
+/// A running consumer keeps a position beyond the truncation, and would skip the records that take those offsets.
+fn warn_of_consumers(ui: &Ui, kafka: &mut Kafka, side: Side) {
+    kafka.reset_deadline();
+    for listing in kafka.list_groups(&["Stable".to_owned()], &[]).unwrap_or_default() {
+        ui.warn(format!(
+            "group {} has members on the {}; stop them first, or they may skip records",
+            listing.group,
+            side.name()
+        ));
+    }
+}

@@ -1,0 +1,365 @@
+//! Moves the writes from one of two kq clusters to the other, and reverses the mirror between them. This is a client of
+//! both, which the CLI and the simulator run.
+//!
+//! Each cluster has a mirror of the same name, and at most one of the two copies. Their states determine the next step,
+//! so the procedure stores nothing, and continues after an interruption at any point:
+//!
+//! | Mirror on the goal | On the other cluster | Next step |
+//! |---|---|---|
+//! | None, or reversed | Stopped | Fence the goal |
+//! | Fenced | Stopped | Merge rights, save the goal's unreplicated records, and truncate it |
+//! | Mirroring | None, or reversed | Wait for the copy, and fence the other cluster |
+//! | Mirroring | Fenced | Promote |
+//! | Stopped | Fenced | As in the second row, with the roles swapped |
+//! | Reversed | Mirroring | Done |
+
+mod divergence;
+mod requests;
+mod save;
+mod survey;
+
+pub use divergence::Divergence;
+pub use save::{ORIGIN_OFFSET_HEADER, saved_topic};
+
+use crate::api::Api;
+use crate::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
+use crate::client::Response;
+use crate::error::ErrorCode;
+use crate::types::{NodeId, Offset, Partition};
+use std::collections::{BTreeMap, BTreeSet};
+use survey::{Phase, Site, Survey};
+
+/// A promotion is refused if the source's leader changes at the wrong moment, so it is repeated.
+const PROMOTIONS_MAX: u32 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Side {
+    /// The source of the standby's mirror.
+    Primary,
+    Standby,
+}
+
+impl Side {
+    pub fn other(self) -> Side {
+        if self == Side::Primary { Side::Standby } else { Side::Primary }
+    }
+
+    pub fn name(self) -> &'static str {
+        if self == Side::Primary { "primary" } else { "standby" }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// The same call may succeed later.
+    Retry(String),
+    /// The operator has to act first.
+    Refused(String),
+}
+
+/// The key and the value of a record.
+pub type Entry = (Vec<u8>, Option<Vec<u8>>);
+
+/// The connections to both clusters.
+pub trait Clusters {
+    /// Sends a request to a broker, or to any, and waits for the response.
+    fn call<A: Api>(
+        &mut self,
+        side: Side,
+        broker: Option<NodeId>,
+        request: &A::Request<'_>,
+    ) -> Result<Response<A>, Error>;
+
+    /// Reports that some records of a topic are saved.
+    fn on_saved(&mut self, topic: &str, records: usize);
+
+    /// The records that add the schemas of a registry's `old` topic to its `active` one.
+    fn merge_schemas(&mut self, active: &[Entry], old: &[Entry]) -> Vec<Entry>;
+}
+
+#[derive(Clone)]
+pub struct Options {
+    pub name: String,
+    /// The cluster that accepts writes in the end.
+    pub goal: Side,
+    /// How the primary's nodes reach the standby, and log in there. `None` keeps what their mirror has.
+    pub standby_servers: Option<String>,
+    pub standby_security: Option<Vec<(String, String)>>,
+    pub schemas_topic: String,
+}
+
+/// What is left to do.
+#[derive(Debug, Default)]
+pub struct Plan {
+    pub is_done: bool,
+    /// The goal does not accept writes yet.
+    pub moves_writes: bool,
+    /// The cluster whose topics are truncated first, and where.
+    pub truncated: Option<Side>,
+    pub divergences: Vec<Divergence>,
+    /// Its topics that the other cluster lacks. They stay as they are.
+    pub kept_topics: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// What has just been done, or is being waited for.
+    Working(String),
+    /// The goal has nearly caught up. The next step stops the other cluster's writes, once [`Failback::allow_switch`] is
+    /// called.
+    ReadyToSwitch,
+    Done,
+}
+
+pub struct Failback {
+    options: Options,
+    /// The topics that the plan has shown. No other loses records.
+    planned: BTreeSet<String>,
+    may_switch: bool,
+    promotions: u32,
+    /// The partitions that are saved up to their fenced end.
+    saved: BTreeMap<(Side, String, Partition, Offset), Divergence>,
+}
+
+impl Failback {
+    pub fn new(options: Options) -> Failback {
+        Failback { options, planned: BTreeSet::new(), may_switch: false, promotions: 0, saved: BTreeMap::new() }
+    }
+
+    pub fn allow_switch(&mut self) {
+        self.may_switch = true;
+    }
+
+    /// Compares the clusters, and changes nothing. Call it first.
+    pub fn plan(&mut self, clusters: &mut impl Clusters) -> Result<Plan, Error> {
+        let survey = Survey::take(clusters, &self.options.name)?;
+        let (active, passive) = survey.roles(self.options.goal)?;
+        let moves_writes = active.side != self.options.goal;
+        let is_done = !moves_writes && passive.phase == Phase::Copying;
+        let mut plan = Plan { is_done, moves_writes, ..Plan::default() };
+        if is_done || active.phase == Phase::Reversing {
+            return Ok(plan);
+        }
+        let (shared, kept) = survey.own_topics(passive, active);
+        self.planned = shared.into_iter().chain(passive.topics_in(&["fencing", "fenced"]).map(str::to_owned)).collect();
+        for topic in &self.planned {
+            let logs = divergence::Logs::read(clusters, active, passive, topic)?;
+            for index in logs.partitions() {
+                plan.divergences.push(logs.divergence(clusters, index)?);
+            }
+        }
+        (plan.truncated, plan.kept_topics) = (Some(passive.side).filter(|_| !self.planned.is_empty()), kept);
+        Ok(plan)
+    }
+
+    /// Takes the next step. The caller pauses between calls.
+    pub fn advance(&mut self, clusters: &mut impl Clusters) -> Result<Step, Error> {
+        let survey = Survey::take(clusters, &self.options.name)?;
+        let (active, passive) = survey.roles(self.options.goal)?;
+        let working = |text: String| Ok(Step::Working(text));
+        if active.phase == Phase::Stopping || passive.phase == Phase::Stopping {
+            let site = if active.phase == Phase::Stopping { active } else { passive };
+            return working(format!("allowing writes on the {}{}", site.side.name(), site.delay()));
+        }
+        if active.phase == Phase::Reversing {
+            return self.promote(clusters, &survey, active, passive).map(Step::Working);
+        }
+        if passive.phase == Phase::Copying && active.side == self.options.goal {
+            return Ok(if passive.is_connected() {
+                Step::Done
+            } else {
+                Step::Working(format!("connecting the {}{}", passive.side.name(), passive.delay()))
+            });
+        }
+        let (shared, _) = survey.own_topics(passive, active);
+        if !shared.is_empty() || !matches!(passive.phase, Phase::Copying | Phase::Reversing) {
+            if let Some(topic) =
+                shared.iter().find(|topic| !self.planned.contains(*topic) && !save::is_saved_topic(topic))
+            {
+                return Err(Error::Refused(format!(
+                    "both clusters have a topic {topic}, which the plan did not show (hint: repeat the command for a new plan)"
+                )));
+            }
+            return self.fence(clusters, &survey, passive, shared).map(Step::Working);
+        }
+        if passive.phase == Phase::Reversing {
+            return self.reverse(clusters, active, passive).map(Step::Working);
+        }
+        match passive.backlog(survey.lacking_topic(passive, active))? {
+            Some(backlog) => working(backlog),
+            None if self.may_switch => {
+                self.fence(clusters, &survey, active, survey.own_topics(active, passive).0).map(Step::Working)
+            }
+            None => Ok(Step::ReadyToSwitch),
+        }
+    }
+
+    fn fence(
+        &self,
+        clusters: &mut impl Clusters,
+        survey: &Survey,
+        site: &Site,
+        topics: Vec<String>,
+    ) -> Result<String, Error> {
+        let setting = |(name, value): (&String, &String)| MirrorSetting {
+            name: name.clone().into(),
+            value: Some(value.clone().into()),
+        };
+        let mut request = AlterMirrorRequest {
+            topics: topics.into_iter().map(Into::into).collect(),
+            source_settings: None,
+            ..Default::default()
+        };
+        if site.side == Side::Primary {
+            let mut settings = BTreeMap::new();
+            if site.phase == Phase::Absent {
+                settings = survey.standby.settings.clone();
+                settings.retain(|name, _| !["bootstrap.servers", "replication.factor"].contains(&name.as_str()));
+                // A shorter retention on the standby must not delete the primary's older records.
+                settings.insert("follow.log.start".to_owned(), "false".to_owned());
+            }
+            settings
+                .extend(self.options.standby_servers.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
+            request.settings = settings.iter().map(setting).collect();
+            let security = self.options.standby_security.as_ref();
+            request.source_settings =
+                security.map(|all| all.iter().map(|(name, value)| setting((name, value))).collect());
+        }
+        self.alter(clusters, site, MirrorAction::Fence, request)?;
+        Ok(format!("stopping writes on the {}", site.side.name()))
+    }
+
+    /// Promotes `passive`, whose source is being fenced.
+    fn promote(
+        &mut self,
+        clusters: &mut impl Clusters,
+        survey: &Survey,
+        fenced: &Site,
+        passive: &Site,
+    ) -> Result<String, Error> {
+        let late: Vec<String> = survey
+            .own_topics(fenced, passive)
+            .0
+            .into_iter()
+            .filter(|topic| passive.topics.contains_key(topic))
+            .collect();
+        if !late.is_empty() {
+            return self.fence(clusters, survey, fenced, late);
+        }
+        if fenced.topics_in(&["fencing"]).next().is_some() {
+            return Ok(format!("stopping writes on the {}{}", fenced.side.name(), fenced.delay()));
+        }
+        if let Some(step) = &passive.promotion_step {
+            return Ok(format!("promoting the {}: {step}", passive.side.name()));
+        }
+        let promoted = match passive.promotion_refusal.clone().filter(|_| self.promotions >= PROMOTIONS_MAX) {
+            Some(why) => Err(Error::Refused(why)),
+            None => self.alter(clusters, passive, MirrorAction::Promote, AlterMirrorRequest::default()),
+        };
+        if let Err(Error::Refused(why)) = promoted {
+            self.alter(clusters, fenced, MirrorAction::Failover, AlterMirrorRequest::default())?;
+            return Err(Error::Refused(format!(
+                "the promotion was refused, so the {} accepts writes again: {why}",
+                fenced.side.name()
+            )));
+        }
+        promoted?;
+        self.promotions += 1;
+        Ok(format!("promoting the {}", passive.side.name()))
+    }
+
+    /// Makes the fenced topics of `passive` follow `active`. Nothing is truncated until everything is saved.
+    fn reverse(&mut self, clusters: &mut impl Clusters, active: &Site, passive: &Site) -> Result<String, Error> {
+        let side = passive.side.name();
+        if passive.topics_in(&["fencing"]).next().is_some() {
+            return Ok(format!("stopping writes on the {side}{}", passive.delay()));
+        }
+        if passive.is_fenced && active.phase == Phase::Stopped {
+            self.alter(clusters, active, MirrorAction::Merge, AlterMirrorRequest::default())?;
+            return Ok(format!("merging the {side}'s last changes to rights and settings{}", active.delay()));
+        }
+        let mut request = AlterMirrorRequest::default();
+        for topic in passive.topics_in(&["fenced"]) {
+            let found = self.save_topic(clusters, active, passive, topic)?;
+            request.topics.extend(found.iter().any(|found| found.is_copied_afresh).then(|| topic.into()));
+            request.skips.extend(found.iter().map(|found| MirrorSkip {
+                topic: topic.into(),
+                partition: found.partition,
+                offset: found.offset,
+            }));
+        }
+        if passive.is_fenced || !request.skips.is_empty() {
+            self.alter(clusters, passive, MirrorAction::Reverse, request)?;
+        } else if !passive.is_connected() && !passive.problems.is_empty() && passive.side == Side::Primary {
+            // The operator may have corrected the address or the credentials.
+            let survey = Survey::take(clusters, &self.options.name)?;
+            self.fence(clusters, &survey, passive, Vec::new())?;
+        }
+        Ok(format!("making the {side} follow the {}{}", active.side.name(), passive.delay()))
+    }
+
+    fn save_topic(
+        &mut self,
+        clusters: &mut impl Clusters,
+        active: &Site,
+        passive: &Site,
+        topic: &str,
+    ) -> Result<Vec<Divergence>, Error> {
+        let ends = &passive.topics[topic].ends;
+        let key = |index: Partition| (passive.side, topic.to_owned(), index, ends.get(&index).copied().unwrap_or(-1));
+        if let Some(found) = ends.keys().map(|index| self.saved.get(&key(*index)).cloned()).collect() {
+            return Ok(found);
+        }
+        // A mirror's source cannot have fewer partitions than its copy.
+        requests::grow(clusters, active, topic, ends.len())?;
+        let logs = divergence::Logs::read(clusters, active, passive, topic)?;
+        let mut all = Vec::new();
+        for index in ends.keys().copied() {
+            let found = logs.divergence(clusters, index)?;
+            if found.offset < found.end && !self.saved.contains_key(&key(index)) {
+                save::save(clusters, &logs, &found)?;
+                if topic == self.options.schemas_topic && index == 0 {
+                    save::merge_schemas(clusters, &logs)?;
+                }
+            }
+            all.push(self.saved.entry(key(index)).or_insert(found).clone());
+        }
+        Ok(all)
+    }
+
+    fn alter(
+        &self,
+        clusters: &mut impl Clusters,
+        site: &Site,
+        action: MirrorAction,
+        request: AlterMirrorRequest<'_>,
+    ) -> Result<(), Error> {
+        let request = AlterMirrorRequest { name: self.options.name.clone().into(), action: action as i8, ..request };
+        requests::alter_mirror(clusters, site.side, &request)
+    }
+}
+
+/// Turns an error code into an error that says where it occurred.
+fn check(code: i16, side: Side, what: &str, message: Option<&str>) -> Result<(), Error> {
+    let code = ErrorCode::from_code(code);
+    let text = || {
+        format!(
+            "the {} cannot {what}: {}",
+            side.name(),
+            message.filter(|text| !text.is_empty()).map_or(code.to_string(), str::to_owned)
+        )
+    };
+    match code {
+        ErrorCode::None => Ok(()),
+        // Retention has moved the log start, or a broker is down.
+        ErrorCode::OffsetOutOfRange | ErrorCode::InvalidReplicationFactor => Err(Error::Retry(text())),
+        code if code.is_retriable() => Err(Error::Retry(text())),
+        _ => Err(Error::Refused(text())),
+    }
+}
+
+impl From<crate::client::ClientError> for Error {
+    fn from(error: crate::client::ClientError) -> Error {
+        Error::Retry(error.to_string())
+    }
+}

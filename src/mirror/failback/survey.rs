@@ -1,0 +1,266 @@
+//! The topics and the mirror of each cluster, and which of the two has the latest records.
+
+use super::{Clusters, Error, Side, check};
+use crate::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsRequest, DescribedMirror};
+use crate::api::metadata::{Metadata, MetadataRequest};
+use crate::client::{Cluster, Topic};
+use crate::config::excerpt;
+use crate::config::mirror::{MirrorSettings, NameFilter};
+use crate::mirror::is_internal_topic;
+use crate::types::{Millis, Offset, Partition};
+use std::collections::BTreeMap;
+
+/// Writes are stopped only when every partition is at most this far behind, and has had a response this recently.
+const SWITCH_LAG_MS_MAX: Millis = 5_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    Absent,
+    /// The mirror or one of its topics is fenced, or is being truncated.
+    Reversing,
+    Copying,
+    Stopping,
+    Stopped,
+    /// Stopped, and merged with its source.
+    Reversed,
+}
+
+pub(super) struct MirroredTopic {
+    pub state: String,
+    /// Where a fenced topic ends, or where the copying of a stopped one has ended.
+    pub ends: BTreeMap<Partition, Offset>,
+    /// The offsets that are missing, unless the topic has caught up.
+    backlog: Option<Offset>,
+    failure: Option<String>,
+    delay: Option<String>,
+}
+
+/// One of the two clusters.
+pub(super) struct Site {
+    pub side: Side,
+    pub cluster: Cluster,
+    pub phase: Phase,
+    /// The mirror as a whole is fenced.
+    pub is_fenced: bool,
+    pub settings: BTreeMap<String, String>,
+    pub topics: BTreeMap<String, MirroredTopic>,
+    pub promotion_step: Option<String>,
+    pub promotion_refusal: Option<String>,
+    pub problems: Vec<String>,
+    source_cluster: Option<String>,
+}
+
+impl Site {
+    fn read(clusters: &mut impl Clusters, side: Side, name: &str) -> Result<Site, Error> {
+        // The topics come first, so that one that the mirror creates meanwhile is not taken for a local one.
+        let cluster = metadata(clusters, side, None)?;
+        let answer =
+            clusters.call::<DescribeMirrors>(side, None, &DescribeMirrorsRequest { names: vec![name.into()] })?;
+        let mut response = answer.read()?;
+        check(response.error_code, side, "describe the mirror", response.error_message.as_deref())?;
+        let mirror = response.mirrors.pop().unwrap_or_default();
+        let text = |text: &Option<crate::wire::Str<'_>>| text.as_deref().map(str::to_owned);
+        Ok(Site {
+            side,
+            cluster,
+            phase: phase_of(&mirror),
+            is_fenced: &*mirror.state == "fenced",
+            settings: mirror
+                .settings
+                .iter()
+                .filter_map(|setting| Some((setting.name.to_string(), text(&setting.value)?)))
+                .collect(),
+            topics: topics_of(&mirror),
+            promotion_step: text(&mirror.promotion_step),
+            promotion_refusal: text(&mirror.promotion_refusal),
+            problems: mirror.problems.iter().map(ToString::to_string).collect(),
+            source_cluster: text(&mirror.source_cluster_id),
+        })
+    }
+
+    pub fn topics_in<'s>(&'s self, states: &'s [&str]) -> impl Iterator<Item = &'s str> {
+        self.topics.iter().filter(|(_, topic)| states.contains(&topic.state.as_str())).map(|(name, _)| name.as_str())
+    }
+
+    pub fn topic(&self, name: &str) -> Result<&Topic, Error> {
+        let missing = || {
+            format!(
+                "the {} has no topic {name} (hint: if it was deleted, `kq mirror failover -t {name}` on the {} keeps that copy)",
+                self.side.name(),
+                self.side.other().name()
+            )
+        };
+        self.cluster
+            .topics
+            .get(name)
+            .filter(|topic| !topic.partitions.is_empty())
+            .ok_or_else(|| Error::Retry(missing()))
+    }
+
+    /// Whether the mirror has reached its source.
+    pub fn is_connected(&self) -> bool {
+        self.source_cluster.is_some()
+    }
+
+    /// What holds the mirror up, as the end of a sentence.
+    pub fn delay(&self) -> String {
+        let of_topics = || self.topics.values().find_map(|topic| topic.delay.as_ref());
+        self.problems.first().or_else(of_topics).map(|why| format!(" ({why})")).unwrap_or_default()
+    }
+
+    /// Describes what has to be copied before writes may stop. `lacking` is a topic that has no copy yet.
+    pub fn backlog(&self, lacking: Option<&str>) -> Result<Option<String>, Error> {
+        let side = self.side.name();
+        if let Some(failure) = self.topics.values().find_map(|topic| topic.failure.as_ref()) {
+            return Err(Error::Refused(format!("copying to the {side} has stopped at {failure}")));
+        }
+        let backlogs: Vec<Offset> = self.topics.values().filter_map(|topic| topic.backlog).collect();
+        Ok(match lacking {
+            Some(topic) => Some(format!("creating {topic} on the {side}{}", self.delay())),
+            None if backlogs.is_empty() && self.problems.is_empty() => None,
+            None => Some(format!("copying {} offsets to the {side}{}", backlogs.iter().sum::<Offset>(), self.delay())),
+        })
+    }
+}
+
+pub(super) struct Survey {
+    pub primary: Site,
+    pub standby: Site,
+    selection: NameFilter,
+}
+
+impl Survey {
+    pub fn take(clusters: &mut impl Clusters, name: &str) -> Result<Survey, Error> {
+        let (standby, primary) =
+            (Site::read(clusters, Side::Standby, name)?, Site::read(clusters, Side::Primary, name)?);
+        if standby.phase == Phase::Absent {
+            return Err(Error::Refused(format!("the standby has no mirror {}", excerpt(name))));
+        }
+        if standby.cluster.id == primary.cluster.id {
+            return Err(Error::Refused("both addresses lead to the same cluster".to_owned()));
+        }
+        for (site, other) in [(&standby, &primary), (&primary, &standby)] {
+            if let Some(source) = site.source_cluster.as_ref().filter(|id| Some(*id) != other.cluster.id.as_ref()) {
+                let (side, other) = (site.side.name(), other.side.name());
+                return Err(Error::Refused(format!(
+                    "mirror {name} on the {side} copies cluster {source}, which is not the {other}"
+                )));
+            }
+        }
+        let selection =
+            MirrorSettings::read(&standby.settings).map_err(|error| Error::Refused(error.to_string()))?.topics;
+        Ok(Survey { primary, standby, selection })
+    }
+
+    /// The cluster that has the latest records, and the one that follows it or is about to.
+    pub fn roles(&self, goal: Side) -> Result<(&Site, &Site), Error> {
+        use Phase::{Absent, Copying, Reversed, Reversing, Stopped, Stopping};
+        let (primary, standby) = (&self.primary, &self.standby);
+        let refuse = |why: &str| Err(Error::Refused(why.to_owned()));
+        let (active, passive) = match (primary.phase, standby.phase) {
+            (Copying, Copying) | (Reversing, Reversing) => {
+                return refuse(
+                    "each cluster follows the other (hint: run `kq mirror failover` on the one with the latest records)",
+                );
+            }
+            (Stopped | Stopping, Reversed) => {
+                return refuse(
+                    "the primary has failed over after the standby did, so it may have the latest records (hint: if so, run \
+                     the command with the roles swapped; otherwise delete the mirror on the primary)",
+                );
+            }
+            (_, Copying) | (Absent | Stopping | Stopped | Reversed, Reversing) => (primary, standby),
+            _ => (standby, primary),
+        };
+        if active.side == goal && active.phase == Reversing {
+            let side = goal.name();
+            return refuse(&format!(
+                "a switch away from the {side} is unfinished (hint: repeat that command, or lift the fence with \
+                 `kq mirror failover` on the {side})"
+            ));
+        }
+        match passive.topics_in(&["stopped"]).next().filter(|_| passive.phase == Copying && active.side == goal) {
+            Some(topic) => refuse(&format!(
+                "{topic} has stopped while the rest of the mirror runs (hint: move all topics with \
+                 `kq mirror switch` first)"
+            )),
+            None => Ok((active, passive)),
+        }
+    }
+
+    /// The selected topics of `site` that its mirror does not hold: those that `other` has too, and the rest.
+    pub fn own_topics(&self, site: &Site, other: &Site) -> (Vec<String>, Vec<String>) {
+        let is_running = !matches!(site.phase, Phase::Stopped | Phase::Reversed);
+        let is_own = |name: &&String| {
+            let is_selected = self.is_selected(name) || other.topics.contains_key(*name);
+            is_selected && !(is_running && site.topics.contains_key(*name))
+        };
+        site.cluster.topics.keys().filter(is_own).cloned().partition(|name| other.cluster.topics.contains_key(name))
+    }
+
+    /// A topic of `source` that `site` has yet to create.
+    pub fn lacking_topic<'s>(&self, site: &Site, source: &'s Site) -> Option<&'s str> {
+        let selection = MirrorSettings::read(&site.settings).ok()?.topics;
+        let is_lacking =
+            |name: &&str| self.is_selected(name) && selection.matches(name) && !site.topics.contains_key(*name);
+        source.cluster.topics.keys().map(String::as_str).find(is_lacking)
+    }
+
+    fn is_selected(&self, topic: &str) -> bool {
+        !is_internal_topic(topic) && self.selection.matches(topic)
+    }
+}
+
+/// The metadata of one topic, or of all.
+pub(super) fn metadata(clusters: &mut impl Clusters, side: Side, topic: Option<&str>) -> Result<Cluster, Error> {
+    let topics = topic
+        .map(|name| vec![crate::api::metadata::MetadataRequestTopic { name: Some(name.into()), ..Default::default() }]);
+    let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
+    let mut cluster = Cluster::default();
+    cluster.absorb(&clusters.call::<Metadata>(side, None, &request)?.read()?);
+    Ok(cluster)
+}
+
+fn phase_of(mirror: &DescribedMirror<'_>) -> Phase {
+    let has = |states: &[&str]| mirror.topics.iter().any(|topic| states.contains(&&*topic.state));
+    match &*mirror.state {
+        "" => Phase::Absent,
+        "fenced" => Phase::Reversing,
+        "stopped" if has(&["stopping"]) => Phase::Stopping,
+        "stopped" => Phase::Stopped,
+        "reversed" => Phase::Reversed,
+        _ if has(&["fencing", "fenced", "truncating"]) => Phase::Reversing,
+        _ => Phase::Copying,
+    }
+}
+
+fn topics_of(mirror: &DescribedMirror<'_>) -> BTreeMap<String, MirroredTopic> {
+    let mut topics = BTreeMap::new();
+    for topic in &mirror.topics {
+        let (name, is_stopped) = (&topic.name, &*topic.state == "stopped");
+        let paused = (&*topic.state == "paused").then_some("it is paused (hint: `kq mirror resume`)");
+        let failure = topic.failure.as_deref().or(paused).filter(|_| !is_stopped).map(|why| format!("{name}: {why}"));
+        let mut read = MirroredTopic {
+            state: topic.state.to_string(),
+            ends: BTreeMap::new(),
+            backlog: None,
+            failure,
+            delay: None,
+        };
+        for partition in &topic.partitions {
+            let index = partition.partition_index;
+            read.ends.extend(Some((index, partition.copied_offset)).filter(|(_, end)| *end >= 0));
+            if is_stopped {
+                continue;
+            }
+            let located = |why: &str| format!("{name}-{index}: {why}");
+            read.failure = read.failure.or(partition.failure.as_deref().map(located));
+            read.delay = read.delay.or(partition.delay.as_deref().map(located));
+            if ![partition.lag_ms, partition.contact_age_ms].iter().all(|ms| (0..=SWITCH_LAG_MS_MAX).contains(ms)) {
+                *read.backlog.get_or_insert(0) += (partition.source_end_offset - partition.copied_offset).max(0);
+            }
+        }
+        topics.insert(name.to_string(), read);
+    }
+    topics
+}
