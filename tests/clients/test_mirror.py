@@ -190,6 +190,7 @@ def test_a_lost_range_and_a_recreated_topic_stop_the_copy(source, target, topic,
     create_topic(source, topic)
     send(producer(source), topic, values(*"uvwxyz"))
     until("the topic fails", lambda: states(target, topic) == {topic: "failed"})
+    assert [status(target, topic)[part][0]["lag"] for part in ("mirror", "topics", "partitions")] == [None] * 3
     assert [row[4] for row in read(target, topic, partitions=1)] == [b"f"]
     for flags in [(), ("--sample", 2)]:
         assert f"{topic}-0: offset 5: the values differ" in run(target, "mirror", "verify", topic, *flags, code=3)["stderr"]
@@ -228,8 +229,7 @@ def test_a_share_group_gets_its_start_offset_once(source, target, topic, mirror)
     mirror(source)
     await_copy(source, target, topic, 1)
     unreachable = f"127.0.0.1:{free_port()}"
-    assert "repeat this command" in run(target, "mirror", "promote", topic, "-y", "--from", unreachable)["stderr"]
-    run(target, "mirror", "promote", topic, "-y")
+    assert "not compared" in run(target, "mirror", "promote", topic, "-y", "--from", unreachable)["stderr"]
     assert start_offset() == 2
     run(target, "group", "seek", topic, "--to", 3, "--topic", topic, "-y")
     run(target, "mirror", "promote", topic, "-y")
@@ -342,6 +342,23 @@ def test_acls_follow_and_a_copied_deny_is_pointed_out(guarded, target, topic, mi
     run(guarded, "acl", "remove", "reader", "-t", topic, "--operation", "read", "-y")
     until("the ACL is removed", principals, lambda found: found == {"User:local", "User:writer"})
     assert "User:writer" in run(target, "mirror", "promote", topic, "-y")["stderr"]
+
+
+def test_a_cutover_lists_what_will_differ(guarded, target, topic, mirror):
+    create_topic(guarded, topic, **{"flush.messages": 5})
+    create_topic(guarded, f"other-{topic}")
+    run(guarded, "acl", "add", "reader", "-t", topic, "--operation", "read")
+    outputs = [str(mirror(guarded, "--dry-run")["data"]["differences"])]
+    mirror(guarded)
+    until("the topic is copied", lambda: [row["lag"] for row in status(target, topic)["topics"]] == [0])
+    outputs += [run(target, "mirror", verb, topic, "--dry-run")["stderr"] for verb in ("promote", "failover")]
+    for words in ("users to create: alice", "ACLs that only the source has", "flush.messages", f"other-{topic}"):
+        assert all(words in output for output in outputs), (words, outputs)
+
+    run(target, "mirror", "pause", topic)
+    result = run(target, "mirror", "failover", topic, "-y", "--from", f"127.0.0.1:{free_port()}")
+    assert "SCRAM users are not copied" in result["stderr"] and "paused topics" in result["stderr"]
+    assert result["data"][0]["lag"] is None
 
 
 if SOAK:

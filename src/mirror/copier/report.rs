@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 
 /// The shortest time over which the byte rate is measured.
 const RATE_WINDOW_MS: Millis = 900;
+/// After this long without a response, the source may have any number of new records.
+const SILENCE_MS_MAX: Millis = 10_000;
 
 impl Copier {
     /// The bytes copied per second, lately.
@@ -40,6 +42,10 @@ impl Copier {
                 State::Fencing if !is_sealed => Some("waiting for a transaction to end or time out".to_owned()),
                 State::Truncating if topic.source_id.is_zero() => Some("waiting for the source's topic".to_owned()),
                 State::Truncating if !is_sealed => Some("waiting for the replicas and the remote store".to_owned()),
+                // Before the first response, there is no age of a contact that would show the silence.
+                _ if copy.is_active() && copy.source_end < 0 && state.now - copy.contact_at > SILENCE_MS_MAX => {
+                    copy.delay.clone().or_else(|| Some("the source has not answered a fetch yet".to_owned()))
+                }
                 _ => copy.delay.clone(),
             };
             let under_min_isr = || leader.is_under_min_isr().then(|| "the ISR is below min.insync.replicas".to_owned());
@@ -75,10 +81,12 @@ impl Copier {
         sample: &mut dyn FnMut(&'static Metric, f64),
     ) {
         let (mut failed, mut lag, mut lag_ms, mut silent_ms) = (0, 0, 0, 0);
+        let mut is_known = true;
         for (log, copy) in &self.copies {
             let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), replicas.leader_at(*log, -1)) else {
                 continue;
             };
+            is_known &= copy.is_enabled && copy.source_end >= 0 && copy.delay.is_none();
             if copy.failure.is_some() || topic.failure.is_some() || topic.failures.contains_key(&copy.index) {
                 failed += 1;
             } else if copy.is_enabled {
@@ -87,11 +95,14 @@ impl Copier {
                 silent_ms = (state.now - copy.contact_at).max(silent_ms);
             }
         }
+        is_known &= failed == 0 && silent_ms <= SILENCE_MS_MAX;
+        // A lower bound is of use, except that 0 would claim that the copy is complete.
+        let or_unknown = |lag: i64| if is_known || lag > 0 { lag as f64 } else { f64::NAN };
         sample(&metrics::MIRROR_BYTES, self.bytes as f64);
         sample(&metrics::MIRROR_PARTITIONS, self.copies.len() as f64);
         sample(&metrics::MIRROR_FAILED, f64::from(failed));
-        sample(&metrics::MIRROR_LAG, lag as f64);
-        sample(&metrics::MIRROR_LAG_TIME, lag_ms as f64 / 1000.0);
+        sample(&metrics::MIRROR_LAG, or_unknown(lag));
+        sample(&metrics::MIRROR_LAG_TIME, or_unknown(lag_ms) / 1000.0);
         sample(&metrics::MIRROR_CONTACT_AGE, silent_ms as f64 / 1000.0);
     }
 }

@@ -1,16 +1,11 @@
-//! The client's part of a promotion or a failover: it waits for the controller, warns about copied ACLs, and sets the
-//! start offsets of share groups.
+//! The client's part of a promotion or a failover: it waits for the controller, and warns about copied ACLs.
 
-use super::source::at_source;
 use super::state::{Mirror, MirrorTopic};
-use super::{POLL_INTERVAL, Selection};
-use crate::client::groups::{Committed, Offsets};
-use crate::client::offsets::TopicPartition;
+use super::{POLL_INTERVAL, flag};
 use crate::client::{Kafka, To, UNREACHABLE, is_no_response};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::security::acl::{Acl, AclFilter, Operation, Permission, ResourceKind};
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// Waits until `topics`, or the whole mirror, accept writes. Without a `timeout`, the wait ends only when the
@@ -34,7 +29,7 @@ pub fn await_stopped(
             Ok(mirror) => {
                 answered = Instant::now();
                 let selected = mirror.select(topics)?;
-                let is_mirror_done = !topics.is_empty() || mirror.state == "stopped";
+                let is_mirror_done = !topics.is_empty() || mirror.is_stopped();
                 if is_mirror_done && selected.iter().all(|topic| topic.is_stopped()) {
                     return Ok(mirror);
                 }
@@ -74,8 +69,7 @@ fn refusal(mirror: &Mirror) -> Failure {
 /// The ACLs of this cluster that deny writes to one of `topics`, if the mirror copies ACLs or has done so. A DENY that
 /// stops the producers at the source would stop them here too.
 pub fn write_denials(kafka: &mut Kafka, mirror: &Mirror, topics: &[&MirrorTopic]) -> Vec<Acl> {
-    let copies_acls = mirror.settings.get("acls.enable").is_some_and(|on| on.eq_ignore_ascii_case("true"));
-    if !copies_acls && mirror.acls == 0 {
+    if !flag(&mirror.settings, "acls.enable", false) && mirror.acls == 0 {
         return Vec::new();
     }
     let filter =
@@ -85,63 +79,4 @@ pub fn write_denials(kafka: &mut Kafka, mirror: &Mirror, topics: &[&MirrorTopic]
         matches!(acl.operation, Operation::Write | Operation::All) && topics.iter().any(|topic| acl.covers(&topic.name))
     });
     denials
-}
-
-/// Gives the source's share groups their start offsets in the stopped `topics`, and returns the groups that changed.
-/// A partition that has a start offset in this cluster keeps it, so a repeated call rewinds nothing.
-///
-/// # Errors
-/// If a cluster is unreachable. The failure of one group is reported as a warning.
-pub fn copy_share_groups(
-    kafka: &mut Kafka,
-    source: &mut Kafka,
-    reporter: &dyn Reporter,
-    mirror: &Mirror,
-    topics: &[&MirrorTopic],
-) -> Result<Vec<String>, Failure> {
-    let selection = Selection::new(&mirror.settings, "groups")?;
-    let mut ends: BTreeMap<TopicPartition, i64> = BTreeMap::new();
-    for topic in topics {
-        ends.extend(topic.partitions.iter().filter_map(|p| Some(((topic.name.clone(), p.index), p.copied_offset?))));
-    }
-    let mut changed = Vec::new();
-    for listing in source.list_groups(&[], &[]).map_err(at_source)? {
-        if listing.kind != "Share" || !selection.contains(&listing.group) {
-            continue;
-        }
-        let group = listing.group;
-        kafka.reset_deadline();
-        source.reset_deadline();
-        let copied = start_offsets(source, &group).map_err(at_source).and_then(|starts| {
-            let clamped = starts.into_iter().filter_map(|(partition, start)| {
-                let end = *ends.get(&partition)?;
-                Some((partition, Committed::at(start.offset.min(end))))
-            });
-            set_missing_start_offsets(kafka, &group, clamped.collect())
-        });
-        match copied {
-            Ok(true) => changed.push(group),
-            Ok(false) => {}
-            Err(failure) => reporter.warn(&format!("share group {group} did not get its start offsets: {failure}")),
-        }
-    }
-    Ok(changed)
-}
-
-fn start_offsets(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
-    let offsets = kafka.share_offsets_of(group)?;
-    offsets.failure.map_or(Ok(offsets.start_offsets), Err)
-}
-
-/// Returns whether any offset was set.
-fn set_missing_start_offsets(kafka: &mut Kafka, group: &str, mut offsets: Offsets) -> Result<bool, Failure> {
-    if !offsets.is_empty() && kafka.find_group(group)?.is_some() {
-        let existing = start_offsets(kafka, group)?;
-        offsets.retain(|partition, _| !existing.contains_key(partition));
-    }
-    if offsets.is_empty() {
-        return Ok(false);
-    }
-    kafka.set_start_offsets(group, &offsets)?.into_values().collect::<Result<Vec<()>, Failure>>()?;
-    Ok(true)
 }

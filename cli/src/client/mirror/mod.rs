@@ -2,6 +2,7 @@
 
 pub mod cutover;
 pub mod failback;
+pub mod differences;
 pub mod plan;
 pub mod source;
 pub mod state;
@@ -195,6 +196,11 @@ impl Kafka {
         };
         Err(Failure::new(NO_MIRRORS, format!("{} does not support mirrors", link.address())).hint(hint))
     }
+}
+
+/// The value of one of a mirror's boolean settings.
+fn flag(settings: &BTreeMap<String, String>, name: &str, default: bool) -> bool {
+    settings.get(name).map_or(default, |value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 fn setting<'a>(name: &'a str, value: Option<&'a str>) -> MirrorSetting<'a> {

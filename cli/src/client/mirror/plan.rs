@@ -1,8 +1,9 @@
 //! Finds out what a new mirror would copy, by reading the source with the mirror's credentials.
 
-use super::Selection;
+use super::differences::{self, Scope};
 use super::source::at_source;
 use super::verify::{fetch, log_ranges, take_range};
+use super::{Selection, flag};
 use crate::client::brokers::log_dirs;
 use crate::client::configs::{Documented, Entity, ResourceKind, check};
 use crate::client::offsets::TopicPartition;
@@ -21,6 +22,8 @@ use std::ops::Range;
 const PROBE_BYTES: i32 = 256 << 10;
 /// The position of the format's version in a batch and in the older formats.
 const MAGIC_POSITION: usize = 16;
+/// Requests the first offset on the leader's disk (KIP-405).
+const EARLIEST_LOCAL: i64 = -4;
 
 pub struct Plan {
     pub topics: Vec<PlannedTopic>,
@@ -31,6 +34,8 @@ pub struct Plan {
     pub free_bytes: Option<i64>,
     /// What would not be copied, and why.
     pub problems: Vec<String>,
+    /// What would differ after a cutover.
+    pub differences: Vec<String>,
 }
 
 pub struct PlannedTopic {
@@ -39,9 +44,9 @@ pub struct PlannedTopic {
     pub replication_factor: usize,
     /// The number of offsets. Compaction and transaction markers make the number of records smaller.
     pub offsets: i64,
-    /// The size of one replica of each partition.
+    /// The size of one replica of each partition, with the records that are only in tiered storage.
     pub bytes: i64,
-    /// The size is extrapolated from one fetch, because the source does not describe its log directories.
+    /// The size is extrapolated, because the topic is tiered or the source does not describe its log directories.
     pub is_estimate: bool,
     /// The source's overrides that are not copied.
     pub skipped_settings: Vec<String>,
@@ -85,7 +90,7 @@ pub fn plan(
     let keys = |topic: &Topic| topic.partitions.iter().map(|p| (topic.name.clone(), p.index)).collect::<Vec<_>>();
     let partitions: Vec<TopicPartition> = selected.iter().flat_map(keys).collect();
     let mut ranges = log_ranges(source, &partitions).map_err(at_source)?;
-    let sizes = replica_sizes(source);
+    let mut sizes = replica_sizes(source);
 
     kafka.reset_deadline();
     kafka.refresh_all()?;
@@ -114,10 +119,15 @@ pub fn plan(
             ineffective_settings: Vec::new(),
         };
         let logs = keys(topic).into_iter().map(|key| take_range(&mut ranges, &key).map(|range| (key, range)));
-        let measured =
-            logs.collect::<Result<Vec<_>, _>>().and_then(|logs| measure(source, &logs, &sizes, &mut planned));
-        problems.extend(measured.err().map(|failure| problem(&failure, "Read on the topic")));
         let compared = compare_settings(kafka, source, &mut planned);
+        let measured = logs.collect::<Result<Vec<_>, _>>().and_then(|logs| {
+            if matches!(compared, Ok(true)) {
+                add_tiered_bytes(source, &topic.name, &logs, &mut sizes);
+                planned.is_estimate = true;
+            }
+            measure(source, &logs, &sizes, &mut planned)
+        });
+        problems.extend(measured.err().map(|failure| problem(&failure, "Read on the topic")));
         problems.extend(compared.err().map(|failure| problem(&failure, "DescribeConfigs on the topic")));
         topics.push(planned);
     }
@@ -132,13 +142,20 @@ pub fn plan(
         }
     }
     let mut acls = None;
-    if settings.get("acls.enable").is_some_and(|on| on.eq_ignore_ascii_case("true")) {
+    if flag(settings, "acls.enable", false) {
         match source.list_acls(To::Any, &AclFilter::default()) {
             Ok(all) => acls = Some(all.len()),
             Err(failure) => problems.push(problem(&failure, "Describe on the cluster")),
         }
     }
-    let mut plan = Plan { topics, groups, acls, free_bytes: free_bytes(kafka), problems };
+    let scope = Scope {
+        settings,
+        topics: topics.iter().map(|topic| topic.name.as_str()).collect(),
+        skipped_settings: topics.iter().map(|topic| (topic.name.as_str(), topic.skipped_settings.as_slice())).collect(),
+        is_planned: true,
+    };
+    let differences = differences::list(kafka, Some(source), &scope);
+    let mut plan = Plan { topics, groups, acls, free_bytes: free_bytes(kafka), problems, differences };
     if let Some(free) = plan.free_bytes.filter(|free| *free < plan.disk_bytes()) {
         plan.problems.push(format!("the copy needs {} bytes, and the brokers have {free} free", plan.disk_bytes()));
     }
@@ -165,6 +182,45 @@ fn replica_sizes(source: &mut Kafka) -> BTreeMap<TopicPartition, i64> {
     sizes
 }
 
+/// Adds the records that are only in tiered storage to `sizes`. A partition for which that fails gets no size.
+fn add_tiered_bytes(
+    source: &mut Kafka,
+    topic: &str,
+    logs: &[(TopicPartition, Range<i64>)],
+    sizes: &mut BTreeMap<TopicPartition, i64>,
+) {
+    source.reset_deadline();
+    let (remote, _) = source.remote_logs(&[topic.to_owned()]).unwrap_or_default();
+    let others: Vec<TopicPartition> =
+        logs.iter().map(|(key, _)| key).filter(|key| !remote.contains_key(*key)).cloned().collect();
+    let local_starts = source.list_offsets(&others, EARLIEST_LOCAL).unwrap_or_default();
+    for (key, range) in logs {
+        let size = match (remote.get(key), sizes.remove(key), local_starts.get(key)) {
+            // The store also has segments that are still on the disk.
+            (Some(log), ..) => log
+                .remote_end
+                .and_then(|end| extrapolate(log.remote_bytes, end - log.start, log.local_start - log.start))
+                .map(|tiered| tiered.saturating_add(log.local_bytes)),
+            (None, Some(local), Some(&Ok((start, _)))) if start >= 0 => {
+                extrapolate(local, range.end - start, start - range.start).map(|tiered| tiered.saturating_add(local))
+            }
+            _ => None,
+        };
+        sizes.extend(size.map(|size| (key.clone(), size)));
+    }
+}
+
+/// The size of `wanted` offsets, if `measured` offsets take `bytes`.
+fn extrapolate(bytes: i64, measured: i64, wanted: i64) -> Option<i64> {
+    if wanted <= 0 {
+        return Some(0);
+    }
+    if measured <= 0 {
+        return None;
+    }
+    Some((bytes as f64 / measured as f64 * wanted as f64) as i64)
+}
+
 /// Sets the topic's size, and reads the beginning of its longest partition.
 fn measure(
     source: &mut Kafka,
@@ -174,7 +230,8 @@ fn measure(
 ) -> Result<(), Failure> {
     planned.offsets = logs.iter().map(|(_, range)| range.end - range.start).fold(0, i64::saturating_add);
     let size = logs.iter().map(|(key, _)| sizes.get(key)).sum::<Option<i64>>();
-    (planned.bytes, planned.is_estimate) = (size.unwrap_or(0), size.is_none());
+    planned.bytes = logs.iter().filter_map(|(key, _)| sizes.get(key)).sum();
+    planned.is_estimate |= size.is_none();
     let Some((key, range)) = logs.iter().max_by_key(|(_, range)| range.end - range.start) else { return Ok(()) };
     let bytes = fetch(source, key, range.start, PROBE_BYTES)?;
     if let Some(format) = bytes.get(MAGIC_POSITION).filter(|magic| **magic < 2) {
@@ -184,13 +241,14 @@ fn measure(
     let (read, end) = batches(&bytes)
         .map_while(Result::ok)
         .fold((0_usize, range.start), |(read, _), (header, batch)| (read + batch.len(), header.next_offset()));
-    if planned.is_estimate && end > range.start {
+    if size.is_none() && end > range.start {
         planned.bytes = (read as f64 / (end - range.start) as f64 * planned.offsets as f64) as i64;
     }
     Ok(())
 }
 
-fn compare_settings(kafka: &mut Kafka, source: &mut Kafka, planned: &mut PlannedTopic) -> Result<(), Failure> {
+/// Returns whether the topic is tiered at the source.
+fn compare_settings(kafka: &mut Kafka, source: &mut Kafka, planned: &mut PlannedTopic) -> Result<bool, Failure> {
     let entity = Entity::Topic(planned.name.clone());
     let resource = DescribeConfigsResource {
         resource_type: ResourceKind::Topic as i8,
@@ -200,13 +258,16 @@ fn compare_settings(kafka: &mut Kafka, source: &mut Kafka, planned: &mut Planned
     source.reset_deadline();
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
     let answer = source.call::<DescribeConfigs>(To::Any, &request)?;
+    let mut is_tiered = false;
     for result in &answer.read()?.results {
         check(result.error_code, &entity, result.error_message.as_deref())?;
         let settings = copied_settings(&result.configs);
         planned.ineffective_settings = kafka.ineffective_settings(&entity, settings.copied.keys().map(String::as_str));
         planned.skipped_settings = settings.skipped;
+        let tiering = result.configs.iter().find(|entry| entry.name == "remote.storage.enable");
+        is_tiered = tiering.and_then(|entry| entry.value.as_deref()).is_some_and(|on| on.eq_ignore_ascii_case("true"));
     }
-    Ok(())
+    Ok(is_tiered)
 }
 
 fn default_replication_factor(kafka: &mut Kafka) -> usize {

@@ -61,6 +61,29 @@ pub fn at_source(failure: Failure) -> Failure {
 pub fn connect(source: &mut Kafka, mirror: &Mirror) -> Result<(), Failure> {
     source.reset_deadline();
     source.refresh::<&str>(&[]).map_err(at_source)?;
+    check_cluster_id(source, mirror)
+}
+
+/// Like [`connect`], but keeps to the client's timeout even if a name server or an identity provider is down with the
+/// source. Their calls have no deadline, so they run in a thread that can be abandoned.
+///
+/// # Errors
+/// Those of [`connect`].
+pub fn connect_in_time(mut source: Kafka, mirror: &Mirror) -> Result<Kafka, Failure> {
+    let timeout = source.settings().timeout;
+    let (sender, receiver) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        source.reset_deadline();
+        let refreshed = source.refresh::<&str>(&[]);
+        let _ = sender.send(refreshed.map(|()| source));
+    });
+    let late = Failure::timed_out(format!("no response within {} s", timeout.as_secs()));
+    let source = receiver.recv_timeout(timeout).unwrap_or(Err(late)).map_err(at_source)?;
+    check_cluster_id(&source, mirror)?;
+    Ok(source)
+}
+
+fn check_cluster_id(source: &Kafka, mirror: &Mirror) -> Result<(), Failure> {
     match (&source.cluster.id, &mirror.source_cluster_id) {
         (Some(found), Some(expected)) if found != expected => {
             let message = format!("mirror {} copies cluster {expected}, but the source is {found}", mirror.name);

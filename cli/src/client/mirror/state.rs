@@ -6,9 +6,12 @@ use kq::config::excerpt;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// After this long without a response, the source may have any number of new records.
+const SILENCE_MS_MAX: i64 = 10_000;
+
 pub struct Mirror {
     pub name: String,
-    /// `mirroring`, `paused` or `stopped`.
+    /// `mirroring`, `paused`, `stopped`, `fenced`, or `reversed`: stopped, and the source copies this cluster.
     pub state: String,
     /// The settings that were set, without the defaults.
     pub settings: BTreeMap<String, String>,
@@ -30,7 +33,7 @@ pub struct Mirror {
 #[derive(Default)]
 pub struct MirrorTopic {
     pub name: String,
-    /// `mirroring`, `paused`, `failed`, `promoting`, `stopping` or `stopped`.
+    /// `mirroring`, `paused`, `failed`, `promoting`, `stopping`, `stopped`, `fencing`, `fenced` or `truncating`.
     pub state: String,
     pub failure: Option<String>,
     pub skipped_settings: Vec<String>,
@@ -50,6 +53,8 @@ pub struct MirrorPartition {
     pub failure: Option<String>,
     /// Why the partition makes no progress now. It is retried.
     pub delay: Option<String>,
+    /// The source may have grown unnoticed, so the lag is only a lower bound.
+    pub is_stale: bool,
 }
 
 /// A reason why something is not copied, or something else that the operator should know.
@@ -97,12 +102,17 @@ fn known(value: i64) -> Option<i64> {
     (value >= 0).then_some(value)
 }
 
+/// The largest lag. It is 0 only if all are known.
+fn largest(lags: &[Option<i64>]) -> Option<i64> {
+    lags.iter().flatten().copied().max().filter(|lag| *lag > 0 || !lags.contains(&None))
+}
+
 impl Mirror {
     pub(super) fn new(described: &DescribedMirror<'_>) -> Mirror {
         let settings = described.settings.iter();
         let mut topics: Vec<MirrorTopic> = described.topics.iter().map(MirrorTopic::new).collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
-        Mirror {
+        let mut mirror = Mirror {
             name: described.name.to_string(),
             state: described.state.to_string(),
             settings: settings.filter_map(|s| Some((s.name.to_string(), s.value.as_deref()?.to_owned()))).collect(),
@@ -117,6 +127,28 @@ impl Mirror {
             problems: described.problems.iter().map(|problem| problem.to_string()).collect(),
             warnings: described.warnings.iter().map(|warning| warning.to_string()).collect(),
             topics,
+        };
+        // A rate limit spaces out the fetches from a source that is well.
+        let is_throttled = mirror.settings.get("max.bytes.per.second").is_some_and(|rate| rate.trim() != "0")
+            && mirror.topic_sync_age_ms.is_some_and(|age| age <= SILENCE_MS_MAX);
+        mirror.topics.iter_mut().for_each(|topic| topic.mark_stale(is_throttled));
+        mirror
+    }
+
+    /// Whether the mirror has ended, so that it takes no new topics.
+    pub fn is_stopped(&self) -> bool {
+        matches!(self.state.as_str(), "stopped" | "reversed")
+    }
+
+    /// Explains a state that belongs to a reversal.
+    pub fn reversal_note(&self) -> Option<&'static str> {
+        match self.state.as_str() {
+            "fenced" => Some(
+                "the topics are read-only until `kq mirror failback` or `kq mirror switch` finishes; \
+                 `kq mirror failover` lifts the fence",
+            ),
+            "reversed" => Some("the mirror has stopped, and its source copies this cluster"),
+            _ => None,
         }
     }
 
@@ -142,11 +174,15 @@ impl Mirror {
 
     /// The offsets that remain to be copied.
     pub fn lag(&self) -> Option<i64> {
+        let is_read = self.state == "mirroring" && self.topic_sync_age_ms.is_some() && self.problems.is_empty();
+        if self.topics.is_empty() && !is_read && !self.is_stopped() {
+            return None;
+        }
         self.topics.iter().map(MirrorTopic::lag).sum()
     }
 
     pub fn lag_ms(&self) -> Option<i64> {
-        self.topics.iter().filter_map(MirrorTopic::lag_ms).max()
+        largest(&self.topics.iter().flat_map(MirrorTopic::following).map(|p| p.lag_ms).collect::<Vec<_>>())
     }
 
     /// The longest time for which a partition that is being copied has had no answer from the source.
@@ -159,7 +195,7 @@ impl Mirror {
         let general = |severity, reason: String| Finding { severity, topic: None, partitions: Vec::new(), reason };
         let mut findings: Vec<Finding> =
             self.problems.iter().map(|problem| general(Severity::Delayed, problem.clone())).collect();
-        let refusal = self.promotion_refusal.iter().filter(|_| self.state != "stopped");
+        let refusal = self.promotion_refusal.iter().filter(|_| !self.is_stopped());
         let refusal = refusal.map(|why| format!("the last promotion was refused: {why}"));
         findings.extend(refusal.chain(self.warnings.iter().cloned()).map(|text| general(Severity::Warning, text)));
         findings.extend(topics.iter().flat_map(|topic| topic.findings()));
@@ -193,6 +229,30 @@ impl MirrorTopic {
         topic
     }
 
+    /// Marks the partitions whose lag is unknown, and gives a silent source as the reason for a delay.
+    fn mark_stale(&mut self, is_throttled: bool) {
+        let is_stopped = self.is_stopped();
+        // The other partitions of a topic continue when one has failed.
+        let is_copied = matches!(self.state.as_str(), "mirroring" | "promoting" | "failed");
+        for partition in &mut self.partitions {
+            let has_failed = self.failure.is_some() || partition.failure.is_some();
+            let is_silent = partition.contact_age_ms.is_some_and(|age| age > SILENCE_MS_MAX);
+            if is_silent && is_copied && self.state != "failed" && !is_throttled && partition.delay.is_none() {
+                partition.delay = Some(format!("no contact with the source for over {} s", SILENCE_MS_MAX / 1000));
+            }
+            let is_current = is_copied && partition.contact_age_ms.is_some() && !is_silent && partition.delay.is_none();
+            partition.is_stale = has_failed || !(is_current || is_stopped);
+            if partition.is_stale {
+                partition.lag_ms = partition.lag_ms.filter(|ms| *ms > 0);
+            }
+        }
+    }
+
+    /// Whether the topic is read-only for a reversal, and still has all of its own records.
+    pub fn is_fenced(&self) -> bool {
+        matches!(self.state.as_str(), "fencing" | "fenced")
+    }
+
     /// Whether the topic accepts writes.
     pub fn is_stopped(&self) -> bool {
         self.state == "stopped"
@@ -209,7 +269,7 @@ impl MirrorTopic {
     }
 
     pub fn lag_ms(&self) -> Option<i64> {
-        self.following().iter().filter_map(|partition| partition.lag_ms).max()
+        largest(&self.following().iter().map(|partition| partition.lag_ms).collect::<Vec<_>>())
     }
 
     pub fn contact_age_ms(&self) -> Option<i64> {
@@ -258,13 +318,14 @@ impl MirrorPartition {
             contact_age_ms: known(described.contact_age_ms),
             failure: described.failure.as_deref().map(str::to_owned),
             delay: described.delay.as_deref().map(str::to_owned),
+            is_stale: false,
         }
     }
 
-    /// The offsets that the source had at the last contact and that are not copied.
+    /// The offsets that the source had at the last contact and that are not copied. Never 0 if that is stale.
     pub fn lag(&self) -> Option<i64> {
         let position = self.copied_offset?.max(self.source_start_offset.unwrap_or(0));
-        Some((self.source_end_offset? - position).max(0))
+        Some((self.source_end_offset? - position).max(0)).filter(|lag| *lag > 0 || !self.is_stale)
     }
 }
 
@@ -289,6 +350,26 @@ mod tests {
         assert_eq!(progress(&[(1_000, 0, 1_100), (0, 100, 100)]), (Some(100), Some(50)));
         assert_eq!(progress(&[(0, 9_999, 10_000)]), (Some(1), Some(99)));
         assert_eq!(progress(&[(0, 5, 5), (-1, 3, -1)]), (None, None));
+    }
+
+    #[test]
+    fn an_unknown_lag_is_never_0() {
+        for (state, age, lag, findings) in [
+            ("mirroring", 500, Some(0), 0),
+            ("mirroring", 10_001, None, 1),
+            ("mirroring", -1, None, 0),
+            ("paused", 60_000, None, 0),
+            ("fenced", 500, None, 0),
+            ("failed", 500, None, 1),
+        ] {
+            let mut topic = topic(&[(0, 5, 5)]);
+            topic.state = state.into();
+            topic.failure = (state == "failed").then(|| "recreated".to_owned());
+            topic.partitions[0].contact_age_ms = known(age);
+            topic.partitions[0].lag_ms = Some(0);
+            topic.mark_stale(false);
+            assert_eq!((topic.lag(), topic.lag_ms(), topic.findings().len()), (lag, lag, findings), "{state} {age}");
+        }
     }
 
     #[test]

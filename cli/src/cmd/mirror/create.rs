@@ -1,5 +1,6 @@
 //! `kq mirror create`.
 
+use super::cutover::show_differences;
 use super::list::MIRRORS;
 use super::settings::{SettingArgs, source_client};
 use crate::args::CommonArgs;
@@ -38,7 +39,7 @@ pub struct Args {
     from_config: Option<PathBuf>,
     #[command(flatten)]
     settings: SettingArgs,
-    /// Show what would be copied, the disk space needed, missing rights, and settings that would differ
+    /// Show what would be copied, the disk space needed, missing rights, and what would differ after a cutover
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -60,7 +61,7 @@ const TOPICS: &[Column<PlannedTopic>] = &[
     Column::new("replicas", "integer: replication factor of the copy", |t| json!(t.replication_factor)),
     Column::new("offsets", "integer: offsets between the log start and the log end", |t| json!(t.offsets)),
     Column::new("disk_bytes", "integer: disk space needed, with all replicas", |t| json!(t.disk_bytes())),
-    Column::wide("estimated", "boolean: the size is extrapolated from one fetch", |t| json!(t.is_estimate)),
+    Column::wide("estimated", "boolean: the size is extrapolated", |t| json!(t.is_estimate)),
     Column::new("skipped_settings", "list of strings: overrides that are not copied", |t| json!(t.skipped_settings)),
     Column::wide("ineffective_settings", "list of strings: copied settings without effect in kqd", |t| {
         json!(t.ineffective_settings)
@@ -70,10 +71,17 @@ const TOPICS: &[Column<PlannedTopic>] = &[
 const PROBLEMS: &[Column<String>] =
     &[Column::new("problem", "string: what would not be copied, and why", |p| json!(p))];
 
+const DIFFERENCES: &[Column<String>] =
+    &[Column::new("difference", "string: what would differ after a cutover, or was not compared", |d| json!(d))];
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
-        let dry_run =
-            [section("totals", TOTALS, &[]), section("topics", TOPICS, &[]), section("problems", PROBLEMS, &[])];
+        let dry_run = [
+            section("totals", TOTALS, &[]),
+            section("topics", TOPICS, &[]),
+            section("problems", PROBLEMS, &[]),
+            section("differences", DIFFERENCES, &[]),
+        ];
         return if args.dry_run { ui.sections(&dry_run) } else { ui.rows(MIRRORS, &[]) };
     }
     let name = args.name.as_str();
@@ -141,8 +149,14 @@ fn show_plan(ui: &mut Ui, plan: &Plan) -> Result<(), Failure> {
     if !plan.problems.is_empty() || !ui.is_for_people() {
         sections.push(section("problems", PROBLEMS, &plan.problems));
     }
+    if !ui.is_for_people() {
+        sections.push(section("differences", DIFFERENCES, &plan.differences));
+    }
     ui.sections(&sections)?;
     ui.flush()?;
+    if ui.is_for_people() {
+        show_differences(ui, &plan.differences);
+    }
     for topic in &plan.topics {
         topic.ineffective_settings.iter().for_each(|remark| ui.warn(format!("topic {}: {remark}", topic.name)));
     }

@@ -6,8 +6,9 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::Kafka;
 use crate::client::configs::ValidateOnly;
 use crate::client::mirror::Change;
-use crate::client::mirror::cutover::{await_stopped, copy_share_groups, write_denials};
-use crate::client::mirror::source::connect;
+use crate::client::mirror::cutover::{await_stopped, write_denials};
+use crate::client::mirror::differences::{after_cutover, after_cutover_of};
+use crate::client::mirror::source::connect_in_time;
 use crate::client::mirror::state::{Mirror, MirrorPartition, MirrorTopic};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -15,17 +16,19 @@ use crate::output::{Column, Ui};
 use kq::api::alter_mirror::MirrorAction;
 use kq::security::acl::Acl;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Time limit for each request about the source's share groups.
-const SHARE_GROUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limits for reaching the source, and for reading what it has. A failover expects it to be gone.
+const PROMOTE_SOURCE_TIMEOUT: Duration = Duration::from_secs(10);
+const FAILOVER_SOURCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Finish the copy and allow writes. Loses nothing, or refuses and says why
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Stop the producers and consumers at the source first. The promotion waits for the last records \
-         and group offsets. It is refused if the source is unreachable, still grows or has an open transaction. Then \
-         this machine reads the start offsets of share groups from the source.\n\nExamples:\n  kq mirror promote \
+         and group offsets. It is refused if the source is unreachable, still grows or has an open transaction. First, \
+         this machine reads the source to list what will differ afterwards.\n\nExamples:\n  kq mirror promote \
          old\n  kq mirror promote old -t orders -t payments -y"
 )]
 pub struct PromoteArgs {
@@ -41,12 +44,15 @@ pub struct PromoteArgs {
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "For a source that is gone. Open transactions are aborted, so a transaction can be committed in \
-         one partition and aborted in another. The output shows where copying ended.\n\nExamples:\n  kq mirror \
+         one partition and aborted in another. The output shows where copying ended. On a fenced mirror, this \
+         lifts the fence.\n\nExamples:\n  kq mirror \
          failover primary --dry-run\n  kq mirror failover primary -y"
 )]
 pub struct FailoverArgs {
     #[command(flatten)]
     target: TargetArgs,
+    #[command(flatten)]
+    source: SourceArgs,
     #[command(flatten)]
     pub common: CommonArgs,
 }
@@ -69,6 +75,8 @@ struct Row {
     partition: i32,
     end_offset: Option<i64>,
     source_end_offset: Option<i64>,
+    /// The source may have more than `source_end_offset`.
+    is_stale: bool,
 }
 
 const COLUMNS: &[Column<Row>] = &[
@@ -80,7 +88,8 @@ const COLUMNS: &[Column<Row>] = &[
         json!(r.source_end_offset)
     }),
     Column::new("lag", "integer or null: offsets that are known not to be copied", |r| {
-        json!(r.source_end_offset.zip(r.end_offset).map(|(source, copied)| (source - copied).max(0)))
+        let lag = r.source_end_offset.zip(r.end_offset).map(|(source, copied)| (source - copied).max(0));
+        json!(lag.filter(|lag| *lag > 0 || !r.is_stale))
     }),
 ];
 
@@ -90,22 +99,7 @@ pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let before = kafka.mirror(&args.target.name)?;
-    let servers = args.source.from.as_deref().unwrap_or(before.source());
-    let mut source = source_client(ui, servers, args.source.from_config.as_deref(), Some(SHARE_GROUP_TIMEOUT))?;
-    let effect = "allow writes, now that the clients at the source have stopped";
-    let stopped = stop(ui, &mut kafka, &before, MirrorAction::Promote, &args.target, &args.common, effect)?;
-    let Some(mirror) = stopped else { return Ok(()) };
-    let topics = mirror.select(&args.target.topics)?;
-    let copied =
-        connect(&mut source, &mirror).and_then(|()| copy_share_groups(&mut kafka, &mut source, &*ui, &mirror, &topics));
-    match copied {
-        Ok(groups) => groups.iter().for_each(|group| ui.note(format!("share group {group} has its start offsets"))),
-        Err(failure) => ui.warn(format!(
-            "cannot look for share groups: {failure}. If the source has any, repeat this command with --from or \
-             --from-config before their consumers start"
-        )),
-    }
-    Ok(())
+    stop(ui, &mut kafka, &before, MirrorAction::Promote, &args.target, &args.source, &args.common)
 }
 
 pub fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failure> {
@@ -117,41 +111,93 @@ pub fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failu
     let topics = before.select(&args.target.topics)?;
     let lag = topics.iter().map(|topic| topic.lag()).sum::<Option<i64>>();
     match (lag, topics.iter().filter_map(|topic| topic.contact_age_ms()).max()) {
-        _ if topics.iter().all(|topic| topic.is_stopped()) => {}
+        _ if topics.iter().all(|topic| topic.is_stopped() || topic.is_fenced()) => {}
         (Some(lag), age @ Some(_)) => {
             ui.note(format!("the lag was {lag} offsets at the last contact, up to {} s ago", seconds(age)));
         }
+        (None, age @ Some(_)) => {
+            ui.note(format!(
+                "the lag of some partitions is not known; the last contact was up to {} s ago",
+                seconds(age)
+            ));
+        }
         _ => ui.note("the lag of some partitions is not known"),
     }
-    let effect = "lose the records that are not copied yet";
-    stop(ui, &mut kafka, &before, MirrorAction::Failover, &args.target, &args.common, effect).map(drop)
+    stop(ui, &mut kafka, &before, MirrorAction::Failover, &args.target, &args.source, &args.common)
 }
 
-/// Confirms and performs the action, and prints where copying ended. Returns the stopped mirror, unless this is a dry
-/// run.
+/// Prints the result of [`after_cutover`].
+pub(super) fn show_differences(ui: &Ui, differences: &[String]) {
+    if !differences.is_empty() {
+        ui.note("differences after the cutover:");
+    }
+    differences.iter().for_each(|line| ui.note(format!("  {line}")));
+}
+
+/// Connects to the source if possible, because a cutover does not depend on this machine reaching it.
+fn reach_source(ui: &Ui, mirror: &Mirror, args: &SourceArgs, timeout: Duration) -> Result<Option<Kafka>, Failure> {
+    let servers = args.from.as_deref().unwrap_or(mirror.source());
+    let reached = match source_client(ui, servers, args.from_config.as_deref(), Some(timeout)) {
+        Err(failure) if args.from.is_some() || args.from_config.is_some() => return Err(failure),
+        client => client.and_then(|client| connect_in_time(client, mirror)),
+    };
+    if let Err(failure) = &reached {
+        ui.warn(format!("cannot compare the clusters: {failure}. If the source is up, pass --from or --from-config"));
+    }
+    Ok(reached.ok())
+}
+
+/// Lists what will differ, confirms and performs the action, and prints where copying ended.
 fn stop(
     ui: &mut Ui,
     kafka: &mut Kafka,
     before: &Mirror,
     action: MirrorAction,
     target: &TargetArgs,
+    source: &SourceArgs,
     common: &CommonArgs,
-    effect: &str,
-) -> Result<Option<Mirror>, Failure> {
+) -> Result<(), Failure> {
     let (name, topics) = (before.name.as_str(), before.select(&target.topics)?);
     let change = Change { topics: target.topics.clone(), ..Change::default() };
     kafka.alter_mirror(name, action, &change, ValidateOnly::Yes)?;
+    let (timeout, effect) = if action == MirrorAction::Promote {
+        (PROMOTE_SOURCE_TIMEOUT, "allow writes, now that the clients at the source have stopped")
+    } else {
+        (FAILOVER_SOURCE_TIMEOUT, "lose the records that are not copied yet")
+    };
+    let count = topics.iter().filter(|topic| !topic.is_stopped()).count();
+    let fenced = topics.iter().filter(|topic| topic.is_fenced()).count();
+    if fenced > 0 {
+        ui.warn("this lifts the fence; if the other cluster accepts writes too, the two diverge");
+    }
+    let question = if before.state == "fenced" || (fenced > 0 && fenced == count) {
+        format!("lift the fence of {count} topic(s) of mirror {name}, and allow writes?")
+    } else {
+        let mut source = reach_source(ui, before, source, timeout)?;
+        let differences = if target.topics.is_empty() {
+            after_cutover(kafka, source.as_mut(), before)
+        } else {
+            after_cutover_of(kafka, source.as_mut(), before, &topics)
+        };
+        show_differences(ui, &differences);
+        format!("stop {count} topic(s) of mirror {name}, and {effect}?")
+    };
     let denials = write_denials(kafka, before, &topics);
     let warn =
         |ui: &Ui, acl: &Acl| ui.warn(format!("this ACL denies writes in this cluster too; see `kq acl remove`: {acl}"));
     denials.iter().for_each(|acl| warn(ui, acl));
     if target.change.dry_run {
         ui.note("dry run: nothing was changed");
-        return show(ui, before, &topics).map(|()| None);
+        return show(ui, before, &topics, |_, partition| partition.is_stale);
     }
-    let count = topics.iter().filter(|topic| !topic.is_stopped()).count();
-    target.change.confirm(ui, &format!("stop {count} topic(s) of mirror {name}, and {effect}?"))?;
+    target.change.confirm(ui, &question)?;
     kafka.reset_deadline();
+    // A stopped topic does not show how recent its last contact was, and the prompt may have taken long.
+    let last = kafka.mirror(name)?;
+    let mut current: BTreeSet<(String, i32)> = BTreeSet::new();
+    for topic in last.topics.iter().filter(|topic| !topic.is_stopped()) {
+        current.extend(topic.partitions.iter().filter(|p| !p.is_stale).map(|p| (topic.name.clone(), p.index)));
+    }
     kafka.alter_mirror(name, action, &change, ValidateOnly::No)?;
     let mirror = await_stopped(kafka, &*ui, name, &target.topics, common.timeout.get())?;
     let topics = mirror.select(&target.topics)?;
@@ -159,11 +205,18 @@ fn stop(
     for acl in write_denials(kafka, &mirror, &topics).iter().filter(|acl| !denials.contains(acl)) {
         warn(ui, acl);
     }
-    show(ui, &mirror, &topics)?;
-    Ok(Some(mirror))
+    show(ui, &mirror, &topics, |topic, partition| {
+        partition.is_stale
+            || (action == MirrorAction::Failover && !current.contains(&(topic.name.clone(), partition.index)))
+    })
 }
 
-fn show(ui: &mut Ui, mirror: &Mirror, topics: &[&MirrorTopic]) -> Result<(), Failure> {
+fn show(
+    ui: &mut Ui,
+    mirror: &Mirror,
+    topics: &[&MirrorTopic],
+    is_stale: impl Fn(&MirrorTopic, &MirrorPartition) -> bool,
+) -> Result<(), Failure> {
     let mut rows = Vec::new();
     for topic in topics {
         rows.extend(topic.partitions.iter().map(|partition: &MirrorPartition| Row {
@@ -172,6 +225,7 @@ fn show(ui: &mut Ui, mirror: &Mirror, topics: &[&MirrorTopic]) -> Result<(), Fai
             partition: partition.index,
             end_offset: partition.copied_offset,
             source_end_offset: partition.source_end_offset,
+            is_stale: is_stale(topic, partition),
         }));
     }
     ui.rows(COLUMNS, &rows)?;

@@ -22,7 +22,7 @@ pub fn seconds(ms: Option<i64>) -> Value {
 
 pub const MIRRORS: &[Column<Mirror>] = &[
     Column::new("mirror", "string: the mirror's name", |m| json!(m.name)),
-    Column::new("state", "string: mirroring, paused or stopped", |m| json!(m.state)),
+    Column::new("state", "string: mirroring, paused, stopped, fenced or reversed", |m| json!(m.state)),
     Column::new("source", "string: the source's bootstrap servers", |m| json!(m.source())),
     Column::new("topics", "integer: number of topics, including stopped ones", |m| json!(m.topics.len())),
     Column::new("groups", "integer: groups whose offsets are copied", |m| json!(m.groups)),

@@ -28,10 +28,13 @@ pub struct SettingArgs {
     /// Copy the source's ACLs; --acls=false stops that
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     acls: Option<bool>,
+    /// Copy the SCRAM users of a kq source; --users=false stops that
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    users: Option<bool>,
     /// Limit the whole cluster to this many bytes per second, such as 50M; 0 for no limit
     #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
     max_rate: Option<u64>,
-    /// Set follow.log.start, replication.factor or sync.interval.ms; can be repeated
+    /// Set follow.log.start, quotas.enable, replication.factor or sync.interval.ms; can be repeated
     #[arg(short = 'c', long = "config", value_name = "K=V")]
     configs: Vec<String>,
 }
@@ -57,6 +60,7 @@ impl SettingArgs {
             ("groups.include", self.groups.clone()),
             ("groups.exclude", self.exclude_groups.clone()),
             ("acls.enable", self.acls.map(|on| on.to_string())),
+            ("users.enable", self.users.map(|on| on.to_string())),
             ("max.bytes.per.second", self.max_rate.map(|rate| rate.to_string())),
         ];
         values.extend(flags.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));

@@ -55,9 +55,11 @@ struct TopicRow<'a> {
 fn topic_section(rows: &[TopicRow<'_>], has_bars: bool) -> Section {
     let mut columns: [Column<TopicRow<'_>>; 9] = [
         Column::new("topic", "string: topic name", |r| json!(r.topic.name)),
-        Column::new("state", "string: mirroring, paused, failed, promoting, stopping or stopped", |r| {
-            json!(r.topic.state)
-        }),
+        Column::new(
+            "state",
+            "string: mirroring, paused, failed, promoting, stopping, stopped, fencing, fenced or truncating",
+            |r| json!(r.topic.state),
+        ),
         Column::new("partitions", "integer: number of partitions", |r| json!(r.topic.partitions.len())),
         Column::new("percent", "integer or null: the share of the source's offsets that is copied", |r| {
             json!(r.topic.percent())
@@ -184,7 +186,7 @@ fn watch(ui: &mut Ui, kafka: &mut Kafka, args: &Args, first: &Mirror) -> Result<
     }
 }
 
-/// Prints the status. If there are more than `rows_max` topics, those with the largest lag are shown.
+/// Prints the status. If there are more than `rows_max` topics, those with an unknown or the largest lag are shown.
 fn show(ui: &mut Ui, args: &Args, mirror: &Mirror, histories: &mut Histories, rows_max: usize) -> Result<(), Failure> {
     let (now, topics) = (Instant::now(), mirror.select(&args.topics)?);
     let mut rows = Vec::new();
@@ -193,7 +195,7 @@ fn show(ui: &mut Ui, args: &Args, mirror: &Mirror, histories: &mut Histories, ro
         rows.push(TopicRow { topic, seconds_left: history.seconds_left(now, topic.lag()) });
     }
     if rows.len() > rows_max {
-        rows.sort_by_key(|row| Reverse(row.topic.lag()));
+        rows.sort_by_key(|row| Reverse(row.topic.lag().unwrap_or(i64::MAX)));
     }
     let findings = mirror.findings(&topics);
     let mut sections =
@@ -211,7 +213,9 @@ fn show(ui: &mut Ui, args: &Args, mirror: &Mirror, histories: &mut Histories, ro
     ui.sections(&sections)?;
     let age = |ms: Option<i64>| ms.map_or("never".to_owned(), |ms| format!("{} s ago", seconds(Some(ms))));
     let mut lines = Vec::new();
-    if mirror.state != "stopped" {
+    if let Some(note) = mirror.reversal_note() {
+        lines.push(format!("{}: {note}", mirror.state));
+    } else if !mirror.is_stopped() {
         let (topics, groups) = (age(mirror.topic_sync_age_ms), age(mirror.group_sync_age_ms));
         lines.push(format!("last sync: topics {topics}, group offsets {groups}"));
     }

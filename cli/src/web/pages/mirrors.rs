@@ -35,6 +35,7 @@ fn summary(mirror: &Mirror) -> Value {
         bytes_per_second => mirror.bytes_per_second,
         problems => mirror.problem_count(),
         promotion_step => mirror.promotion_step,
+        reversal_note => mirror.reversal_note().map(|note| note.replace('`', "")),
     }
 }
 
