@@ -3,11 +3,13 @@
 use super::Status;
 use crate::broker::{Access, Caller, internal_replication_factor};
 use crate::config::security::Mechanism;
+use crate::meta::Image;
 use crate::meta::backup::{RestoredTopic, TopicBackup};
+use crate::meta::mirror::{MirroredTopic, State, read_only_message};
 use crate::security::acl::{Operation, ResourceKind};
 use crate::security::principal::Principal;
 use crate::security::sasl::scram::ScramCredential;
-use crate::types::Offset;
+use crate::types::{Epoch, Offset, PROMOTED_EPOCH, next_epoch_range};
 
 impl Status<'_> {
     /// The stored credential of a SCRAM user.
@@ -53,13 +55,50 @@ impl Status<'_> {
     }
 
     /// The offset at which a restore or a mirror's failover has left the topic's first partition. The original may have
-    /// had more records.
+    /// had more records. It is 0 for a topic that a failover has not brought at all.
     pub fn end_of_partial_copy(&self, name: &str) -> Option<Offset> {
         let image = &self.broker.state.image;
         let id = image.topic(name)?.id;
         match image.mirrored_row(name).filter(|row| row.id == id) {
-            Some(row) => row.ends.get(&0).copied().filter(|_| !row.is_promoted),
-            None => RestoredTopic::find(image, id)?.offsets.first().map(|offsets| offsets.end),
+            Some(row) => row.ends.get(&0).copied().filter(|_| is_failed_over(&row)),
+            None => match RestoredTopic::find(image, id) {
+                Some(restored) => restored.offsets.first().map(|offsets| offsets.end),
+                None => has_failed_over(image).then_some(0),
+            },
         }
     }
+
+    /// Why a topic takes no records, if it is fenced or mirrored.
+    #[doc(hidden)]
+    pub fn why_read_only(&self, name: &str) -> Option<String> {
+        if !self.broker.state.image.mirror_state(name)?.is_fenced() {
+            return Some(read_only_message(name));
+        }
+        Some(format!(
+            "topic {name} is fenced by `kq mirror failback` or `kq mirror switch`, and is read-only (hint: use the \
+             other cluster)"
+        ))
+    }
+
+    /// How often a partition with this leader epoch has changed between being a copy and accepting writes.
+    #[doc(hidden)]
+    pub fn epoch_jumps(epoch: Epoch) -> i32 {
+        let range = next_epoch_range(PROMOTED_EPOCH) - PROMOTED_EPOCH;
+        if epoch < PROMOTED_EPOCH { 0 } else { 1 + (epoch - PROMOTED_EPOCH) / range }
+    }
+}
+
+/// Whether copying was cut off. A topic whose fence was lifted has `ends` too, but lacks none of its records.
+fn is_failed_over(row: &MirroredTopic) -> bool {
+    let was_only_fenced = row.is_adopted && row.source_id.is_zero();
+    row.state >= State::Stopping && !row.is_promoted && !was_only_fenced
+}
+
+/// Whether any topic was failed over, or a mirror before it had one.
+fn has_failed_over(image: &Image) -> bool {
+    image.mirrors().any(|(name, mirror)| {
+        let is_empty = image.mirrored_rows(name).next().is_none();
+        let is_cut_off = image.mirrored_rows(name).any(|(_, row)| is_failed_over(&row));
+        is_cut_off || (is_empty && mirror.state == State::Stopped && mirror.promotions == 0)
+    })
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! api      REST requests: routes, rights, reads, and the records that a change needs
 //! store    the records of `_schemas`, and the state that replaying them builds
+//! merge    the records that keep a fenced cluster's IDs in a fail-back
 //! format   Avro, JSON Schema and Protobuf: parsing, reprinting, compatibility, decoding and encoding
 //! frame    the schema ID in front of a record's key or value, or in a header
 //! schema   a schema as it is stored and sent
@@ -16,6 +17,8 @@ pub mod api;
 mod error;
 mod format;
 pub mod frame;
+#[doc(hidden)]
+pub mod merge;
 mod schema;
 pub mod store;
 

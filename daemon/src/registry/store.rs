@@ -124,7 +124,16 @@ struct Replay {
     topic_id: Option<TopicId>,
     /// The epoch of the last replayed batch, and that of the leader from which it was fetched.
     epochs: Option<(Epoch, Epoch)>,
+    /// [`Leader::epoch_jumps`] at the last fetch.
+    epoch_jumps: Option<i32>,
     is_published: bool,
+}
+
+impl Replay {
+    /// Whether a mirror may have replaced the replayed records, under the same topic id.
+    fn precedes_jump(&self, leader: &Leader) -> bool {
+        self.epoch_jumps.is_some_and(|jumps| jumps != leader.epoch_jumps())
+    }
 }
 
 /// The last append, whose response may have been lost. Only the log shows for certain what became of it.
@@ -205,6 +214,9 @@ impl Follower {
         let leader = self.topic.find_leader()?;
         if self.replay.topic_id.is_some_and(|id| Some(id) != leader.as_ref().map(|leader| leader.topic_id)) {
             self.start_over("the topic was deleted");
+        } else if leader.as_ref().is_some_and(|leader| self.replay.precedes_jump(leader)) {
+            tracing::info!("the schema registry is loaded again: the topic's mirror has stopped or was reversed");
+            self.forget_records();
         } else if self.replay.is_published && self.reached_at.elapsed() > RELOAD_AFTER {
             self.start_over("the topic was out of reach for a long time");
         }
@@ -225,9 +237,13 @@ impl Follower {
         Ok(())
     }
 
-    /// Forgets the replayed records. Requests get the former state until the new one is complete.
     fn start_over(&mut self, why: &str) {
         tracing::warn!("the schema registry is loaded again: {why}");
+        self.forget_records();
+    }
+
+    /// Forgets the replayed records. Requests get the former state until the new one is complete.
+    fn forget_records(&mut self) {
         let position = Position { generation: self.replay.position.generation + 1, offset: 0 };
         let former = std::mem::replace(&mut self.replay, Replay { position, ..Replay::default() });
         self.replay.registry.reserve_ids(former.registry.highest_id());
@@ -235,6 +251,7 @@ impl Follower {
 
     fn fetch(&mut self, leader: &Leader, wait_ms: i32) -> Result<(), Failure> {
         self.replay.topic_id = Some(leader.topic_id);
+        self.replay.epoch_jumps = Some(leader.epoch_jumps());
         let last_epoch = self.replay.epochs.filter(|(_, fetched_in)| *fetched_in != leader.epoch).map(|(last, _)| last);
         match self.topic.fetch(leader, self.replay.position.offset, last_epoch, wait_ms)? {
             Batch::Records(bytes) => {
@@ -300,12 +317,14 @@ impl Follower {
     /// Sends the records, and replays the batch that is committed at their position.
     fn send(&mut self, at: Position, records: &[Record]) -> Result<(), Failure> {
         let leader = self.topic.prepare_for_writing()?;
-        if self.replay.topic_id.is_some_and(|id| id != leader.topic_id) {
+        if self.replay.topic_id.is_some_and(|id| id != leader.topic_id) || self.replay.precedes_jump(&leader) {
             return Ok(());
         }
         if self.topic.end_of_partial_copy()? == Some(at.offset) {
+            // The copy may also lack the source's own skip after an earlier failover, so each skip is longer.
+            let count = LOST_IDS_MAX * leader.epoch_jumps().max(1);
             // This overtakes the change, which is then decided again.
-            self.topic.append(&leader, at.offset, &[self.replay.registry.skip_ids(LOST_IDS_MAX)])?;
+            self.topic.append(&leader, at.offset, &[self.replay.registry.skip_ids(count)])?;
         } else {
             self.topic.append(&leader, at.offset, records)?;
         }

@@ -80,6 +80,13 @@ pub struct Leader {
     partitions: usize,
 }
 
+impl Leader {
+    /// See [`Status::epoch_jumps`].
+    pub fn epoch_jumps(&self) -> i32 {
+        Status::epoch_jumps(self.epoch)
+    }
+}
+
 /// The result of a fetch.
 pub enum Batch {
     Records(Vec<u8>),
@@ -131,6 +138,9 @@ impl Topic {
     /// Creates the topic if it is missing, and checks that it keeps its records. It is not created earlier, so that
     /// a mirror or a restore can bring it.
     pub fn prepare_for_writing(&mut self) -> Result<Leader, Failure> {
+        if let Some(why) = self.ask_node(|status, name| status.why_read_only(name))? {
+            return Err(Failure::Permanent(why));
+        }
         let name = self.settings.name.clone();
         let Some(leader) = self.find_leader()? else {
             let replication_factor =

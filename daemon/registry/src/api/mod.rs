@@ -13,6 +13,7 @@ mod settings;
 pub(crate) mod tests;
 
 pub use compatibility::Level;
+pub(crate) use register::version_record;
 
 use crate::error::{Error, excerpt};
 use crate::schema::{Guid, Schema, is_set};

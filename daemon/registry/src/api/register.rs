@@ -13,7 +13,7 @@ use serde_json::json;
 const SUBJECT_IMPORT_ID_MAX: i32 = 1 << 30;
 
 /// The record of a version.
-pub(super) fn version_record(subject: &str, version: i32, id: i32, schema: &Schema, rest: Settings) -> Record {
+pub(crate) fn version_record(subject: &str, version: i32, id: i32, schema: &Schema, rest: Settings) -> Record {
     let mut fields = Settings::new();
     fields.insert("subject".into(), subject.into());
     fields.insert("version".into(), version.into());

@@ -6,7 +6,7 @@ mod state;
 mod tests;
 
 pub use record::Record;
-pub(crate) use record::{Key, Setting, Settings};
+pub(crate) use record::{Change, Content, Key, Setting, Settings, parse};
 pub(crate) use state::{Entry, State, context_of};
 
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
@@ -26,7 +26,7 @@ impl Registry {
     /// # Errors
     /// Returns a warning about a record that was skipped or that conflicts with another. Replay can go on.
     pub fn replay(&self, offset: i64, key: &[u8], value: Option<&[u8]>) -> Result<(), String> {
-        let Some(change) = record::parse(key, value)? else { return Ok(()) };
+        let Some(change) = parse(key, value)? else { return Ok(()) };
         self.state.write().unwrap_or_else(PoisonError::into_inner).apply(offset, key, change)
     }
 

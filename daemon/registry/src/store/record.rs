@@ -38,19 +38,19 @@ pub(crate) enum Key {
 }
 
 /// A decoded record.
-pub(super) struct Change {
+pub(crate) struct Change {
     pub key: Key,
     /// The offset at which Redpanda expected the record.
     pub seq: Option<i64>,
     pub value: Option<Content>,
 }
 
-pub(super) enum Content {
+pub(crate) enum Content {
     Version(Box<VersionValue>),
     Fields(Settings),
 }
 
-pub(super) struct VersionValue {
+pub(crate) struct VersionValue {
     pub id: i32,
     pub schema: Schema,
     pub guid: Guid,
@@ -93,7 +93,7 @@ impl Key {
 }
 
 /// Decodes a record, or returns `None` for a type of key that does not affect the state.
-pub(super) fn parse(key: &[u8], value: Option<&[u8]>) -> Result<Option<Change>, String> {
+pub(crate) fn parse(key: &[u8], value: Option<&[u8]>) -> Result<Option<Change>, String> {
     let describe = |why: &str| format!("{why}, with key {}", excerpt(String::from_utf8_lossy(key)));
     let fields: Value = serde_json::from_slice(key).map_err(|_| describe("skipped a record whose key is not JSON"))?;
     let subject = fields["subject"].as_str().map(str::to_owned);
