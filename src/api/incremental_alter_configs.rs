@@ -281,7 +281,14 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
     let set = after.iter().filter(|(name, value)| before.get(*name) != Some(*value));
     let set = set.map(|(name, value)| (name.clone(), Some(value.clone())));
     let removed = before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name.clone(), None));
-    Ok(ConfigChange { resource: kind, name: change.name.clone(), values: set.chain(removed).collect() })
+    // Naming a mirrored topic's setting decides whether it follows the source, even if its value stays.
+    let restated = named.into_iter().filter(|name| {
+        kind == ResourceType::Topic
+            && before.get(*name) == after.get(*name)
+            && broker.cache().latest_image().changes_setting_owner(&change.name, name, after.contains_key(*name))
+    });
+    let restated = restated.map(|name| (name.to_owned(), after.get(name).cloned()));
+    Ok(ConfigChange { resource: kind, name: change.name.clone(), values: set.chain(removed).chain(restated).collect() })
 }
 
 fn check_cordoned(broker: &Broker, id: &str, value: &str, is_direct: bool) -> Result<(), Refusal> {

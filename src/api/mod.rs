@@ -66,6 +66,8 @@ pub mod elect_leaders;
 pub mod end_txn;
 pub mod envelope;
 pub mod expire_delegation_token;
+#[doc(hidden)]
+pub mod export_scram_credentials;
 pub mod fetch;
 pub mod fetch_backup_offsets;
 pub mod find_coordinator;
@@ -421,6 +423,7 @@ table! {
     alter_mirror::AlterMirror,
     describe_mirrors::DescribeMirrors,
     report_mirrors::ReportMirrors,
+    export_scram_credentials::ExportScramCredentials,
     list_backups::ListBackups,
     fetch_backup_offsets::FetchBackupOffsets,
     restore_backup::RestoreBackup,

@@ -130,6 +130,7 @@ impl Copier {
         if copy.is_active() && matches!(copy.last_batch, LastBatch::Unknown) {
             self.unread.insert(log);
         }
+        let follows_log_start = follows_log_start && !topic.keeps_own_retention();
         let wanted_start = if follows_log_start { copy.source_start } else { copy.first_offset };
         if copy.failure.is_none() && wanted_start.min(high_watermark) > start {
             let start = wanted_start.min(high_watermark);

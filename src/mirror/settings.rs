@@ -4,6 +4,7 @@ use crate::api::describe_configs::DescribeConfigsResourceResult;
 use crate::config::{Source, excerpt, topic};
 use crate::group::OFFSETS_TOPIC;
 use crate::meta::METADATA_TOPIC;
+use crate::meta::controller::mirror_settings::is_local_setting;
 use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::STATE_TOPIC;
 use std::collections::BTreeMap;
@@ -11,41 +12,45 @@ use std::collections::BTreeMap;
 /// These are copied even if they come from the source's broker defaults, which would otherwise be replaced by kq's.
 const EFFECTIVE: [&str; 5] =
     ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
-/// Settings that begin so concern the source's brokers, or would weaken this cluster's durability.
-const LOCAL_PREFIXES: [&str; 7] = [
-    "flush.",
-    "follower.replication.",
-    "leader.replication.",
-    "local.retention.",
-    "min.insync.",
-    "remote.",
-    "unclean.",
-];
+/// Before Kafka 4.0, this applies in place of each of [`TIMESTAMP_LIMITS`] that is absent or unlimited.
+const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
 
 /// The result of [`copied_settings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CopiedSettings {
-    /// The overrides that the copy gets.
+    /// The overrides that the copy gets, whatever the defaults of its cluster.
     pub copied: BTreeMap<String, String>,
     /// The names of the source's other overrides.
     pub skipped: Vec<String>,
+    /// The values of all settings that could be copied, including defaults.
+    pub(crate) effective: BTreeMap<String, String>,
 }
 
 /// Selects from a source's description of a topic the settings that its copy gets.
 pub fn copied_settings(described: &[DescribeConfigsResourceResult<'_>]) -> CopiedSettings {
     let mut settings = CopiedSettings::default();
-    for entry in described {
+    let difference = described.iter().find(|entry| entry.name == TIMESTAMP_DIFFERENCE);
+    let difference = difference.and_then(|entry| entry.value.as_deref()?.parse::<i64>().ok()).filter(|ms| *ms >= 0);
+    for entry in described.iter().filter(|entry| difference.is_none() || entry.name != TIMESTAMP_DIFFERENCE) {
         let name = &*entry.name;
+        let setting = topic::find(name).filter(|_| !is_local_setting(name));
+        let value = entry.value.as_deref().filter(|value| setting.is_some_and(|setting| setting.check(value).is_ok()));
+        settings.effective.extend(value.map(|value| (name.to_owned(), value.to_owned())));
         if entry.config_source != Source::DynamicTopic as i8 && !EFFECTIVE.contains(&name) {
             continue;
         }
-        let is_local = LOCAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-        let is_valid =
-            |value: &&str| !is_local && topic::find(name).is_some_and(|setting| setting.check(value).is_ok());
-        match entry.value.as_deref().filter(is_valid) {
+        match value {
             Some(value) => drop(settings.copied.insert(name.to_owned(), value.to_owned())),
             None => settings.skipped.push(excerpt(name)),
+        }
+    }
+    for name in TIMESTAMP_LIMITS {
+        let is_unlimited = settings.effective.get(name).is_none_or(|value| value.parse::<i64>() == Ok(i64::MAX));
+        if let Some(ms) = difference.filter(|_| is_unlimited) {
+            settings.copied.remove(name);
+            settings.effective.insert(name.to_owned(), ms.to_string());
         }
     }
     settings.skipped.sort();
@@ -77,7 +82,10 @@ mod tests {
             entry("flush.messages", "1000", Source::DynamicTopic),
             entry("confluent.tier.enable", "true", Source::DynamicTopic),
             entry("segment.bytes", "many", Source::DynamicTopic),
+            entry(TIMESTAMP_DIFFERENCE, "7", Source::DynamicTopic),
+            entry(TIMESTAMP_LIMITS[1], "8", Source::StaticBroker),
         ]);
+        assert_eq!(TIMESTAMP_LIMITS.map(|name| settings.effective[name].as_str()), ["7", "8"]);
         assert_eq!(settings.copied.keys().collect::<Vec<_>>(), ["max.message.bytes", "retention.ms"]);
         assert_eq!(
             settings.skipped,

@@ -36,6 +36,7 @@ OWN_APIS = {
                                    SourceSettings="[]Setting", Topics="[]string", Skips="[]Skip"), ERROR),
     "DescribeMirrors": (16004, _fields(Names="[]string"), ERROR + _fields(Mirrors="[]Mirror")),
     "ReportMirrors": (16005, _fields(BrokerId="int32", Mirrors="[]Mirror"), [ERROR_CODE, *_fields(Mirrors="[]Mirror")]),
+    "ExportScramCredentials": (16006, [], [ERROR_CODE, *_fields(Credentials="[]Credential")]),
     "ListBackups": (16010, _fields(BackupId="uuid"), ERROR + _fields(Backups="[]Backup")),
     "FetchBackupOffsets": (16011, _fields(BackupId="uuid", TopicIds="[]uuid"),
                            ERROR + _fields(Offsets="[]Offset", Warnings="[]string")),

@@ -38,6 +38,7 @@ use crate::api::describe_user_scram_credentials::{
 use crate::api::elect_leaders::{ElectLeaders, ElectLeadersResponse, PartitionResult, ReplicaElectionResult};
 use crate::api::envelope::{Envelope, EnvelopeResponse};
 use crate::api::expire_delegation_token::ExpireDelegationToken;
+use crate::api::export_scram_credentials::{ExportScramCredentials, ExportScramCredentialsResponse};
 use crate::api::fetch_backup_offsets::{FetchBackupOffsets, FetchBackupOffsetsResponse};
 use crate::api::get_telemetry_subscriptions::GetTelemetrySubscriptions;
 use crate::api::list_backups::{ListBackups, ListBackupsResponse};
@@ -221,6 +222,7 @@ requires! {
         DescribeMirrorsResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };
     ReportMirrors: ClusterAction, _ => ReportMirrorsResponse { error_code: DENIED, ..Default::default() };
+    ExportScramCredentials: Alter, _ => ExportScramCredentialsResponse { error_code: DENIED, ..Default::default() };
     // A backup names every topic and group, also of other clusters, so reading it needs the same right as restoring it.
     ListBackups: Alter, _ => ListBackupsResponse { error_code: DENIED, error_message: denial(), ..Default::default() };
     FetchBackupOffsets: Alter, _ => {

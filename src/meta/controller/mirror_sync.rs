@@ -24,6 +24,8 @@ pub(crate) struct SourceTopic {
     pub partitions: i32,
     pub replication_factor: i16,
     pub settings: Overrides,
+    /// The values of all settings that could be copied, including defaults.
+    pub effective_settings: Overrides,
     pub skipped_settings: Vec<String>,
 }
 
@@ -87,11 +89,12 @@ impl Controller {
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let brokers = i16::try_from(self.state.brokers().count().max(1)).unwrap_or(i16::MAX);
         let default = i16::try_from(self.settings.default_replication_factor).unwrap_or(i16::MAX);
+        let settings = self.followed_settings(&source);
         let topic = NewTopic {
             name: source.name.clone(),
             partitions: source.partitions,
             replication_factor: factor.unwrap_or(default.max(source.replication_factor.min(brokers))),
-            configs: source.settings.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
+            configs: settings.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
             ..NewTopic::default()
         };
         let (created, Reply::Topics(mut results)) = self.decide_create(vec![topic], DryRun::No) else {
@@ -102,7 +105,7 @@ impl Controller {
             id: results.remove(0).1?.id,
             source_id: source.id,
             attempt_at: at,
-            copied_settings: source.settings.into_keys().collect(),
+            copied_settings: settings.into_keys().collect(),
             skipped_settings: source.skipped_settings,
             ..MirroredTopic::default()
         };
@@ -111,13 +114,7 @@ impl Controller {
     }
 
     fn follow_source(&mut self, mut row: MirroredTopic, source: SourceTopic) -> Result<Vec<MetadataRecord>, Refusal> {
-        let stored = self.state.overrides(ResourceType::Topic, &source.name);
-        let dropped = row.copied_settings.iter().filter(|name| !source.settings.contains_key(*name));
-        let changed = source.settings.iter().filter(|(name, value)| stored.get(*name) != Some(value));
-        let values: Vec<_> = changed
-            .map(|(name, value)| (name.clone(), Some(value.clone())))
-            .chain(dropped.map(|name| (name.clone(), None)))
-            .collect();
+        let values = self.follow_settings(&mut row, &source);
         let mut records = Vec::new();
         if !values.is_empty() {
             let change = ConfigChange { resource: ResourceType::Topic, name: source.name.clone(), values };
@@ -128,7 +125,6 @@ impl Controller {
             let more = MorePartitions { topic: source.name.clone(), total: source.partitions, assignments: None };
             self.decide_more_partitions(more, &mut Default::default(), &mut records)?;
         }
-        row.copied_settings = source.settings.into_keys().collect();
         row.skipped_settings = source.skipped_settings;
         records.extend(row.records(&self.state, &source.name));
         Ok(records)

@@ -18,6 +18,7 @@ mod features;
 mod limits;
 mod mirror;
 mod mirror_reversal;
+pub(crate) mod mirror_settings;
 pub(crate) mod mirror_sync;
 mod place;
 mod reassignment;
@@ -294,7 +295,7 @@ impl Controller {
             Command::CreateTopics { topics, dry_run } => self.decide_create(topics, dry_run),
             Command::DeleteTopics(ids) => self.decide_delete(ids),
             Command::CreatePartitions { topics, dry_run } => self.decide_partitions(topics, dry_run),
-            Command::SetConfigs(changes) => self.decide_configs(now, changes),
+            Command::SetConfigs(changes) => self.decide_client_configs(now, changes),
             Command::AllocateProducerIds { broker, epoch } => {
                 if epoch != -1
                     && let Err(refusal) = self.check_broker_epoch(broker, epoch)

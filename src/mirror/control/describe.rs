@@ -58,7 +58,7 @@ impl Control {
             name: text(name),
             state: shown.into(),
             failure: topic.failure.as_deref().map(text),
-            skipped_settings: topic.skipped_settings.iter().map(|name| text(name)).collect(),
+            skipped_settings: topic.unfollowed_settings().into_iter().map(text).collect(),
             partitions: indexes(&state.image, topic)
                 .map(|index| self.describe_partition(state, topic, index))
                 .collect(),

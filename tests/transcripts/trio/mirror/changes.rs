@@ -13,7 +13,7 @@ use kq::engine::Flaw;
 /// Kafka's resource type for topics.
 const TOPIC: i8 = 2;
 
-fn config(world: &mut World, topic: &str, name: &str) -> String {
+pub(super) fn config(world: &mut World, topic: &str, name: &str) -> String {
     let configuration_keys = Some(vec![name.into()]);
     let resources =
         vec![DescribeConfigsResource { resource_type: TOPIC, resource_name: topic.into(), configuration_keys }];
@@ -23,7 +23,7 @@ fn config(world: &mut World, topic: &str, name: &str) -> String {
 }
 
 /// Sets an override, or removes it.
-fn set_config(world: &mut World, topic: &str, name: &str, value: Option<&str>) {
+pub(super) fn set_config(world: &mut World, topic: &str, name: &str, value: Option<&str>) {
     let config_operation = i8::from(value.is_none());
     let configs = vec![AlterableConfig { name: name.into(), config_operation, value: value.map(Into::into) }];
     let resources = vec![AlterConfigsResource { resource_type: TOPIC, resource_name: topic.into(), configs }];
@@ -281,7 +281,7 @@ fn a_local_topic_of_the_same_name_is_reported_and_left_alone() {
 }
 
 #[test]
-fn retention_and_cleanup_are_copied_as_effective_values_and_the_rest_as_overrides() {
+fn noticeable_settings_are_copied_as_effective_values_and_the_rest_as_overrides() {
     let defaults = "log.retention.ms=123456789\nlog.cleanup.policy=compact\ncompression.type=zstd\n";
     let mut pair = Pair::with_properties(&[1], defaults, "");
     let overrides = [("max.message.bytes", "2000"), ("unclean.leader.election.enable", "true")];
@@ -291,7 +291,7 @@ fn retention_and_cleanup_are_copied_as_effective_values_and_the_rest_as_override
     pair.await_copy("_schemas");
     let names = ["retention.ms", "cleanup.policy", "compression.type", overrides[0].0, overrides[1].0];
     let values = names.map(|name| config(&mut pair.target, "_schemas", name));
-    assert_eq!(values, ["123456789", "compact", "producer", "2000", "false"]);
+    assert_eq!(values, ["123456789", "compact", "zstd", "2000", "false"]);
     pair.run(SYNC_MS);
     let topics = pair.status().topics;
     assert_eq!(topics.iter().map(|topic| &*topic.name).collect::<Vec<_>>(), ["_schemas", "t"]);

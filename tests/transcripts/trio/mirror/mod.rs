@@ -5,6 +5,7 @@ mod changes;
 mod copying;
 mod cutover;
 mod groups;
+mod own_settings;
 mod pair;
 mod requests;
 mod status;
