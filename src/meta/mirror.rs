@@ -5,7 +5,7 @@ use super::codec::fields::{Member, Parsed, Text, parse_flag, row};
 use super::image::{Image, Overrides, TopicImage};
 use crate::config::mirror::MirrorSettings;
 use crate::security::acl::Acl;
-use crate::types::{Millis, Offset, Partition, TopicId};
+use crate::types::{Millis, Offset, PROMOTED_EPOCH, Partition, TopicId, changes_producers};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What an AlterMirror request does.
@@ -325,6 +325,16 @@ impl Image {
     /// Whether a mirror writes this topic, so that no client may.
     pub(crate) fn is_mirrored(&self, topic: &str) -> bool {
         self.mirror_state(topic).is_some()
+    }
+
+    /// The number of topics that release 0.3.0 would take for writable, or whose producers it would confuse.
+    pub(crate) fn reversed_topics(&self) -> usize {
+        let is_reversed = |topic: &&TopicImage| {
+            let epoch = topic.partitions.first().map_or(0, |partition| partition.leader_epoch);
+            let is_held = |state| state < State::Mirroring || epoch >= PROMOTED_EPOCH;
+            changes_producers(PROMOTED_EPOCH, epoch) || self.mirror_state(&topic.name).is_some_and(is_held)
+        };
+        self.topics().filter(is_reversed).count()
     }
 
     /// The state of a topic that no client may write.

@@ -162,7 +162,7 @@ def standby(request, tmp_path):
 
 def test_the_standby_runbook(standby, tmp_path):
     with contextlib.closing(Broker("kqd", tmp_path / "primary", SMALL)) as primary:
-        create, failover, save, reverse, promote = steps("Keep a standby cluster", {
+        create, failover, catch_up, failback, switch = steps("Keep a standby cluster", {
             "--from PRIMARY:9092": f"--from {primary.bootstrap} {' '.join(FAST_SYNC)}",
             "PRIMARY:9092": primary.bootstrap, "STANDBY:9092": standby.bootstrap})
         run(primary.start(), "topic", "create", "orders", "-p", 3, "--wait")
@@ -176,7 +176,6 @@ def test_the_standby_runbook(standby, tmp_path):
         primary.kill()
         writer = transactional(primary.start(), "unfinished")
         send(writer, "orders", values("unfinished"))
-        # A client that is left running would create the topic again when the fail-back deletes it.
         del writer
         commit(primary, "billing", "orders", 2)
         standby.wait_for(lambda: all(leader not in (-1, controller) for leader, _, _ in
@@ -200,12 +199,15 @@ def test_the_standby_runbook(standby, tmp_path):
         assert {b"on the standby", b"unfinished", b"missing"} & {row[4] for row in expected} == {b"on the standby"}
 
         primary.start()
-        follow(tmp_path, save)
-        saved = [json.loads(line)["value"] for file in tmp_path.glob("tail-*") for line in file.read_text().splitlines()]
-        assert saved == ["missing"]
-        follow(tmp_path, reverse)
-        await_copy(standby, primary, "orders")
-        follow(tmp_path, promote)
+        # The failback would wait for the transaction's timeout.
+        transactional(primary, "unfinished")
+        follow(tmp_path, catch_up)
+        assert [row[4] for row in read(standby, "orders.unreplicated")] == [b"missing"]
+        follow(tmp_path, failback)
         assert read(primary, "orders") == expected and committed(primary, "billing", "orders")[0] == 2
         send(producer(primary), "orders", values("back"))
         assert len(read(primary, "orders")) == len(expected) + 1
+        follow(tmp_path, switch)
+        send(producer(standby), "orders", values("rehearsed"))
+        follow(tmp_path, failback)
+        assert len(read(primary, "orders")) == len(expected) + 2

@@ -146,7 +146,7 @@ fn flaw_open_transactions_kept() {
 
 #[test]
 fn flaw_manifest_overwritten() {
-    assert_detected(Flaw::ManifestOverwritten, TIERED, 22);
+    assert_detected(Flaw::ManifestOverwritten, TIERED, 3);
 }
 
 #[test]

@@ -118,6 +118,12 @@ fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
             "stored",
             "cannot read the metadata log, which keeps their records even after they are deleted",
         ),
+        StoredFeature::ReversedMirrors => (
+            "MIRRORS_REVERSED",
+            "reversed mirrors",
+            "used",
+            "would accept writes to their topics, and confuse the two clusters' producers",
+        ),
         StoredFeature::TableRecords => (
             "TABLE_RECORDS_STORED",
             "mirrors, backups and delegation tokens",

@@ -146,6 +146,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
         (&metrics::STREAMS_GROUPS_ENABLED, u64::from(has_streams)),
         (&metrics::FAILED_LOGINS, failed_logins),
         (&metrics::DENIALS, denials),
+        (&metrics::REVERSED_TOPICS, state.image.reversed_topics() as u64),
         (&metrics::TABLE_ROWS, state.image.tables().row_count() as u64),
     ] {
         slice.count(metric, value);

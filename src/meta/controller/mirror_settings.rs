@@ -68,10 +68,17 @@ impl Controller {
     pub(super) fn decide_client_configs(
         &mut self,
         now: Millis,
-        changes: Vec<ConfigChange>,
+        mut changes: Vec<ConfigChange>,
     ) -> (Vec<MetadataRecord>, Reply) {
         let of_topics = changes.iter().filter(|change| change.resource == ResourceType::Topic);
         let rows: Vec<MetadataRecord> = of_topics.flat_map(|change| self.own_setting_records(change)).collect();
+        // The next sync replaces a deleted override. Until then, this cluster's default retention could delete records.
+        for change in changes.iter_mut().filter(|change| change.resource == ResourceType::Topic) {
+            let is_mirrored = self.state.is_mirrored(&change.name);
+            change
+                .values
+                .retain(|(name, value)| !(is_mirrored && value.is_none() && RETENTION.contains(&name.as_str())));
+        }
         match self.decide_configs(now, changes) {
             (records, Reply::Done) => ([rows, records].concat(), Reply::Done),
             refused => refused,

@@ -39,7 +39,9 @@ impl Copier {
                 _ => true,
             };
             let waiting = || match topic.state {
-                State::Fencing if !is_sealed => Some("waiting for a transaction to end or time out".to_owned()),
+                State::Fencing if !is_sealed => {
+                    Some("a transaction is open until it times out, or `kq txn abort` ends it".to_owned())
+                }
                 State::Truncating if topic.source_id.is_zero() => Some("waiting for the source's topic".to_owned()),
                 State::Truncating if !is_sealed => Some("waiting for the replicas and the remote store".to_owned()),
                 // Before the first response, there is no age of a contact that would show the silence.

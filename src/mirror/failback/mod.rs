@@ -23,6 +23,7 @@ pub use save::{ORIGIN_OFFSET_HEADER, saved_topic};
 
 use crate::api::Api;
 use crate::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
+use crate::api::produce::{Produce, ProduceRequest};
 use crate::client::Response;
 use crate::error::ErrorCode;
 use crate::types::{NodeId, Offset, Partition};
@@ -69,6 +70,14 @@ pub trait Clusters {
         broker: Option<NodeId>,
         request: &A::Request<'_>,
     ) -> Result<Response<A>, Error>;
+
+    /// Like [`Clusters::call`], with the client id that makes an append conditional.
+    fn call_as_registry(
+        &mut self,
+        side: Side,
+        broker: NodeId,
+        request: &ProduceRequest<'_>,
+    ) -> Result<Response<Produce>, Error>;
 
     /// Reports that some records of a topic are saved.
     fn on_saved(&mut self, topic: &str, records: usize);

@@ -8,12 +8,12 @@ use crate::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsReques
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use crate::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use crate::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use crate::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
+use crate::api::produce::{CONDITIONAL_ACKS, PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use crate::client::Topic;
 use crate::error::ErrorCode;
 use crate::meta::ResourceType;
 use crate::record::aborted::AbortedBatches;
-use crate::record::{BatchHeader, RecordError, batch};
+use crate::record::{BatchHeader, Builder, RecordError, batch};
 use crate::types::{Epoch, NodeId, Offset, Partition, ProducerId};
 use crate::wire::Records;
 use std::ops::Range;
@@ -144,13 +144,22 @@ impl Log<'_> {
         Ok(())
     }
 
-    pub fn produce(self, clusters: &mut impl Clusters, batch: Vec<u8>) -> Result<(), Error> {
+    /// With `at`, the batch is appended only if the log still ends there.
+    pub fn produce(self, clusters: &mut impl Clusters, mut batch: Builder, at: Option<Offset>) -> Result<(), Error> {
+        batch.set_position(at.unwrap_or(0), -1);
         let partition_data =
-            vec![PartitionProduceData { index: self.index, records: Some(Records::Bytes(batch.into())) }];
+            vec![PartitionProduceData { index: self.index, records: Some(Records::Bytes(batch.finish().into())) }];
         let topic_data =
             vec![TopicProduceData { name: self.topic.name.as_str().into(), topic_id: self.topic.id, partition_data }];
         let request = ProduceRequest { acks: -1, timeout_ms: TIMEOUT_MS, topic_data, ..Default::default() };
-        let answer = clusters.call::<Produce>(self.side, Some(self.leader()?.0), &request)?;
+        let answer = match at {
+            None => clusters.call::<Produce>(self.side, Some(self.leader()?.0), &request)?,
+            Some(_) => clusters.call_as_registry(
+                self.side,
+                self.leader()?.0,
+                &ProduceRequest { acks: CONDITIONAL_ACKS, ..request },
+            )?,
+        };
         let result = answer.read()?.responses.pop().and_then(|mut topic| topic.partition_responses.pop());
         let result = result.ok_or_else(|| self.retry("is missing in a response"))?;
         self.check(result.error_code, "write to", result.error_message.as_deref())

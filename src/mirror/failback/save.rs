@@ -56,7 +56,7 @@ pub(super) fn save<C: Clusters>(clusters: &mut C, logs: &Logs<'_>, found: &Diver
     let new_batch = || Builder::new(Codec::Lz4, None);
     let send = |clusters: &mut C, batch: Builder| {
         let count = batch.len();
-        saved.produce(clusters, batch.finish()).map(|()| clusters.on_saved(&found.topic, count))
+        saved.produce(clusters, batch, None).map(|()| clusters.on_saved(&found.topic, count))
     };
     let mut batch = new_batch();
     passive.scan(clusters, first..found.end, |clusters, header, bytes| {
@@ -162,21 +162,22 @@ pub(super) fn merge_schemas<C: Clusters>(clusters: &mut C, logs: &Logs<'_>) -> R
     let mut latest = 0;
     let mut read = |clusters: &mut C, log: Log<'_>| {
         let (offsets, mut entries) = (log.offsets(clusters)?, Vec::<Entry>::new());
-        log.scan(clusters, offsets, |_, header, bytes| {
+        log.scan(clusters, offsets.clone(), |_, header, bytes| {
             latest = latest.max(header.max_timestamp);
             each_record(log, header, bytes, |record| {
                 entries.extend(record.key.map(|key| (key.to_vec(), record.value.map(<[u8]>::to_vec))));
                 Ok(())
             })
         })?;
-        Ok::<_, Error>(entries)
+        Ok::<_, Error>((entries, offsets.end))
     };
     let (active, passive) = logs.pair(0);
-    let (old, current) = (read(clusters, passive)?, read(clusters, active)?);
-    for (key, value) in clusters.merge_schemas(&current, &old) {
+    let ((old, _), (current, end)) = (read(clusters, passive)?, read(clusters, active)?);
+    // A registration in between refuses the append, and the merge is repeated.
+    for (at, (key, value)) in (end..).zip(clusters.merge_schemas(&current, &old)) {
         let mut batch = Builder::new(Codec::None, None);
         batch.push(latest, Some(&key), value.as_deref(), &[]);
-        active.produce(clusters, batch.finish())?;
+        active.produce(clusters, batch, Some(at))?;
     }
     Ok(())
 }

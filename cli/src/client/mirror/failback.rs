@@ -1,10 +1,12 @@
 //! Runs [`kq::mirror::failback`] over two clients.
 
 use super::POLL_INTERVAL;
+use crate::client::settings::Origin;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::report::{ProgressFn, Reporter};
 use kq::api::Api;
+use kq::api::produce::{CONDITIONAL_CLIENT, Produce, ProduceRequest};
 use kq::client::Response;
 use kq::mirror::failback::{Clusters, Entry, Error, Failback, Plan, Side, Step, saved_topic};
 use kq::types::NodeId;
@@ -92,13 +94,22 @@ impl Clusters for Pair<'_> {
         request: &A::Request<'_>,
     ) -> Result<Response<A>, Error> {
         let kafka = if side == Side::Primary { &mut *self.primary } else { &mut *self.standby };
-        kafka.reset_deadline();
-        let is_known = broker.is_none_or(|id| kafka.cluster.brokers.contains_key(&id));
-        let refreshed = if is_known { Ok(()) } else { kafka.refresh::<&str>(&[]) };
-        refreshed.and_then(|()| kafka.call::<A>(broker.map_or(To::Any, To::Broker), request)).map_err(|failure| {
-            let why = format!("{}: {failure}", side.name());
-            if failure.is_authentication() { Error::Refused(why) } else { Error::Retry(why) }
-        })
+        call::<A>(kafka, side, broker, request)
+    }
+
+    fn call_as_registry(
+        &mut self,
+        side: Side,
+        broker: NodeId,
+        request: &ProduceRequest<'_>,
+    ) -> Result<Response<Produce>, Error> {
+        let mut settings =
+            if side == Side::Primary { self.primary.settings() } else { self.standby.settings() }.clone();
+        settings.all.insert(
+            "client.id".to_owned(),
+            Origin { value: CONDITIONAL_CLIENT.to_owned(), from: "default".to_owned() },
+        );
+        call::<Produce>(&mut Kafka::new(settings), side, Some(broker), request)
     }
 
     fn on_saved(&mut self, topic: &str, records: usize) {
@@ -111,6 +122,21 @@ impl Clusters for Pair<'_> {
         merged.warnings.iter().for_each(|warning| self.reporter.warn(warning));
         merged.records
     }
+}
+
+fn call<A: Api>(
+    kafka: &mut Kafka,
+    side: Side,
+    broker: Option<NodeId>,
+    request: &A::Request<'_>,
+) -> Result<Response<A>, Error> {
+    kafka.reset_deadline();
+    let is_known = broker.is_none_or(|id| kafka.cluster.brokers.contains_key(&id));
+    let refreshed = if is_known { Ok(()) } else { kafka.refresh::<&str>(&[]) };
+    refreshed.and_then(|()| kafka.call::<A>(broker.map_or(To::Any, To::Broker), request)).map_err(|failure| {
+        let why = format!("{}: {failure}", side.name());
+        if failure.is_authentication() { Error::Refused(why) } else { Error::Retry(why) }
+    })
 }
 
 fn refusal(why: &str) -> Failure {

@@ -1,8 +1,8 @@
 //! Creates, changes and describes mirrors, which copy topics from another cluster at the same offsets.
 
 pub mod cutover;
-pub mod failback;
 pub mod differences;
+pub mod failback;
 pub mod plan;
 pub mod source;
 pub mod state;

@@ -1,5 +1,6 @@
 //! `kq mirror failback` and `kq mirror switch`.
 
+use super::cutover::show_differences;
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::Kafka;
@@ -108,9 +109,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
         let (target, source) = if goal == Side::Primary { (primary, standby) } else { (standby, primary) };
         target.reset_deadline();
         if let Some(mirror) = target.mirror(name).ok().filter(|mirror| mirror.state == "mirroring") {
-            after_cutover(target, Some(source), &mirror)
-                .iter()
-                .for_each(|line| ui.warn(format!("on the {to}: {line}")));
+            show_differences(ui, &after_cutover(target, Some(source), &mirror));
         }
     };
     if args.change.dry_run {

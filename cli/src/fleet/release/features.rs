@@ -19,15 +19,17 @@ pub enum StoredFeature {
     /// Metadata for which Kafka has no records, such as mirrors.
     TableRecords,
     StreamsGroups,
+    ReversedMirrors,
 }
 
 impl StoredFeature {
-    const ALL: [StoredFeature; 5] = [
+    const ALL: [StoredFeature; 6] = [
         StoredFeature::Transactions,
         StoredFeature::ShareGroups,
         StoredFeature::SecurityRecords,
         StoredFeature::TableRecords,
         StoredFeature::StreamsGroups,
+        StoredFeature::ReversedMirrors,
     ];
 
     /// The gauge of kqd that is not 0 once the cluster uses the feature. ApiVersions lists features even before that.
@@ -38,6 +40,7 @@ impl StoredFeature {
             StoredFeature::StreamsGroups => "kqd_streams_groups_enabled",
             StoredFeature::SecurityRecords => "kqd_security_entries",
             StoredFeature::TableRecords => "kqd_table_rows",
+            StoredFeature::ReversedMirrors => "kqd_reversed_topics",
         }
     }
 
@@ -47,6 +50,7 @@ impl StoredFeature {
             StoredFeature::Transactions => contains(program, TRANSACTION.name),
             StoredFeature::ShareGroups => contains(program, SHARE.name),
             StoredFeature::StreamsGroups => contains(program, STREAMS.name),
+            StoredFeature::ReversedMirrors => contains(program, self.gauge()),
             // This name is not in a table, so the optimizer may split it into instruction operands.
             StoredFeature::SecurityRecords => {
                 contains(program, "kq.security.records") || contains(program, self.gauge())
