@@ -18,17 +18,21 @@ const TOPICS_EXCLUDE: &str = "topics.exclude";
 const GROUPS_INCLUDE: &str = "groups.include";
 const GROUPS_EXCLUDE: &str = "groups.exclude";
 const ACLS: &str = "acls.enable";
+const QUOTAS: &str = "quotas.enable";
+const USERS: &str = "users.enable";
 const FOLLOW_LOG_START: &str = "follow.log.start";
 const RATE: &str = "max.bytes.per.second";
 const INTERVAL: &str = "sync.interval.ms";
 const FACTOR: &str = "replication.factor";
-const NAMES: [&str; 10] = [
+const NAMES: [&str; 12] = [
     BOOTSTRAP,
     TOPICS_INCLUDE,
     TOPICS_EXCLUDE,
     GROUPS_INCLUDE,
     GROUPS_EXCLUDE,
     ACLS,
+    QUOTAS,
+    USERS,
     FOLLOW_LOG_START,
     RATE,
     INTERVAL,
@@ -59,6 +63,8 @@ pub(crate) struct MirrorSettings {
     pub topics: NameFilter,
     pub groups: NameFilter,
     pub copies_acls: bool,
+    pub copies_quotas: bool,
+    pub copies_users: bool,
     pub follows_log_start: bool,
     /// For the whole cluster. 0 is unlimited.
     pub bytes_per_second: i64,
@@ -99,6 +105,8 @@ impl MirrorSettings {
             topics: NameFilter { include: regex(TOPICS_INCLUDE, ".*")?, exclude: regex(TOPICS_EXCLUDE, "")? },
             groups: NameFilter { include: regex(GROUPS_INCLUDE, "(?s).*")?, exclude: regex(GROUPS_EXCLUDE, "")? },
             copies_acls: flag(ACLS, "false")?,
+            copies_quotas: flag(QUOTAS, "true")?,
+            copies_users: flag(USERS, "false")?,
             follows_log_start: flag(FOLLOW_LOG_START, "true")?,
             bytes_per_second: number(RATE, "0", 0, i64::MAX)?,
             sync_interval_ms: number(INTERVAL, "2000", 100, 3_600_000)?,

@@ -91,11 +91,8 @@ impl Kind {
             // A backup has each topic as a remote topic, which names no broker.
             Kind::Topic | Kind::Config(ResourceType::Topic) => (Converted, Copied),
             Kind::Partition => (Converted, Written),
-            Kind::Config(ResourceType::Broker | ResourceType::Group | ResourceType::ClientMetrics) => {
-                (Restored, Untouched)
-            }
-            Kind::Acl => (Restored, Copied),
-            Kind::Quota | Kind::Credential => (Restored, Untouched),
+            Kind::Config(ResourceType::Broker | ResourceType::ClientMetrics) => (Restored, Untouched),
+            Kind::Acl | Kind::Quota | Kind::Credential | Kind::Config(ResourceType::Group) => (Restored, Copied),
             // A restored topic is not mirrored, and the source's secrets stay out of the bucket.
             Kind::Table(Table::Mirror | Table::MirrorSource | Table::MirroredTopic | Table::MirroredAcl) => {
                 (Omitted, Written)

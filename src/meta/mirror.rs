@@ -1,11 +1,14 @@
 //! Mirrors and their topics as rows of the metadata tables, and the changes that an operator asks for.
 
+pub(crate) mod entries;
+
 use super::MetadataRecord;
 use super::codec::fields::{Member, Parsed, Text, parse_flag, row};
 use super::image::{Image, Overrides, TopicImage};
 use crate::config::mirror::MirrorSettings;
 use crate::security::acl::Acl;
 use crate::types::{Millis, Offset, PROMOTED_EPOCH, Partition, TopicId, changes_producers};
+use entries::EntryKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What an AlterMirror request does.
@@ -188,9 +191,14 @@ row! {
 }
 
 row! {
-    /// The ACLs that a mirror has created, and so may delete.
+    /// What a mirror has last seen of its source's ACLs, users, quotas and group settings.
     struct MirroredAcls, enum MirroredAclField {
+        /// The ACLs that the mirror has created or adopted, and so may delete.
         acls: BTreeSet<Acl> => Acl(""),
+        /// The source's fingerprints of the other entries that it has created or adopted.
+        copied: BTreeMap<EntryKey, String> => Copied("copied."),
+        /// The source's fingerprints of the entries that this cluster had already.
+        seen: BTreeMap<EntryKey, String> => Seen("seen."),
     }
 }
 
@@ -213,6 +221,10 @@ row! {
 }
 
 impl Mirror {
+    pub fn is_merging(&self) -> bool {
+        self.state == State::Stopped && self.wants_merge && !self.is_merged
+    }
+
     /// The records that store this as the mirror `name`.
     pub fn records(&self, image: &Image, name: &str) -> Vec<MetadataRecord> {
         image.tables().mirrors.replace(name, self)

@@ -2,6 +2,7 @@
 
 mod describe;
 mod ends;
+mod entries;
 mod promotion;
 mod reports;
 mod stop;

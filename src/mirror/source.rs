@@ -31,7 +31,7 @@ pub(super) enum Purpose {
     /// A copier's lookups of leaders and of log start offsets.
     Lookup,
     Groups,
-    /// The controller's reads of topics, settings and ACLs.
+    /// The controller's reads of topics, settings, ACLs, users and quotas.
     Topics,
     /// The controller's reads of end offsets.
     Ends,
@@ -250,6 +250,12 @@ impl Source {
             Link { id, address, connection, phase: Phase::Negotiating, until, throttled_until: 0 },
         );
         Ok(())
+    }
+
+    /// Whether the broker of [`Source::call_any`] is ready for a call, and has no version of `A` from `version_min` on.
+    pub fn lacks<A: Api>(&self, purpose: Purpose, version_min: i16) -> bool {
+        let link = self.links.get(&(purpose, ANY_BROKER)).filter(|link| matches!(link.phase, Phase::Idle));
+        link.is_some_and(|link| link.connection.version_of::<A>().unwrap_or(-1) < version_min)
     }
 
     /// A call to the broker that answers the purpose's Metadata requests.

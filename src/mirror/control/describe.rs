@@ -36,7 +36,11 @@ impl Control {
                 .map(|_| self.promoter.step().unwrap_or_else(|| "starting".to_owned()).into()),
             promotion_refusal: mirror.refusal.as_deref().map(text),
             problems: self.problems(now, plan).into_iter().map(Into::into).collect(),
-            warnings: warnings.map(|(_, warning)| text(warning)).collect(),
+            warnings: warnings
+                .map(|(_, warning)| warning)
+                .chain(&self.topics.warnings)
+                .map(|warning| text(warning))
+                .collect(),
             topics: plan.topics.iter().map(|(name, topic)| self.describe_topic(state, plan, name, topic)).collect(),
         }
     }

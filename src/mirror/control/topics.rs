@@ -1,7 +1,7 @@
-//! Follows the source's topics, partitions, topic settings and ACLs, in rounds.
+//! Follows the source's topics, partitions, topic settings and entries, in rounds. A merge is a round without topics.
 
+use super::entries::EntryRound;
 use super::{decide, log};
-use crate::api::describe_acls::{DescribeAcls, DescribeAclsRequest};
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use crate::client::{Cluster, Topic};
 use crate::config::excerpt;
@@ -13,7 +13,6 @@ use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::source::{Purpose, Reply, Source};
 use crate::mirror::task::Plan;
 use crate::mirror::{Cx, copied_settings, is_internal_topic};
-use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
 use crate::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,15 +22,13 @@ const TOPICS_PER_REQUEST: usize = 100;
 const MISSING_MS_MAX: Millis = 5_000;
 /// The pause after a round that has failed, unless the interval is shorter.
 const RETRY_MS: Millis = 500;
-/// The filter value that matches any ACL.
-const ANY: i8 = 1;
 
 #[derive(Debug)]
 enum Step {
     Topics,
     /// The topics whose settings are yet to be read. They are taken from the end.
     Settings(Vec<Topic>),
-    Acls,
+    Entries(EntryRound),
 }
 
 #[derive(Debug)]
@@ -54,6 +51,10 @@ pub(super) struct TopicSync {
     /// The last topic whose settings were read again.
     cursor: String,
     missing_since: BTreeMap<String, Millis>,
+    /// The rounds are those of a merge.
+    is_merging: bool,
+    /// The quotas and group settings that the last round has left out.
+    pub warnings: Vec<String>,
     problem: Option<String>,
     topic_problems: BTreeMap<String, String>,
 }
@@ -74,13 +75,20 @@ impl TopicSync {
 
     pub fn problems(&self, plan: &Plan) -> impl Iterator<Item = String> {
         let of_topics = self.topic_problems.iter().map(|(name, why)| format!("topic {}: {why}", excerpt(name)));
-        let is_running = plan.mirror.state == State::Mirroring;
+        let is_running = plan.mirror.state == State::Mirroring || (self.is_merging && plan.mirror.is_merging());
         self.problem.iter().cloned().chain(of_topics).filter(move |_| is_running)
     }
 
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
-        if plan.mirror.state != State::Mirroring {
+        if self.is_merging != plan.mirror.is_merging() {
+            source.close(cx, |purpose| purpose == Purpose::Topics);
+            let (is_merging, warnings) = (plan.mirror.is_merging(), std::mem::take(&mut self.warnings));
+            *self = TopicSync { is_merging, warnings, synced_at: self.synced_at, ..TopicSync::default() };
+            self.restart();
+        }
+        if plan.mirror.state != State::Mirroring && !self.is_merging {
             if self.round.take().is_some() {
+                self.restart();
                 source.close(cx, |purpose| purpose == Purpose::Topics);
             }
             return self.missing_since.clear();
@@ -111,7 +119,7 @@ impl TopicSync {
             self.wants_everything = self.next_at == Millis::MIN;
         }
         let interval_ms = source.settings.sync_interval_ms;
-        let is_retry = self.problem.is_some() || self.wants_everything;
+        let is_retry = self.problem.is_some() || self.wants_everything || self.is_merging;
         self.next_at = cx.now + if is_retry { interval_ms.min(RETRY_MS) } else { interval_ms };
         cx.wake_at(self.next_at);
     }
@@ -125,12 +133,17 @@ impl TopicSync {
     ) -> Option<Result<(), String>> {
         loop {
             let result = match &mut round.step {
+                // The metadata shows that the right cluster answers.
+                Step::Topics if self.is_merging => {
+                    source.metadata(cx, Purpose::Topics, || Some(Vec::new()))?.map(|_| {
+                        round.step = Step::Entries(EntryRound::new(source));
+                    })
+                }
                 Step::Topics => source.metadata(cx, Purpose::Topics, || None)?.map(|cluster| {
                     round.step = Step::Settings(self.on_topics(cx, source, plan, cluster, round.is_complete));
                 }),
-                Step::Settings(topics) if topics.is_empty() && !source.settings.copies_acls => return Some(Ok(())),
                 Step::Settings(topics) if topics.is_empty() => {
-                    round.step = Step::Acls;
+                    round.step = Step::Entries(EntryRound::new(source));
                     Ok(())
                 }
                 Step::Settings(topics) => {
@@ -141,11 +154,16 @@ impl TopicSync {
                     let is_read = reply.and_then(|reply| self.on_settings(cx, source, plan, topics, &reply));
                     is_read.map(|is_read| round.is_complete &= is_read)
                 }
-                Step::Acls => {
-                    let reply = source.call_any::<DescribeAcls>(cx, Purpose::Topics, describe_all_acls)?;
-                    let copied =
-                        reply.and_then(|reply| read_acls(&reply)).and_then(|acls| copy_acls(cx, source, plan, acls));
-                    return Some(copied.map_err(|why| format!("ACLs are not copied: {why}")));
+                Step::Entries(entries) => {
+                    let result = entries.poll(cx, source, plan)?;
+                    self.warnings = std::mem::take(&mut entries.warnings);
+                    round.is_complete &= entries.is_complete;
+                    if self.is_merging && entries.is_complete && result.is_ok() {
+                        decide(cx, |controller| {
+                            controller.decide_mirror_rows(&plan.name, |mirror, _| mirror.is_merged = mirror.wants_merge)
+                        });
+                    }
+                    return Some(result);
                 }
             };
             if result.is_err() {
@@ -298,59 +316,4 @@ fn describe_configs(topics: &[Topic]) -> DescribeConfigsRequest<'static> {
         configuration_keys: None,
     };
     DescribeConfigsRequest { resources: topics.iter().map(resource).collect(), ..Default::default() }
-}
-
-fn describe_all_acls() -> DescribeAclsRequest<'static> {
-    DescribeAclsRequest {
-        resource_type_filter: ANY,
-        resource_name_filter: None,
-        pattern_type_filter: ANY,
-        principal_filter: None,
-        host_filter: None,
-        operation: ANY,
-        permission_type: ANY,
-    }
-}
-
-/// Fails rather than return a part, because a missing ACL would be deleted, and a missing DENY grants access.
-fn read_acls(reply: &Reply<DescribeAcls>) -> Result<Vec<Acl>, String> {
-    let response = reply.read()?;
-    if response.error_code != 0 {
-        return Err(format!("the source refuses to describe them with {}", ErrorCode::from_code(response.error_code)));
-    }
-    let mut acls = Vec::new();
-    for resource in &response.resources {
-        for entry in &resource.acls {
-            let known = || {
-                Some(Acl {
-                    kind: ResourceKind::from_code(resource.resource_type)?,
-                    pattern: PatternType::from_code(resource.pattern_type)?,
-                    name: resource.resource_name.to_string(),
-                    principal: entry.principal.to_string(),
-                    host: entry.host.to_string(),
-                    operation: Operation::from_code(entry.operation)?,
-                    permission: Permission::from_code(entry.permission_type)?,
-                })
-            };
-            let acl = known().ok_or_else(|| "its type is unknown".to_owned()).and_then(|acl| acl.check().map(|()| acl));
-            acls.push(
-                acl.map_err(|why| format!("an ACL for {} is invalid here: {why}", excerpt(&resource.resource_name)))?,
-            );
-        }
-    }
-    Ok(acls)
-}
-
-fn copy_acls(cx: &mut Cx<'_, '_>, source: &Source, plan: &Plan, acls: Vec<Acl>) -> Result<(), String> {
-    let mut result = Ok(());
-    // The setting may have been turned off while the request was in flight.
-    if source.settings.copies_acls {
-        decide(cx, |controller| {
-            controller.decide_mirrored_acls(&plan.name, acls).unwrap_or_else(|refusal| {
-                result = Err(refusal.message);
-                Vec::new()
-            })
-        });
-    }
-    result
 }
