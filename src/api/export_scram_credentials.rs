@@ -8,11 +8,12 @@ use crate::config::excerpt;
 use crate::config::security::Mechanism;
 use crate::error::ErrorCode;
 use crate::message;
+use crate::meta::mirror::entries::EntryKind;
 use crate::meta::{Image, SCRAM_MECHANISMS, SCRAM_USER_BYTES_MAX, SecurityChange};
 use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
 use crate::step::Effect;
 use crate::wire::{Bytes, Str};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub enum ExportScramCredentials {}
 
@@ -43,6 +44,8 @@ message! {
         salt: Bytes<'a> [0..],
         stored_key: Bytes<'a> [0..],
         server_key: Bytes<'a> [0..],
+        /// The mirrors whose source has another user of this name. Reversing one must not replace that user.
+        separate_in: Vec<Str<'a>> [0..],
     }
 }
 
@@ -115,12 +118,19 @@ fn has_caught_up(broker: &Broker) -> bool {
 
 fn export(image: &Image) -> Vec<ExportedCredential<'static>> {
     let users: BTreeSet<&str> = image.scram_users().collect();
+    let mut separate: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (mirror, row) in image.tables().mirrored_acls.iter() {
+        for key in row.seen.keys().filter(|key| key.kind == EntryKind::User) {
+            separate.entry(&key.resource).or_default().insert(mirror);
+        }
+    }
     let wanted = users.into_iter().flat_map(|user| SCRAM_MECHANISMS.map(|mechanism| (user, mechanism)));
     let exported = wanted.filter_map(|(user, (code, mechanism))| {
         let credential = image.scram_credential(user, mechanism)?;
         Some(ExportedCredential {
             user: user.to_owned().into(),
             mechanism: code,
+            separate_in: separate.get(user).into_iter().flatten().map(|mirror| mirror.to_string().into()).collect(),
             iterations: credential.iterations,
             salt: credential.salt.clone().into(),
             stored_key: credential.stored_key.clone().into(),

@@ -97,14 +97,23 @@ impl Controller {
         };
         let own = keys.iter().filter(|key| kind == EntryKind::User && versions_of(key).is_own());
         let own_users: BTreeSet<String> = own.map(|key| key.resource.clone()).collect();
+        let local_users: BTreeSet<&str> = self.state.scram_users().collect();
         let mut updates = Vec::new();
         for key in keys.into_iter().filter(|key| !listing.unread.contains(&key.resource)) {
             let versions = versions_of(key);
             // Another mechanism would give one of this cluster's users a second password.
             let is_barred = versions.here.is_none() && own_users.contains(&key.resource);
-            let takes_source = !is_barred && versions.takes_source(kind, is_merge);
+            let is_separate = listing.separate.contains(&key.resource) && local_users.contains(key.resource.as_str());
+            // Settings that agree follow from here on, which is how a reversed mirror takes them over.
+            let agrees = matches!(kind, EntryKind::Quota | EntryKind::Group)
+                && versions.base.is_none()
+                && versions.here == versions.source;
+            let takes_source = agrees || (!is_barred && !is_separate && versions.takes_source(kind, is_merge));
             let is_written = takes_source && versions.here != versions.source;
-            let base = versions.next_base(takes_source);
+            let base = match is_separate {
+                true => versions.source.clone().map(|fingerprint| Base { fingerprint, is_copy: false }),
+                false => versions.next_base(takes_source),
+            };
             if is_written || base.as_ref() != versions.base {
                 updates.push(Update { key: key.clone(), is_written, value: listing.entries.get(key).cloned(), base });
             }
@@ -147,11 +156,11 @@ impl Controller {
         }
     }
 
-    /// Makes this cluster's entries the mirror's copies, so that its next rounds make them equal to the source's.
+    /// Makes this cluster's ACLs and users the mirror's copies, so that its next rounds make them equal to the source's.
     pub(super) fn adopt_local_entries(&self, name: &str, mirror: &Mirror) -> Vec<MetadataRecord> {
         let Ok(settings) = MirrorSettings::read(&mirror.settings) else { return Vec::new() };
         let mut row = MirroredAcls::default();
-        for kind in EntryKind::ALL.into_iter().filter(|kind| kind.is_copied(&settings)) {
+        for kind in [EntryKind::Acl, EntryKind::User].into_iter().filter(|kind| kind.is_copied(&settings)) {
             for (key, value) in self.state.entries_of_kind(kind) {
                 if self.is_mirrored_entry(&settings, &key) {
                     row.set_base(&key, Some(Base { fingerprint: kind.fingerprint(&value), is_copy: true }));

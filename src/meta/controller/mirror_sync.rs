@@ -3,19 +3,12 @@
 
 use super::mirror::cancel_promotion;
 use super::{ConfigChange, Controller, DryRun, MorePartitions, NewTopic, Reply};
-use crate::meta::codec::fields::Text;
 use crate::meta::image::{Overrides, ResourceType, TopicImage};
 use crate::meta::kind::Kind;
-use crate::meta::mirror::{Mirror, MirroredAcls, MirroredTopic, State};
-use crate::meta::security::SecurityChange;
+use crate::meta::mirror::{Mirror, MirroredTopic, State};
 use crate::meta::snapshot::full_partition_record;
 use crate::meta::{MetadataRecord, PartitionImage, Refusal};
-use crate::security::acl::Acl;
 use crate::types::{Millis, Partition, TopicId, next_epoch_range};
-use std::collections::BTreeSet;
-
-/// Maximum number of ACLs that one decision changes.
-const ACL_CHANGES_MAX: usize = 2_000;
 
 /// A topic as its source describes it.
 pub(crate) struct SourceTopic {
@@ -129,38 +122,9 @@ impl Controller {
         records.extend(row.records(&self.state, &source.name));
         Ok(records)
     }
-
-    /// Adds the source's ACLs, and deletes those that the mirror has added and the source no longer has.
-    pub(crate) fn decide_mirrored_acls(&self, mirror: &str, source: Vec<Acl>) -> Result<Vec<MetadataRecord>, Refusal> {
-        if self.state.mirror(mirror).is_none_or(|mirror| mirror.state != State::Mirroring) {
-            return Ok(Vec::new());
-        }
-        let source: BTreeSet<Acl> = source.into_iter().collect();
-        let mut own = self.state.mirrored_acls(mirror).clone();
-        let obsolete = self.state.acls().iter().filter(|acl| own.contains(*acl) && !source.contains(*acl));
-        let mut missing: Vec<Acl> = source.iter().filter(|acl| !self.state.acls().contains(acl)).cloned().collect();
-        missing.sort_by_cached_key(Acl::to_stored);
-        let mut changes: Vec<SecurityChange> = missing.into_iter().map(SecurityChange::AddAcl).collect();
-        changes.extend(obsolete.cloned().map(SecurityChange::RemoveAcl));
-        // If the changes take several decisions, nobody has a right in between that they have neither before nor after.
-        changes.sort_by_key(widens_access);
-        changes.truncate(ACL_CHANGES_MAX);
-        for change in &changes {
-            match change {
-                SecurityChange::AddAcl(acl) => own.insert(acl.clone()),
-                SecurityChange::RemoveAcl(acl) => own.remove(acl),
-                _ => false,
-            };
-        }
-        if changes.is_empty() {
-            own.retain(|acl| source.contains(acl));
-        }
-        let rows = self.state.tables().mirrored_acls.replace(mirror, &MirroredAcls { acls: own });
-        Ok(checked([self.decide_security(changes)?, rows].concat()))
-    }
 }
 
-fn accepted((records, reply): (Vec<MetadataRecord>, Reply)) -> Result<Vec<MetadataRecord>, Refusal> {
+pub(super) fn accepted((records, reply): (Vec<MetadataRecord>, Reply)) -> Result<Vec<MetadataRecord>, Refusal> {
     match reply {
         Reply::Refused(refusal) => Err(refusal),
         _ => Ok(records),
@@ -177,18 +141,9 @@ fn promoted_partitions(topic: &TopicImage) -> impl Iterator<Item = MetadataRecor
 }
 
 /// Holds a mirror to what [`Kind::handling`] says of it.
-fn checked(records: Vec<MetadataRecord>) -> Vec<MetadataRecord> {
+pub(super) fn checked(records: Vec<MetadataRecord>) -> Vec<MetadataRecord> {
     for kind in records.iter().map(Kind::of) {
         assert!(kind.is_changed_by_mirrors(), "a mirror leaves {kind:?} untouched");
     }
     records
-}
-
-fn widens_access(change: &SecurityChange) -> bool {
-    use crate::security::acl::Permission;
-    match change {
-        SecurityChange::AddAcl(acl) => acl.permission == Permission::Allow,
-        SecurityChange::RemoveAcl(acl) => acl.permission == Permission::Deny,
-        _ => false,
-    }
 }

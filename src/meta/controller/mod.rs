@@ -17,6 +17,7 @@ mod elect;
 mod features;
 mod limits;
 mod mirror;
+mod mirror_entries;
 mod mirror_reversal;
 pub(crate) mod mirror_settings;
 pub(crate) mod mirror_sync;

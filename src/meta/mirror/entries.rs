@@ -111,6 +111,8 @@ pub(crate) struct Listing {
     pub entries: Entries,
     /// The resources whose entries are unknown, and so stay as they are.
     pub unread: BTreeSet<String>,
+    /// The users that each cluster has created for itself, such as its administrator.
+    pub separate: BTreeSet<String>,
     /// Why something is left out.
     pub warning: Option<String>,
 }

@@ -48,7 +48,7 @@ impl EntryRound {
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) -> Polled<()> {
         while let Some(&kind) = self.kinds.last() {
             let not_copied = |why: String| format!("{} are not copied: {why}", kind.plural());
-            let answer = match self.read(cx, source, kind)? {
+            let answer = match self.read(cx, source, plan, kind)? {
                 Ok(answer) => answer,
                 Err(why) => return Some(Err(not_copied(why))),
             };
@@ -63,7 +63,7 @@ impl EntryRound {
         Some(if self.problems.is_empty() { Ok(()) } else { Err(self.problems.join("; ")) })
     }
 
-    fn read(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, kind: EntryKind) -> Polled<Answer> {
+    fn read(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan, kind: EntryKind) -> Polled<Answer> {
         let purpose = Purpose::Topics;
         Some(match kind {
             EntryKind::Acl => source
@@ -74,7 +74,7 @@ impl EntryRound {
             }
             EntryKind::User => source
                 .call_any::<ExportScramCredentials>(cx, purpose, ExportScramCredentialsRequest::default)?
-                .map(|reply| read_users(&reply)),
+                .map(|reply| read_users(&reply, &plan.name)),
             EntryKind::Quota if source.lacks::<DescribeClientQuotas>(purpose, 0) => {
                 Ok(Err("listing them needs Kafka 2.6 or later (hint: set quotas.enable=false)".to_owned()))
             }
@@ -155,10 +155,11 @@ fn check_code(code: i16, right: &str) -> Result<(), String> {
     Err(format!("the source refuses to list them with {code} (hint: the mirror needs {right} on that cluster)"))
 }
 
-fn read_users(reply: &Reply<ExportScramCredentials>) -> Answer {
+fn read_users(reply: &Reply<ExportScramCredentials>, mirror: &str) -> Answer {
     let response = reply.read()?;
     check_code(response.error_code, "ALTER")?;
-    response.changes().map(listing_of)
+    let separate = response.credentials.iter().filter(|found| found.separate_in.iter().any(|name| name == mirror));
+    Ok(Listing { separate: separate.map(|found| found.user.to_string()).collect(), ..listing_of(response.changes()?) })
 }
 
 fn read_quotas(reply: &Reply<DescribeClientQuotas>) -> Answer {

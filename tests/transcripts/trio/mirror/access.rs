@@ -86,9 +86,9 @@ fn secured() -> Pair {
 
 #[test]
 fn a_consumers_rights_suffice_and_nothing_is_written_to_the_source() {
-    // Fetch, ListOffsets, Metadata, OffsetFetch, FindCoordinator, ListGroups, ApiVersions, OffsetForLeaderEpoch and
-    // DescribeConfigs.
-    const READS: [i16; 9] = [1, 2, 3, 9, 10, 16, 18, 23, 32];
+    // Fetch, ListOffsets, Metadata, OffsetFetch, FindCoordinator, ListGroups, ApiVersions, OffsetForLeaderEpoch,
+    // DescribeConfigs, DescribeClientQuotas and ListConfigResources.
+    const READS: [i16; 11] = [1, 2, 3, 9, 10, 16, 18, 23, 32, 48, 74];
     let mut pair = secured();
     allow(&mut pair.source, "alice", Operation::Read, ResourceKind::Topic);
     pair.write(&["a"]);

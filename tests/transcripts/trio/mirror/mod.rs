@@ -4,6 +4,7 @@ mod access;
 mod changes;
 mod copying;
 mod cutover;
+mod entries;
 mod groups;
 mod own_settings;
 mod pair;
