@@ -126,6 +126,14 @@ impl ClaimRequest {
         Ok(Claimed { claim, restart, transactions })
     }
 
+    /// Like [`ClaimRequest::run`], while the topic is being truncated. An in-sync replica may then have emptied its log
+    /// to start again from the bucket, so one that lacks records has not diverged.
+    pub async fn run_for_truncation(mut self, store: Store, cache: Cache) -> StoreResult<Claimed> {
+        let stored = load_manifest(&store, self.topic_id, self.partition).await?;
+        self.may_restart |= self.is_tiered && stored.is_some_and(|(manifest, _)| manifest.diverged_at == 0);
+        self.run(store, cache).await
+    }
+
     /// Refuses to replace a lost manifest, because its segments would be deleted as orphans.
     async fn check_unused(&self, store: &Store) -> StoreResult<()> {
         let prefix = partition_prefix(self.topic_id, self.partition);

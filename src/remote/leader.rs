@@ -7,7 +7,7 @@ use super::format::damaged;
 use super::manifest::{Manifest, TopicInfo, encode_page};
 use super::read::RemoteLog;
 use super::retention::{Dropped, Retention, advance_start, summarize};
-use super::segment::{SegmentUploader, local_error};
+use super::segment::{SegmentUploader, Source, local_error};
 use super::store::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use crate::config::remote::TopicRemoteSettings;
 use crate::config::{RemoteSettings, TopicSettings};
@@ -386,7 +386,7 @@ impl LeaderTask {
             let name = object_name(uploader.manifest, uploader.manifest.end, "segment");
             keys.push(uploader.manifest.key_of(&name));
             progress.uploads += 1;
-            progress.uploaded_bytes += uploader.upload(name, *end, &mut *source).await?;
+            progress.uploaded_bytes += uploader.upload(name, *end, Source::Local(&mut *source)).await?;
         }
         // A deposed leader truncates its files in place.
         if !self.topic.compact && local.is_outdated() { Err(rewritten()) } else { Ok(keys) }

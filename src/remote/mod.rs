@@ -28,6 +28,7 @@ mod segment;
 mod store;
 #[cfg(test)]
 mod tests;
+mod truncate;
 
 pub use manifest::{
     Manifest, PageSummary, RemoteSegment, TOPICS_PREFIX, TopicInfo, manifest_key, partition_prefix, topic_prefix,
@@ -43,3 +44,4 @@ pub(crate) use follower::FollowerTask;
 pub(crate) use join::join_all;
 pub(crate) use leader::{Backlog, LeaderTask, Mode, Progress, Safeguards};
 pub(crate) use read::{RemoteLog, RemoteRead};
+pub(crate) use truncate::TruncationTask;

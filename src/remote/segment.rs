@@ -6,6 +6,7 @@
 
 use super::format::{damaged, read_bytes, read_list, read_size, read_text, seal, unseal, write_bytes, write_list};
 use super::manifest::{Manifest, RemoteSegment};
+use super::read::RemoteLog;
 use super::store::{Store, StoreError, StoreErrorKind, StoreResult, Upload};
 use crate::log::{BatchSource, DiskError};
 use crate::record::batch;
@@ -18,6 +19,8 @@ use std::ops::Range;
 pub(super) const INDEX_MAGIC: &[u8; 4] = b"KQRI";
 /// A block ends with the batch that takes it to this size.
 const BLOCK_BYTES: usize = 64 << 10;
+/// The size of one read from a segment that is uploaded again.
+const CHUNK_BYTES: u32 = 1 << 20;
 
 /// Consecutive whole batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +87,28 @@ impl SegmentIndex {
     }
 }
 
+/// Where the batches of an upload come from.
+pub(super) enum Source<'a> {
+    Local(&'a mut dyn BatchSource),
+    /// The offsets that are yet to be read.
+    Remote(&'a RemoteLog, Range<Offset>),
+}
+
+impl Source<'_> {
+    /// The next whole batches. Empty at the end.
+    async fn next_chunk(&mut self) -> StoreResult<Vec<u8>> {
+        match self {
+            Source::Local(source) => source.next_chunk().map_err(local_error),
+            Source::Remote(log, offsets) => {
+                let chunk = log.read(offsets.start, offsets.end, CHUNK_BYTES, true).await?.batches;
+                let ends = batch::batches(&chunk).map_while(Result::ok).map(|(header, _)| header.next_offset());
+                offsets.start = ends.max().unwrap_or(offsets.end);
+                Ok(chunk)
+            }
+        }
+    }
+}
+
 /// Uploads consecutive segments, and adds them to a manifest that is yet to be written.
 pub(super) struct SegmentUploader<'a> {
     pub store: &'a Store,
@@ -98,7 +123,7 @@ pub(super) struct SegmentUploader<'a> {
 
 impl SegmentUploader<'_> {
     /// Uploads the batches from the manifest's end up to `end` as the object `name`, and returns their size.
-    pub async fn upload(&mut self, name: String, end: Offset, source: &mut dyn BatchSource) -> StoreResult<u64> {
+    pub async fn upload(&mut self, name: String, end: Offset, source: Source<'_>) -> StoreResult<u64> {
         assert!(end > self.manifest.end, "an upload extends the manifest");
         let (store, key) = (self.store, self.manifest.key_of(&name));
         let mut upload = store.upload(&key);
@@ -122,12 +147,12 @@ impl SegmentUploader<'_> {
         upload: &mut (dyn Upload + '_),
         name: String,
         end: Offset,
-        source: &mut dyn BatchSource,
+        mut source: Source<'_>,
     ) -> StoreResult<RemoteSegment> {
         let (base, mut index) = (self.manifest.end, SegmentIndex::default());
         let mut has_untimed = false;
         loop {
-            let chunk = source.next_chunk().map_err(local_error)?;
+            let chunk = source.next_chunk().await?;
             if chunk.is_empty() {
                 break;
             }

@@ -379,6 +379,10 @@ impl Follower {
         let to = if Flaw::CutAtHighWatermark.is_planted() { self.local.high_watermark } else { to };
         // A tiered log keeps the epochs and the producer state of the records before its local start.
         let is_emptied = to == self.local.start && to < self.local.end && self.local.log_start() == to;
+        if to < self.local.start && self.local.remote_start.is_some() {
+            // The state at `to` comes from the leader's records, or from the remote store if they have moved there.
+            return Step::Restart(leader_log_start.max(0), &[]);
+        }
         if to < self.local.start || is_emptied {
             return Step::Restart(to.max(leader_log_start), &[]);
         }

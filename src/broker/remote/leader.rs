@@ -1,6 +1,7 @@
 //! Starts a leader's tasks, and applies their results to the replica.
 
 use super::status::Operation;
+use super::truncate::Truncation;
 use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, closed_log, interval_ms};
 use crate::broker::context::Cx;
 use crate::broker::continuation::{ControllerCall, remote_call};
@@ -31,7 +32,8 @@ const AUDIT_AGES: i64 = 6;
 #[derive(Debug)]
 pub(super) struct LeaderState {
     /// `None` before the first claim, during a task, and after a failure.
-    claim: Option<Claim>,
+    pub claim: Option<Claim>,
+    pub truncation: Option<Truncation>,
     /// The last manifest that this leader has written.
     pub manifest: Option<Arc<Manifest>>,
     /// The number and the size of its segments.
@@ -60,6 +62,7 @@ impl LeaderState {
     pub fn new(cx: &Cx<'_, '_>, hosted: &HostedPartition, settings: &RemoteSettings) -> Self {
         LeaderState {
             claim: None,
+            truncation: None,
             manifest: None,
             remote_size: (0, 0),
             backlog: Backlog::default(),
@@ -99,7 +102,7 @@ impl LeaderState {
         assert!(self.suspect.is_none() || self.loss.is_some(), "a gap is reported until an audit succeeds");
     }
 
-    fn accept(&mut self, claim: Claim) {
+    pub fn accept(&mut self, claim: Claim) {
         let manifest = Arc::clone(&claim.manifest);
         self.remote_size = (manifest.segment_count(), manifest.bytes());
         if self.manifest.as_ref().is_none_or(|known| known.complete_at != manifest.complete_at) {
@@ -161,6 +164,9 @@ impl RemoteLogManager {
         {
             return None;
         }
+        if hosted.is_truncating() {
+            return Some("its truncation");
+        }
         if leader.last_stable_offset() < end {
             return Some(if leader.high_watermark() < end { "its replicas" } else { "an open transaction" });
         }
@@ -183,6 +189,9 @@ impl RemoteLogManager {
         let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
         let state = &mut tracked.leader;
         let (Some(claim), Ok(leader)) = (&state.claim, hosted.leader()) else { return self.claim(cx, hosted, log) };
+        if hosted.is_truncating() {
+            return self.run_truncation(cx, replicas, log);
+        }
         let (manifest, is_complete) = (&claim.manifest, state.is_complete(leader));
         // An earlier leader's clock may have been ahead.
         let now = cx.state.clocks().0;
@@ -239,9 +248,12 @@ impl RemoteLogManager {
             local_epochs: local_epochs.entries().to_vec(),
         };
         let (cache, known_end) = (self.limited_cache(), known.map_or(0, |manifest| manifest.end));
-        let known = known.cloned();
+        let (known, is_truncating) = (known.cloned(), hosted.is_truncating());
         let work = move |store: Store, local: Snapshot| async move {
-            let result = request.run(Store::clone(&store), cache).await;
+            let result = match is_truncating {
+                true => request.run_for_truncation(Store::clone(&store), cache).await,
+                false => request.run(Store::clone(&store), cache).await,
+            };
             if let Some(known) =
                 known.filter(|_| result.as_ref().is_err_and(|error| error.kind == StoreErrorKind::Fenced))
                 && let Ok(keys) = store.list(&known.key_of("")).await
@@ -276,7 +288,7 @@ impl RemoteLogManager {
         };
         if let Some(seed) = restart {
             // The new log begins another term, whose claim confirms it.
-            return replicas.restart_with(cx, log, seed);
+            return self.restart_leader(cx, replicas, log, seed);
         }
         let manifest = Arc::clone(&claim.manifest);
         tracked.leader.accept(claim);
@@ -298,8 +310,12 @@ impl RemoteLogManager {
     ) {
         let cache = self.limited_cache();
         let hosted = replicas.hosted(log).expect(IS_HOSTED);
+        if hosted.is_truncating() {
+            return self.run_truncation(cx, replicas, log);
+        }
         let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
         let (remote, state, now) = (hosted.remote.settings, &mut tracked.leader, cx.state.clocks().0);
+        state.truncation = None;
         let claim = state.claim.take().expect("a leader's task follows a claim");
         let leader = hosted.leader().expect("a leader that serves does so until its term ends");
         let mode = Mode::of(&remote).expect("a replica with a role uses the store");
@@ -446,7 +462,7 @@ fn topic_info(cx: &Cx<'_, '_>, hosted: &HostedPartition) -> TopicInfo {
 }
 
 /// Lets readers use a manifest. A backup, and a history that the log does not continue, add nothing to the local log.
-fn publish(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, manifest: Arc<Manifest>) {
+pub(super) fn publish(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, manifest: Arc<Manifest>) {
     // A held leader that is released may still have to wait for a new leader epoch.
     let Ok(start) = replicas.leader_at(log, -1).map(Leader::start) else { return };
     let is_served = manifest.is_tiered && manifest.diverged_at == 0;

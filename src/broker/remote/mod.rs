@@ -9,6 +9,7 @@ mod jobs;
 mod leader;
 mod read;
 mod status;
+mod truncate;
 
 pub(crate) use read::{ReadFailure, ReadResult};
 

@@ -8,6 +8,7 @@ use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::config::remote::TopicRemoteSettings;
 use crate::log::{LogSeed, Truncation};
+use crate::meta::mirror::State as MirrorState;
 use crate::planted::Flaw;
 use crate::remote::Manifest;
 use crate::step::Effect;
@@ -30,6 +31,11 @@ pub(crate) struct RemoteState {
 }
 
 impl HostedPartition {
+    /// Whether a reversed mirror is removing the partition's tail, so that uploads and retention wait.
+    pub(crate) fn is_truncating(&self) -> bool {
+        self.mirror_state == Some(MirrorState::Truncating)
+    }
+
     /// Decides whether a replica that is elected and could lead (`may_lead`) must wait for the remote store.
     pub(super) fn hold_for_remote_store(&mut self, cx: &Cx<'_, '_>, may_lead: bool) -> bool {
         self.remote.is_held = false;
@@ -121,6 +127,9 @@ impl ReplicaManager {
     /// Deletes the local records of a tiered partition below `start`, which the remote store has.
     pub(crate) fn trim_local(&mut self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
         let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
+        if hosted.is_truncating() {
+            return;
+        }
         // Readers turn to the remote store before storage deletes anything.
         match &mut hosted.state {
             State::Online(leader) if start > leader.start() => leader.trimmed_to(start),

@@ -3,6 +3,7 @@
 mod fencing;
 mod segments;
 mod store;
+mod truncation;
 
 use super::*;
 use crate::config::remote::TopicRemoteSettings;
