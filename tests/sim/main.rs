@@ -5,10 +5,11 @@
 //! transactions, share groups and streams groups on such clusters, and a mirror between two of them. A third of the
 //! clusters use ZooKeeper. A seed reproduces a failure:
 //! `KQ_SEED=17 cargo test --profile ci --test sim`, or `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`,
-//! `KQ_TXN_SEED=17`, `KQ_SHARE_SEED=17`, `KQ_STREAMS_SEED=17`, `KQ_MIRROR_SEED=17`, `KQ_TIERED_SEED=17`.
+//! `KQ_TXN_SEED=17`, `KQ_SHARE_SEED=17`, `KQ_STREAMS_SEED=17`, `KQ_MIRROR_SEED=17`, `KQ_FAILBACK_SEED=17`,
+//! `KQ_TIERED_SEED=17`.
 //!
 //! `KQ_SIM_SEEDS` sets the number of seeds, `KQ_CLUSTER_SEEDS` overrides it for clusters, and `KQ_FIRST_SEED` sets the
-//! first seed. Share groups run half as many, streams groups and lost quorums a fifth, and mirrors a 25th.
+//! first seed. Share groups run half as many, streams groups and lost quorums a fifth, mirrors and failbacks a 25th.
 //! `KQ_SIM_GO_ON` reports all failing seeds instead of stopping at the first.
 
 #![allow(clippy::disallowed_methods, reason = "environment variables select the seeds")]
@@ -52,7 +53,7 @@ fn seeds((name, _): Kind) -> u64 {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
         "KQ_SHARE_SEED" => all / 2,
         "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" => all / 5,
-        "KQ_MIRROR_SEED" => (all / 25).max(4),
+        "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => (all / 25).max(4),
         "KQ_RECREATED_TOPIC_SEED" | "KQ_TIERED_SCENARIO_SEED" => all / 10,
         _ => all,
     }
@@ -77,6 +78,8 @@ const SHARES: Kind = ("KQ_SHARE_SEED", cluster::shares::run);
 const STREAMS: Kind = ("KQ_STREAMS_SEED", cluster::streams::run);
 /// A mirror between two clusters, and its promotion or failover.
 const MIRRORS: Kind = ("KQ_MIRROR_SEED", cluster::mirror::run);
+/// Two clusters that fail over and back.
+const FAILBACKS: Kind = ("KQ_FAILBACK_SEED", cluster::mirror::failback::run);
 /// Scripted scenarios that random runs hit too rarely.
 const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::scenarios::earlier_fetch);
 const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::scenarios::late_answer);
@@ -88,7 +91,7 @@ const LOST_QUORUM: Kind = ("KQ_LOST_QUORUM_SEED", cluster::lost_quorum::run);
 const TIERED: Kind = ("KQ_TIERED_SEED", cluster::tiering::run);
 /// Unclean elections, outages of the store, and restores.
 const TIERED_SCENARIOS: Kind = ("KQ_TIERED_SCENARIO_SEED", cluster::tiering::scenarios::run);
-const KINDS: [Kind; 15] = [
+const KINDS: [Kind; 16] = [
     DATA,
     GROUPS,
     QUORUM,
@@ -97,6 +100,7 @@ const KINDS: [Kind; 15] = [
     SHARES,
     STREAMS,
     MIRRORS,
+    FAILBACKS,
     EARLIER_FETCH,
     LATE_ANSWER,
     MEETING_CHANGES,
@@ -197,6 +201,13 @@ fn share_quarter(first: u64) {
     );
     let counts = [all.crashes, all.assignments, all.reads, all.commits, all.dead_letters];
     assert!(!counts.contains(&0), "the simulation made no progress");
+}
+
+fn failback_seeds(quarters: [u64; 2]) {
+    let [Some(one), Some(other)] = quarters.map(|first| quarter(FAILBACKS, first)) else { return };
+    let (crashes, acks, saved) = (one.crashes + other.crashes, one.acks + other.acks, one.reads + other.reads);
+    println!("{crashes} crashes, {acks} records acknowledged, {saved} saved");
+    assert!(crashes > 0 && acks > 0 && saved > 0, "the simulation made no progress");
 }
 
 fn mirror_seeds(quarters: [u64; 2]) {
@@ -338,6 +349,16 @@ fn mirrors_last_half() {
 }
 
 #[test]
+fn failbacks_first_half() {
+    failback_seeds([0, 1]);
+}
+
+#[test]
+fn failbacks_last_half() {
+    failback_seeds([2, 3]);
+}
+
+#[test]
 fn quorum_first_half() {
     quorum_seeds([0, 1]);
 }
@@ -451,7 +472,7 @@ fn the_same_seed_gives_the_same_run() {
     for kind in KINDS {
         // Runs with a mirror or a remote store are long.
         let seeds = match kind.0 {
-            "KQ_MIRROR_SEED" => 2,
+            "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => 2,
             name if name.starts_with("KQ_TIERED") => 5,
             _ => 20,
         };

@@ -35,13 +35,15 @@ const INLINE_SEEDS: [u64; 30] = [
 pub struct Shape {
     rng: Rng,
     uses_writers: bool,
+    /// No log gets a small `retention.bytes`.
+    pub keeps_records: bool,
 }
 
 impl Shape {
     /// Three quarters of the seeds use writers. That choice takes no number from `rng`.
     pub fn new(seed: u64, rng: &mut Rng) -> Shape {
         let uses_writers = !INLINE_SEEDS.contains(&seed) && !Rng::new(!seed).one_in(4);
-        Shape { rng: Rng::new(rng.bits()), uses_writers }
+        Shape { rng: Rng::new(rng.bits()), uses_writers, keeps_records: false }
     }
 }
 
@@ -109,7 +111,7 @@ impl Storage {
         if shape.uses_writers {
             manager.use_writers();
         }
-        let mut shape = shape.rng.clone();
+        let (keeps_records, mut shape) = (shape.keeps_records, shape.rng.clone());
         Ok(Storage {
             manager,
             pass: Pass::default(),
@@ -120,7 +122,7 @@ impl Storage {
             tick_at: None,
             names: BTreeMap::new(),
             is_ready: false,
-            retention_bytes: if shape.one_in(3) { 4000 + shape.below(8000) } else { -1 },
+            retention_bytes: if shape.one_in(3) && !keeps_records { 4000 + shape.below(8000) } else { -1 },
             segment_bytes: 600 + shape.below(4000) as u32,
             index_interval_bytes: 1 + shape.below(500) as u32,
             unreadable: 0,

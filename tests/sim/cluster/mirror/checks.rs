@@ -139,7 +139,7 @@ impl Pair {
     }
 
     /// Checks that each replica gives a `read_committed` consumer exactly the batches that the log's markers commit.
-    fn check_read_committed(&mut self, partition: TopicPartition) -> Result<(), String> {
+    pub(super) fn check_read_committed(&mut self, partition: TopicPartition) -> Result<(), String> {
         for (host, log) in self.target.replicas(partition) {
             let all = outcomes(&log, log.start);
             if let Some((header, ..)) = all.iter().find(|(header, _, outcome)| outcome.is_none() && header.count > 0) {

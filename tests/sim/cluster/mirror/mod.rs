@@ -3,6 +3,7 @@
 //! or a failover, with crashes at its steps, and new clients then write to the target.
 
 mod checks;
+pub mod failback;
 mod link;
 mod operator;
 
@@ -39,6 +40,8 @@ struct Pair {
     source: Cluster,
     target: Cluster,
     link: Link,
+    /// From the source's nodes to the target, for a reversed mirror.
+    reverse_link: Link,
     rng: Rng,
     /// Offsets at which the target has accepted the operator's writes during the cutover.
     early_writes: Vec<Offset>,
@@ -119,7 +122,7 @@ impl Pair {
             source.hosts.iter_mut().for_each(|host| host.cluster_id = Some(Uuid([8; 16])));
         }
         let target = new_cluster(rng.bits(), topics, Vec::new());
-        Pair { source, target, link: Link::default(), rng, early_writes: Vec::new() }
+        Pair { source, target, link: Link::default(), reverse_link: Link::default(), rng, early_writes: Vec::new() }
     }
 
     fn migrate(&mut self, cutover: MirrorAction) -> Result<(), String> {
@@ -136,7 +139,7 @@ impl Pair {
             self.source.start_faults();
             self.target.start_faults();
         }
-        self.create_mirror()?;
+        self.create_mirror(&[])?;
         self.await_topics()?;
         self.await_first_copies()?;
         for cluster in [&mut self.source, &mut self.target] {
@@ -214,6 +217,7 @@ impl Pair {
             self.source.advance(self.source.now + 1);
             self.target.advance(self.target.now + 1);
             self.link.exchange(&mut self.source, &mut self.target);
+            self.reverse_link.exchange(&mut self.target, &mut self.source);
         }
     }
 

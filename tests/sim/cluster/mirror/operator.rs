@@ -18,7 +18,7 @@ use kq::wire::header::RequestHeader;
 use kq::wire::{Message, Records, Writer};
 use std::collections::BTreeSet;
 
-const NAME: &str = "old";
+pub const NAME: &str = "old";
 const REQUEST_TIMEOUT_MS: Millis = 150;
 /// Random faults end once a step of the operator has taken this long, in milliseconds.
 const FAULTS_MS_MAX: Millis = 1_000;
@@ -27,7 +27,7 @@ const STEP_MS_MAX: Millis = 60_000;
 /// Maximum delay from the start of a cutover step to its crash, in milliseconds.
 const CRASH_DELAY_MS_MAX: Millis = 40;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Source,
     Target,
@@ -44,7 +44,7 @@ fn unfounded_failure<'m>(mirror: &'m DescribedMirror<'_>) -> Option<&'m str> {
 }
 
 impl Pair {
-    fn side(&mut self, side: Side) -> &mut Cluster {
+    pub(super) fn side(&mut self, side: Side) -> &mut Cluster {
         match side {
             Side::Source => &mut self.source,
             Side::Target => &mut self.target,
@@ -62,11 +62,21 @@ impl Pair {
         let header = RequestHeader { api_key: M::KEY, api_version: version, correlation_id: 7, client_id: None };
         header.encode(&mut writer, version >= M::FLEXIBLE_FROM);
         request.write(&mut writer, version);
+        self.ask_with_frame((side, host), writer.into_bytes(), REQUEST_TIMEOUT_MS)
+    }
+
+    /// Like [`Pair::ask`], for an encoded request without its length.
+    pub(super) fn ask_with_frame(
+        &mut self,
+        (side, host): (Side, Option<usize>),
+        frame: Vec<u8>,
+        timeout_ms: Millis,
+    ) -> Option<Vec<u8>> {
         let cluster = self.side(side);
         let host = host.unwrap_or_else(|| cluster.rng.below(cluster.brokers));
         let conn = cluster.connect_from_outside(host);
-        cluster.post(conn, Direction::ToServer, Packet::Frame(writer.into_bytes()));
-        self.advance_until(REQUEST_TIMEOUT_MS, |pair| pair.side(side).outbox.contains_key(&conn));
+        cluster.post(conn, Direction::ToServer, Packet::Frame(frame));
+        self.advance_until(timeout_ms, |pair| pair.side(side).outbox.contains_key(&conn));
         let response = self.side(side).outbox.get_mut(&conn).and_then(|arrived| arrived.pop_front()).flatten();
         self.side(side).close_from_outside(conn);
         response
@@ -101,7 +111,7 @@ impl Pair {
         if response.error_code == 0 { Ok(()) } else { Err(format!("{action:?} gets {response:?}")) }
     }
 
-    pub(super) fn create_mirror(&mut self) -> Result<(), String> {
+    pub(super) fn create_mirror(&mut self, more: &[(&'static str, &'static str)]) -> Result<(), String> {
         let setting = |(name, value): (&'static str, &'static str)| MirrorSetting {
             name: name.into(),
             value: Some(value.into()),
@@ -110,6 +120,7 @@ impl Pair {
         let mut settings = Vec::from(settings.map(setting));
         // Otherwise it depends on how many brokers are running.
         settings.push(setting(("replication.factor", "3")));
+        settings.extend(more.iter().copied().map(setting));
         let request = AlterMirrorRequest { settings, ..Default::default() };
         self.retry(|pair| pair.try_alter(MirrorAction::Create, request.clone()))
     }
@@ -158,7 +169,7 @@ impl Pair {
             // The step's text may have numbers that change.
             let step: String = mirror.promotion_step.as_deref().unwrap_or_default().replace(char::is_numeric, "");
             if is_requested && steps.insert((mirror.topics.first().map(|topic| topic.state.to_string()), step)) {
-                pair.crash_soon();
+                pair.crash_soon(Side::Target);
             }
             if is_in(&["stopped"]) {
                 let partitions = mirror.topics.iter().enumerate().flat_map(|(index, topic)| {
@@ -190,15 +201,18 @@ impl Pair {
         }
     }
 
-    /// Crashes one node of the target, or all, in two thirds of the calls. This goes on after the random faults end.
-    fn crash_soon(&mut self) {
+    /// Crashes one node of a cluster, or all, in two thirds of the calls. This goes on after the random faults end.
+    pub(super) fn crash_soon(&mut self, side: Side) {
         let delay_ms = self.rng.below(CRASH_DELAY_MS_MAX);
         self.advance(delay_ms);
-        let (hosts, kind) = (self.target.hosts.len(), *self.rng.pick(&[StopKind::Kill, StopKind::PowerCut]));
+        let (hosts, kind) = (self.side(side).hosts.len(), *self.rng.pick(&[StopKind::Kill, StopKind::PowerCut]));
         let victim = self.rng.below(hosts);
         let victims = self.rng.pick(&[0..0, victim..victim + 1, 0..hosts]).clone();
-        if !self.target.is_fragile() {
-            victims.for_each(|host| self.target.end(host, kind, 1 + self.rng.below(60)));
+        if !self.side(side).is_fragile() {
+            for host in victims {
+                let down_ms = 1 + self.rng.below(60);
+                self.side(side).end(host, kind, down_ms);
+            }
         }
     }
 
