@@ -1,5 +1,7 @@
 //! AlterShareGroupOffsets (91), v0. Sets the start offsets of an empty share group (KIP-932).
 
+pub(crate) mod mirrored;
+
 use super::share_groups::{StateResults, UNKNOWN_PARTITION_MESSAGE, ensure_enabled, initialize, then};
 use super::{Api, Context};
 use crate::broker::{Broker, Callback, ReplyTo, cx, respond};

@@ -59,7 +59,7 @@ pub(crate) use rebalance::{Cause, Rebalance};
 
 use crate::config::GroupSettings;
 use crate::error::ErrorCode;
-use crate::types::{Millis, Partition, TopicId, Uuid};
+use crate::types::{Millis, Offset, Partition, TopicId, Uuid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -81,6 +81,12 @@ pub trait Topics {
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_>;
     /// Increases with every topic change. Equal versions imply equal metadata.
     fn version(&self) -> u64;
+    /// The offsets at which a reversed mirror is truncating the topic's partitions now.
+    #[doc(hidden)]
+    fn truncation(&self, _name: &str) -> Option<BTreeMap<Partition, Offset>> {
+        None
+    }
+
     /// Whether a mirror writes the topic. Offsets for such a topic do not expire.
     fn is_mirrored(&self, _name: &str) -> bool {
         false

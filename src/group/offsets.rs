@@ -12,12 +12,15 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+/// The stored leader epoch of a client's commit without one, on a mirrored topic. There, -1 marks the mirror's commits.
+pub(crate) const LOCAL_COMMIT_EPOCH: Epoch = -2;
+
 /// One committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
     /// The offset to read next.
     pub offset: Offset,
-    /// Leader epoch of the last consumed record, or -1.
+    /// Leader epoch of the last consumed record, or a negative number.
     pub leader_epoch: Epoch,
     /// Opaque metadata from the client.
     pub metadata: Box<str>,
@@ -40,9 +43,15 @@ impl Stored {
         }
     }
 
+    /// Whether a client has committed this offset of a mirrored topic. A record with an expiry time has no epoch.
+    pub(crate) fn is_local(&self) -> bool {
+        self.leader_epoch != -1 || self.expires_at.is_some()
+    }
+
     /// The offset as returned by OffsetFetch.
     pub fn to_committed(&self) -> Committed {
-        Committed { offset: self.offset, leader_epoch: self.leader_epoch, metadata: self.metadata.to_string() }
+        let leader_epoch = if self.leader_epoch == LOCAL_COMMIT_EPOCH { -1 } else { self.leader_epoch };
+        Committed { offset: self.offset, leader_epoch, metadata: self.metadata.to_string() }
     }
 }
 

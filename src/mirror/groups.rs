@@ -1,6 +1,7 @@
 //! The offsets of the groups that this broker coordinates: copied from the source in rounds, and clamped at a cutover.
 
 mod read;
+mod shares;
 
 use super::Cx;
 use super::source::{Purpose, Source};
@@ -9,8 +10,10 @@ use crate::api::report_mirrors::{MirrorReport, OffsetsPartition, TopicProgress, 
 use crate::broker::{GroupCoordinator, MirrorInput, respond, to_mirrors};
 use crate::error::ErrorCode;
 use crate::group::command::CommitTopic;
+use crate::group::offsets::LOCAL_COMMIT_EPOCH;
+use crate::group::share::MirrorWrite;
 use crate::group::{CoordinatorResult, GroupReply, OFFSETS_TOPIC, Shard, partition_of};
-use crate::meta::mirror::State;
+use crate::meta::mirror::{MirroredTopic, State};
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
 use read::{GroupOffsets, Reader};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +25,13 @@ const CREATE_TOPIC_MS: Millis = 10_000;
 
 /// Partitions of the offsets topic, with their leader epochs.
 type Shards = BTreeSet<(Partition, Epoch)>;
+
+/// What a clamp is for: a topic, its state and the time of its attempt. A topic is clamped at every stop and reversal.
+type Occasion = (TopicId, State, Millis);
+
+fn occasion(topic: &MirroredTopic) -> Occasion {
+    (topic.id, topic.state, topic.attempt_at)
+}
 
 /// Writes of offsets that have yet to be committed.
 #[derive(Debug)]
@@ -58,7 +68,7 @@ struct Round {
 
 #[derive(Debug)]
 struct Clamp {
-    topics: BTreeSet<TopicId>,
+    topics: BTreeSet<Occasion>,
     shards: Shards,
     writes: Writes,
 }
@@ -72,13 +82,13 @@ pub(super) struct GroupSync {
     problem: Option<String>,
     /// The last promotion that has had its last sync, and for which shards.
     promoted: (i32, Shards),
-    /// The source's offsets in the last round, by group.
-    seen: BTreeMap<String, BTreeMap<(TopicId, Partition), Offset>>,
+    /// The groups that the last round has copied.
+    seen: BTreeSet<String>,
     /// How far each topic is copied, from the controller.
     high_watermarks: BTreeMap<TopicId, Vec<Offset>>,
     clamp: Option<Clamp>,
     clamp_at: Millis,
-    clamped: BTreeMap<TopicId, Shards>,
+    clamped: BTreeMap<Occasion, Shards>,
     create_topic_at: Millis,
 }
 
@@ -98,16 +108,15 @@ impl GroupSync {
         for writes in running.filter(|writes| writes.token == token) {
             writes.pending -= 1;
             writes.error = writes.error.take().or(result.clone().err());
-            if result.is_err() {
-                // An offset that was not rewound would look as if a consumer had advanced it.
-                self.seen.clear();
-            }
         }
     }
 
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         if plan.is_in_cutover {
             self.poll_clamp(cx, plan);
+        } else {
+            self.clamp = None;
+            self.clamped.clear();
         }
         if plan.mirror.state != State::Mirroring || source.settings.groups.is_empty() || source.cluster_id.is_none() {
             if self.round.take().is_some() {
@@ -124,7 +133,13 @@ impl GroupSync {
             let count = offsets_partitions(cx);
             let is_own = |group: &str| round.shards.iter().any(|(index, _)| *index == partition_of(group, count));
             let (found, is_done) = reader.poll(cx, source, is_own);
-            found.into_iter().for_each(|group| self.copy_group(cx, plan, &mut round, group));
+            for group in found {
+                if group.is_share {
+                    self.copy_share_group(cx, plan, &mut round, group);
+                } else {
+                    self.copy_group(cx, plan, &mut round, group);
+                }
+            }
             if is_done {
                 round.writes.error = round.writes.error.take().or(reader.error);
             } else {
@@ -170,39 +185,42 @@ impl GroupSync {
         }
         self.synced_at = Some(round.started_at);
         let known = self.seen.len();
-        self.seen.retain(|group, _| round.groups.contains(group));
+        self.seen.retain(|group| round.groups.contains(group));
         // A group that has vanished may only be between two of the source's coordinators, so another round must agree.
         if let Some(promotion) = round.promotion.filter(|_| self.seen.len() == known) {
             self.promoted = (promotion, round.shards);
         }
     }
 
+    /// How far a partition is copied, if that is known.
+    fn copied_end(&self, topic: &MirroredTopic, index: Partition) -> Option<Offset> {
+        let reported = || self.high_watermarks.get(&topic.id)?.get(usize::try_from(index).ok()?).copied();
+        topic.ends.get(&index).copied().or_else(reported).filter(|end| *end >= 0)
+    }
+
     fn copy_group(&mut self, cx: &mut Cx<'_, '_>, plan: &Plan, round: &mut Round, found: GroupOffsets) {
-        let GroupOffsets { group, offsets, unstable_topics } = found;
+        let GroupOffsets { group, offsets, unstable_topics, .. } = found;
         let partition = partition_of(&group, offsets_partitions(cx).max(1));
         // The shard may have moved during the round.
         let Some(shard) = shard(cx, partition) else { return };
-        let earlier = self.seen.remove(&group).unwrap_or_default();
-        let (mut seen, mut commits) = (BTreeMap::new(), Vec::new());
+        self.seen.remove(&group);
+        let (mut is_seen, mut commits) = (false, Vec::new());
         for (name, index, offset, metadata) in offsets {
             // The plan may be a few milliseconds older than the metadata.
             let topic = plan.topics.get(&name).filter(|topic| plan.copies(topic) && cx.image().is_mirrored(&name));
             let Some(topic) = topic.filter(|_| !shard.is_consuming(&group, &name)) else { continue };
             let is_last = round.promotion.is_some() && topic.state == State::Promoting;
-            let reported = || self.high_watermarks.get(&topic.id)?.get(usize::try_from(index).ok()?).copied();
-            let copied = topic.ends.get(&index).copied().or_else(reported);
-            let Some(wanted) = copied.filter(|copied| *copied >= 0).map(|copied| offset.min(copied)) else { continue };
-            seen.insert((topic.id, index), offset);
+            let Some(wanted) = self.copied_end(topic, index).map(|end| offset.min(end)) else { continue };
+            is_seen = true;
             let stored = shard.stored_offset(&group, &name, index);
-            // A consumer has moved here and read on. Only a consumer's commit has a leader epoch.
-            let has_moved = stored.is_some_and(|stored| {
-                stored.offset > wanted
-                    && earlier.get(&(topic.id, index)).map_or(stored.leader_epoch >= 0, |last| *last == offset)
-            });
+            // Once a client has committed here, the offset only advances.
+            let local = stored.filter(|stored| stored.is_local());
+            let has_moved = local.is_some_and(|local| local.offset >= wanted);
             let is_stored = stored.is_some_and(|stored| stored.offset == wanted && *stored.metadata == metadata);
             if !has_moved && (is_last || !is_stored) {
                 // The source's leader epochs mean nothing here, and a higher one would stall a Java consumer.
-                add(&mut commits, &name, topic.id, (index, wanted, -1, metadata));
+                let epoch = if local.is_some() { LOCAL_COMMIT_EPOCH } else { -1 };
+                add(&mut commits, &name, topic.id, (index, wanted, epoch, metadata));
             }
         }
         let is_promoting = |name: &String| plan.topics.get(name).is_some_and(|topic| topic.state == State::Promoting);
@@ -213,14 +231,15 @@ impl GroupSync {
         if !commits.is_empty() {
             round.writes.commit(cx, partition, &group, commits);
         }
-        if !seen.is_empty() {
+        if is_seen {
             round.groups.insert(group.clone());
-            self.seen.insert(group, seen);
+            self.seen.insert(group);
         }
     }
 
     /// Lowers offsets beyond a stopping topic's end, where a consumer would skip the first new records. It writes the
-    /// others again, so that their retention counts from now.
+    /// others again, so that their retention counts from now. A truncation also lowers the offsets of groups with
+    /// members, and hands all offsets to the mirror.
     fn poll_clamp(&mut self, cx: &mut Cx<'_, '_>, plan: &Plan) {
         if let Some(clamp) = self.clamp.take_if(|clamp| clamp.writes.pending == 0).filter(|c| c.writes.error.is_none())
         {
@@ -232,8 +251,9 @@ impl GroupSync {
         self.clamp_at = cx.now + RETRY_MS / 4;
         let shards = loaded_shards(cx);
         let mut due = plan.topics.iter().filter(|(_, topic)| topic.state.clamps_groups()).collect::<BTreeMap<_, _>>();
-        self.clamped.retain(|id, _| cx.image().topic_by_id(*id).is_some_and(|topic| due.contains_key(&topic.name)));
-        due.retain(|_, topic| self.clamped.get(&topic.id) != Some(&shards));
+        let occasions: BTreeSet<Occasion> = due.values().copied().map(occasion).collect();
+        self.clamped.retain(|key, _| occasions.contains(key));
+        due.retain(|_, topic| self.clamped.get(&occasion(topic)) != Some(&shards));
         if due.is_empty() {
             return;
         }
@@ -242,22 +262,33 @@ impl GroupSync {
             // The first write, which is empty, waits for the shard's earlier ones.
             let mut all = vec![(String::new(), Vec::new())];
             let shard = shard(cx, *partition).expect("the shard was just listed as loaded");
+            let mut queues = Vec::new();
             for (group, ..) in shard.groups_from("") {
+                if let Some(queue) = shard.share_group(group) {
+                    queues.push((group.to_string(), shares::to_clamp(queue, due.values().copied())));
+                    continue;
+                }
                 let mut commits = Vec::new();
-                for (name, stored) in shard.offsets_from(group, "").filter(|(name, _)| !shard.is_consuming(group, name))
-                {
+                for (name, stored) in shard.offsets_from(group, "") {
                     let Some(topic) = due.get(&name.to_owned()) else { continue };
+                    let is_truncating = topic.state == State::Truncating;
+                    if !is_truncating && shard.is_consuming(group, name) {
+                        continue;
+                    }
                     for (index, stored) in stored {
                         let offset = topic.ends.get(index).map_or(stored.offset, |end| stored.offset.min(*end));
-                        let epoch = if offset == stored.offset { stored.leader_epoch } else { -1 };
+                        let epoch = if offset == stored.offset && !is_truncating { stored.leader_epoch } else { -1 };
                         add(&mut commits, name, topic.id, (*index, offset, epoch, stored.metadata.to_string()));
                     }
                 }
                 all.extend((!commits.is_empty()).then(|| (group.to_string(), commits)));
             }
             all.into_iter().for_each(|(group, commits)| writes.commit(cx, *partition, &group, commits));
+            for (group, positions) in queues {
+                writes.alter(cx, &group, MirrorWrite::Clamp, positions);
+            }
         }
-        self.clamp = Some(Clamp { topics: due.values().map(|topic| topic.id).collect(), shards, writes });
+        self.clamp = Some(Clamp { topics: due.into_values().map(occasion).collect(), shards, writes });
     }
 
     pub fn check_invariants(&self) {
@@ -281,8 +312,13 @@ impl GroupSync {
 
     pub fn report_clamped(&self, plan: &Plan, reports: &mut Vec<TopicReport<'static>>) {
         for topic in plan.topics.values().filter(|topic| topic.state.clamps_groups()) {
-            let clamped = self.clamped.get(&topic.id).map(listed).unwrap_or_default();
-            reports.push(TopicReport { topic_id: topic.id, clamped, ..TopicReport::default() });
+            let clamped = self.clamped.get(&occasion(topic)).map(listed).unwrap_or_default();
+            reports.push(TopicReport {
+                topic_id: topic.id,
+                state: topic.state as i8,
+                clamped,
+                ..TopicReport::default()
+            });
         }
     }
 }

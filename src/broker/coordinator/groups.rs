@@ -17,11 +17,13 @@ use crate::group::{
     self, CoordinatorResult, GroupCommand, GroupOutcome, GroupOverrides, GroupRecord, GroupReply, Loaded,
     OFFSETS_TOPIC, Topics, TypedCommand, partition_of,
 };
+use crate::meta::mirror::State;
 use crate::meta::{Image, NewTopic, ResourceType};
 use crate::record::{Codec, Marker, RecordError};
 use crate::security::acl::{Operation, ResourceKind};
 use crate::txn::Protocol;
 use crate::types::{LogId, Millis, Offset, Partition, TopicId};
+use std::collections::BTreeMap;
 
 /// A timer that fires this late means that the process was paused.
 const PAUSE_THRESHOLD_MS: Millis = 1_000;
@@ -116,6 +118,11 @@ impl Topics for ImageTopics<'_> {
     fn is_mirrored(&self, name: &str) -> bool {
         self.0.is_mirrored(name)
     }
+
+    fn truncation(&self, name: &str) -> Option<BTreeMap<Partition, Offset>> {
+        self.0.mirror_state(name).filter(|state| *state == State::Truncating)?;
+        Some(self.0.mirrored_row(name)?.ends)
+    }
 }
 
 /// The topics as one client sees them: regular expressions match only those that it may describe (KAFKA-19147).
@@ -145,6 +152,14 @@ impl Topics for VisibleTopics<'_> {
 
     fn version(&self) -> u64 {
         self.all.version()
+    }
+
+    fn is_mirrored(&self, name: &str) -> bool {
+        self.all.is_mirrored(name)
+    }
+
+    fn truncation(&self, name: &str) -> Option<BTreeMap<Partition, Offset>> {
+        self.all.truncation(name)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Group offsets that a mirror copies from its source.
 
-use super::offsets_and_admin::commit_records;
+use super::offsets_and_admin::offset_records;
 use super::{Group, Shard};
 use crate::group::command::{Commit, CommitTopic};
-use crate::group::offsets::Stored;
+use crate::group::offsets::{LOCAL_COMMIT_EPOCH, Stored};
+use crate::group::share::ShareGroup;
 use crate::group::{Cx, GroupOutcome, GroupReply};
 use crate::types::Partition;
 
@@ -19,6 +20,14 @@ impl Shard {
         }
     }
 
+    pub(crate) fn has_group(&self, group: &str) -> bool {
+        self.groups.contains_key(group)
+    }
+
+    pub(crate) fn share_group(&self, group: &str) -> Option<&ShareGroup> {
+        if let Some(Group::Share(group)) = self.groups.get(group) { Some(group.as_ref()) } else { None }
+    }
+
     pub(crate) fn stored_offset(&self, group: &str, topic: &str, partition: Partition) -> Option<&Stored> {
         self.offsets.get(group, topic, partition)
     }
@@ -26,5 +35,20 @@ impl Shard {
 
 /// Commits offsets whether or not the group has members.
 pub(super) fn commit(cx: &Cx<'_>, group: &str, topics: Vec<CommitTopic>, out: &mut GroupOutcome) -> GroupReply {
-    commit_records(cx, group, Commit { retention_ms: -1, topics, ..Commit::default() }, &mut out.records)
+    offset_records(cx, group, Commit { retention_ms: -1, topics, ..Commit::default() }, &mut out.records)
+}
+
+/// Marks a client's offsets of mirrored topics as its own. During a truncation they are clamped and left to the mirror
+/// instead, because the commit may follow the mirror's clamp.
+pub(super) fn mark_local(cx: &Cx<'_>, topics: &mut [CommitTopic]) {
+    for topic in topics.iter_mut().filter(|topic| cx.topics.is_mirrored(&topic.name)) {
+        let ends = cx.topics.truncation(&topic.name).unwrap_or_default();
+        for (index, offset, epoch, _) in &mut topic.partitions {
+            if let Some(&end) = ends.get(&*index) {
+                (*offset, *epoch) = (end.min(*offset), -1);
+            } else if *epoch == -1 {
+                *epoch = LOCAL_COMMIT_EPOCH;
+            }
+        }
+    }
 }

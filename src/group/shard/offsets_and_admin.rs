@@ -160,6 +160,17 @@ pub(super) fn check_consumer_commit(
 pub(super) fn commit_records(
     cx: &Cx<'_>,
     id: &str,
+    mut request: Commit,
+    records: &mut Vec<GroupRecord<'static>>,
+) -> GroupReply {
+    super::mirrored::mark_local(cx, &mut request.topics);
+    offset_records(cx, id, request, records)
+}
+
+/// As [`commit_records`], with the offsets and leader epochs exactly as given.
+pub(super) fn offset_records(
+    cx: &Cx<'_>,
+    id: &str,
     request: Commit,
     records: &mut Vec<GroupRecord<'static>>,
 ) -> GroupReply {

@@ -24,7 +24,7 @@ impl Shard {
                 Command::Heartbeat(request, _) if request.member_epoch != LEAVE_EPOCH => {
                     return Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Share group {id} not found.")));
                 }
-                Command::AlterOffsets(_) => self.insert_share_group(id),
+                Command::AlterOffsets(_) | Command::AlterMirrored(..) => self.insert_share_group(id),
                 _ => return Err(not_found(id)),
             }
         }

@@ -1,6 +1,8 @@
 //! Commands to a share group and its replies.
 
-use super::{Description, Heartbeat, HeartbeatReply, Initialization, Settings, ShareGroup, TopicPartition};
+use super::{
+    Description, Heartbeat, HeartbeatReply, Initialization, MirrorWrite, Settings, ShareGroup, TopicPartition,
+};
 use crate::error::ErrorCode;
 use crate::group::consumer::Partitions;
 use crate::group::{Cx, Refusal};
@@ -17,6 +19,8 @@ pub enum Command {
     ListPartitions,
     /// AlterShareGroupOffsets, with the new start offsets. It creates a missing group.
     AlterOffsets(BTreeMap<TopicPartition, Offset>),
+    /// As `AlterOffsets`, for a mirror.
+    AlterMirrored(MirrorWrite, BTreeMap<TopicPartition, Offset>),
     /// The state epoch of an [`Initialization`], and the share coordinator's answers to it.
     EndInitialization(Epoch, Vec<(TopicPartition, ErrorCode)>),
     /// Begins to delete the state of some topics, or of all.
@@ -45,6 +49,7 @@ impl ShareGroup {
             Command::Describe => Ok(Reply::Described(self.describe())),
             Command::ListPartitions => Ok(Reply::Partitions(self.state.initialized.clone())),
             Command::AlterOffsets(start_offsets) => self.alter_offsets(cx, start_offsets).map(Reply::Initialize),
+            Command::AlterMirrored(write, offsets) => self.alter_mirrored(cx, write, offsets).map(Reply::Initialize),
             Command::EndInitialization(state_epoch, results) => {
                 self.end_initialization(cx.now, state_epoch, &results).map(|()| Reply::Done)
             }

@@ -24,7 +24,7 @@ mod tests;
 pub use assign::ASSIGNOR_NAME;
 pub use command::{Command, CommandResult, Reply};
 pub use heartbeat::{Heartbeat, HeartbeatReply, Settings, check_heartbeat};
-pub use partitions::Initialization;
+pub use partitions::{Initialization, MirrorWrite};
 pub use record::Record;
 
 use super::consumer::{Partitions, metadata_hash};

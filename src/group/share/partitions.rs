@@ -12,7 +12,7 @@
 //! offset 0 (KAFKA-20742), whichever coordinator initializes it.
 
 use super::record::{Record, StatePartitions};
-use super::{ShareGroup, TopicPartition};
+use super::{INITIAL_EPOCH, ShareGroup, TopicPartition};
 use crate::error::ErrorCode;
 use crate::group::consumer::Partitions;
 use crate::group::{Cx, Refusal};
@@ -35,11 +35,22 @@ pub struct Initialization {
     pub start_offsets: BTreeMap<TopicPartition, Offset>,
 }
 
+/// Why a mirror sets start offsets.
+#[derive(Clone, Copy, Debug)]
+pub enum MirrorWrite {
+    /// They are the source's. `epoch` is the group's epoch when the mirror saw it empty, if it existed.
+    Copy { epoch: Option<Epoch> },
+    /// The log has become shorter, which concerns a group with members too.
+    Clamp,
+}
+
 /// A call to initialize one share-partition.
 #[derive(Debug)]
 pub(super) struct Attempt {
     state_epoch: Epoch,
     retry_at: Millis,
+    /// The start offset, if a mirror sets it.
+    mirrored: Option<Offset>,
 }
 
 impl ShareGroup {
@@ -53,6 +64,42 @@ impl ShareGroup {
         start_offsets: BTreeMap<TopicPartition, Offset>,
     ) -> Result<Initialization, Refusal> {
         self.check_empty()?;
+        self.begin_alteration(cx, start_offsets)
+    }
+
+    /// Begins to set start offsets for a mirror.
+    ///
+    /// # Errors
+    /// As for `alter_offsets`, or a retriable error if the group has changed since the mirror looked at it.
+    pub fn alter_mirrored(
+        &mut self,
+        cx: &Cx<'_>,
+        write: MirrorWrite,
+        start_offsets: BTreeMap<TopicPartition, Offset>,
+    ) -> Result<Initialization, Refusal> {
+        if let MirrorWrite::Copy { epoch } = write {
+            self.check_empty()?;
+            if epoch.unwrap_or(INITIAL_EPOCH) != self.epoch {
+                return Err(self.concurrent_change());
+            }
+        }
+        let initialization = self.begin_alteration(cx, start_offsets)?;
+        for (key, offset) in &initialization.start_offsets {
+            self.attempts.get_mut(key).expect("each partition has just got an attempt").mirrored = Some(*offset);
+        }
+        Ok(initialization)
+    }
+
+    /// The start offset that a mirror has last set.
+    pub fn mirrored_offset(&self, key: TopicPartition) -> Option<Offset> {
+        self.state.mirrored.get(&key).copied()
+    }
+
+    fn begin_alteration(
+        &mut self,
+        cx: &Cx<'_>,
+        start_offsets: BTreeMap<TopicPartition, Offset>,
+    ) -> Result<Initialization, Refusal> {
         if start_offsets.keys().any(|(topic, _)| self.is_deleting(cx.now, *topic)) {
             return Err(self.concurrent_change());
         }
@@ -78,6 +125,10 @@ impl ShareGroup {
                 continue;
             };
             if code.is_none() {
+                match attempt.mirrored {
+                    Some(offset) => state.mirrored.insert(key, offset),
+                    None => state.mirrored.remove(&key),
+                };
                 self.attempts.remove(&key);
                 let (topic, partition) = key;
                 state.initializing.entry(topic).or_default().remove(&partition);
@@ -189,7 +240,7 @@ impl ShareGroup {
         let (mut state, state_epoch) = (self.state.clone(), self.epoch);
         let mut extends_topic = false;
         for &(topic, partition) in start_offsets.keys() {
-            let attempt = Attempt { state_epoch, retry_at: cx.now.saturating_add(retry_ms) };
+            let attempt = Attempt { state_epoch, retry_at: cx.now.saturating_add(retry_ms), mirrored: None };
             let is_first_attempt = self.attempts.insert((topic, partition), attempt).is_none();
             // An initialized partition stays so. If altering it fails, no heartbeat may reset its start offset.
             if self.state.initialized.contains_key(&topic) {
@@ -207,7 +258,7 @@ impl ShareGroup {
         Initialization { state_epoch, start_offsets }
     }
 
-    fn is_initialized(&self, topic: TopicId, partition: Partition) -> bool {
+    pub fn is_initialized(&self, topic: TopicId, partition: Partition) -> bool {
         self.state.initialized.get(&topic).is_some_and(|partitions| partitions.contains(&partition))
     }
 
@@ -226,7 +277,8 @@ impl ShareGroup {
 
     /// Writes `state` unless it is unchanged.
     fn write_state(&mut self, mut state: StatePartitions) {
-        let StatePartitions { initializing, initialized, deleting, names } = &mut state;
+        let StatePartitions { initializing, initialized, deleting, mirrored, names } = &mut state;
+        mirrored.retain(|(topic, _), _| initialized.contains_key(topic));
         initializing.retain(|_, partitions| !partitions.is_empty());
         names.retain(|id, _| initializing.contains_key(id) || initialized.contains_key(id) || deleting.contains(id));
         if state != self.state {

@@ -3,7 +3,7 @@
 use crate::group::consumer::Partitions;
 use crate::group::record::{BadRecord, decode_value, encode_key, encode_value};
 use crate::message;
-use crate::types::{Epoch, Millis, TopicId, Uuid};
+use crate::types::{Epoch, Millis, Offset, Partition, TopicId, Uuid};
 use crate::wire::{Message, Reader, Str};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -108,6 +108,13 @@ message! {
         initializing_topics: Vec<TopicPartitionsInfo<'a>> [0..],
         initialized_topics: Vec<TopicPartitionsInfo<'a>> [0..],
         deleting_topics: Vec<TopicInfo<'a>> [0..],
+        /// kq only. The tag is far from those that Kafka may add.
+        mirrored_offsets: Vec<MirroredOffset> [0.., tag 10000],
+    }
+    struct MirroredOffset {
+        topic_id: Uuid [0..],
+        partition: i32 [0..],
+        start_offset: i64 [0..],
     }
     struct TopicPartitionsInfo<'a> {
         topic_id: Uuid [0..],
@@ -143,6 +150,8 @@ pub struct StatePartitions {
     pub initializing: Partitions,
     pub initialized: Partitions,
     pub deleting: BTreeSet<TopicId>,
+    /// The start offsets that a mirror has last set. A group that is beyond one has advanced in this cluster.
+    pub mirrored: BTreeMap<(TopicId, Partition), Offset>,
     /// The name of every topic in the other fields.
     pub names: BTreeMap<TopicId, String>,
 }
@@ -311,6 +320,11 @@ fn encode_state(state: &StatePartitions) -> Vec<u8> {
         initializing_topics: to_list(&state.initializing).into_iter().map(info).collect(),
         initialized_topics: to_list(&state.initialized).into_iter().map(info).collect(),
         deleting_topics: state.deleting.iter().map(|id| TopicInfo { topic_id: *id, topic_name: name(*id) }).collect(),
+        mirrored_offsets: state
+            .mirrored
+            .iter()
+            .map(|(&(topic_id, partition), &start_offset)| MirroredOffset { topic_id, partition, start_offset })
+            .collect(),
     };
     encode_value(&value, 0)
 }
@@ -326,6 +340,7 @@ fn decode_state(bytes: &[u8]) -> Result<StatePartitions, BadRecord> {
             state.names.insert(topic.topic_id, topic.topic_name.into_owned());
         }
     }
+    state.mirrored.extend(value.mirrored_offsets.iter().map(|at| ((at.topic_id, at.partition), at.start_offset)));
     for topic in value.deleting_topics {
         state.deleting.insert(topic.topic_id);
         state.names.insert(topic.topic_id, topic.topic_name.into_owned());

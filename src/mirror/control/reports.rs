@@ -4,7 +4,7 @@ use crate::api::report_mirrors::{MirrorProgress, MirrorReport, OffsetsPartition,
 use crate::broker::NodeState;
 use crate::group::OFFSETS_TOPIC;
 use crate::meta::Image;
-use crate::meta::mirror::MirroredTopic;
+use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::task::Plan;
 use crate::types::{Epoch, Millis, NodeId, Partition, TopicId};
 use crate::wire::Str;
@@ -32,7 +32,8 @@ pub(super) struct BrokerEntry {
     is_busy: bool,
     promotion: i32,
     synced: Vec<OffsetsPartition>,
-    clamped: BTreeMap<TopicId, Vec<OffsetsPartition>>,
+    /// By topic, and by whether the clamp was for a truncation.
+    clamped: BTreeMap<(TopicId, bool), Vec<OffsetsPartition>>,
 }
 
 #[derive(Debug, Default)]
@@ -74,7 +75,9 @@ impl Reports {
             is_busy,
             promotion: report.promotion,
             synced: report.synced.clone(),
-            clamped: clamped.map(|topic| (topic.topic_id, topic.clamped.clone())).collect(),
+            clamped: clamped
+                .map(|topic| ((topic.topic_id, topic.state == State::Truncating as i8), topic.clamped.clone()))
+                .collect(),
         };
         self.brokers.insert(broker, entry);
     }
@@ -124,7 +127,8 @@ impl Reports {
     }
 
     pub fn has_clamped_groups(&self, image: &Image, topic: &MirroredTopic) -> bool {
-        let clamped = self.brokers.values().filter_map(|broker| broker.clamped.get(&topic.id)).flatten();
+        let key = (topic.id, topic.state == State::Truncating);
+        let clamped = self.brokers.values().filter_map(|broker| broker.clamped.get(&key)).flatten();
         covers_all_groups(image, clamped)
     }
 }

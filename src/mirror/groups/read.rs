@@ -1,8 +1,13 @@
 //! Reads the committed offsets of a source's groups. Each broker lists the groups that it coordinates, and is asked for
 //! their offsets.
 
+use crate::api::Api;
+use crate::api::describe_share_group_offsets::{
+    DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+};
 use crate::api::list_groups::{ListGroups, ListGroupsRequest};
 use crate::api::offset_fetch::{OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup};
+use crate::client::ClientError;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::mirror::Cx;
@@ -18,16 +23,25 @@ const GROUPS_PER_REQUEST: usize = 50;
 #[derive(Debug, Default)]
 pub(super) struct GroupOffsets {
     pub group: String,
+    /// The offsets are a share group's start offsets, with -1 where it has none.
+    pub is_share: bool,
     /// Topic, partition, offset and metadata.
     pub offsets: Vec<(String, Partition, Offset, String)>,
     /// The topics with an offset in an open transaction, which is left out.
     pub unstable_topics: Vec<String>,
 }
 
+/// The groups of one broker that have yet to be read.
+#[derive(Debug, Default)]
+struct Remaining {
+    groups: Vec<String>,
+    shares: Vec<String>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Reader {
     /// `None` until the brokers are known. Each has its remaining groups, once it has listed them.
-    brokers: Option<BTreeMap<NodeId, Option<Vec<String>>>>,
+    brokers: Option<BTreeMap<NodeId, Option<Remaining>>>,
     /// The first error. The other groups are still read.
     pub error: Option<String>,
 }
@@ -65,12 +79,12 @@ impl Reader {
         &mut self,
         cx: &mut Cx<'_, '_>,
         source: &mut Source,
-        (node, groups): (NodeId, &mut Option<Vec<String>>),
+        (node, groups): (NodeId, &mut Option<Remaining>),
         is_own: &dyn Fn(&str) -> bool,
         found: &mut Vec<GroupOffsets>,
     ) -> Option<Result<(), String>> {
         let to = (Purpose::Groups, node);
-        let groups = match groups {
+        let Remaining { groups, shares } = match groups {
             Some(groups) => groups,
             None => {
                 let reply = source.call::<ListGroups>(cx, to, i16::MAX, |_, _| Some(ListGroupsRequest::default()))?;
@@ -91,7 +105,53 @@ impl Reader {
                 return Some(read);
             }
         }
+        while !shares.is_empty() {
+            let start = shares.len().saturating_sub(GROUPS_PER_REQUEST);
+            let reply =
+                source.call::<DescribeShareGroupOffsets>(cx, to, 0, |_, _| Some(share_request(&shares[start..])))?;
+            shares.truncate(start);
+            if let Err(why) = reply.and_then(|reply| self.read_shares(&reply, found)) {
+                // A source may list share groups without serving their offsets.
+                let unserved = ClientError::NotServed { api: DescribeShareGroupOffsets::NAME }.to_string();
+                return Some(if why.ends_with(&unserved) { Ok(()) } else { Err(why) });
+            }
+        }
         Some(Ok(()))
+    }
+
+    fn read_shares(
+        &mut self,
+        reply: &Reply<DescribeShareGroupOffsets>,
+        found: &mut Vec<GroupOffsets>,
+    ) -> Result<(), String> {
+        let response = reply.read()?;
+        for described in &response.groups {
+            let (group, mut offsets) = (described.group_id.to_string(), Vec::new());
+            let mut error = ErrorCode::from_code(described.error_code);
+            for topic in &described.topics {
+                for at in &topic.partitions {
+                    match ErrorCode::from_code(at.error_code) {
+                        ErrorCode::None => offsets.push((
+                            topic.topic_name.to_string(),
+                            at.partition_index,
+                            at.start_offset,
+                            String::new(),
+                        )),
+                        ErrorCode::TopicAuthorizationFailed | ErrorCode::UnknownTopicOrPartition => {}
+                        code => error = code,
+                    }
+                }
+            }
+            // A group that the source will never show must not hold up a promotion.
+            let hidden =
+                [ErrorCode::GroupIdNotFound, ErrorCode::GroupAuthorizationFailed, ErrorCode::UnsupportedVersion];
+            if !error.is_none() && !hidden.contains(&error) {
+                let why = format!("the source refuses the offsets of share group {} with {error}", excerpt(&group));
+                self.error.get_or_insert(why);
+            }
+            found.push(GroupOffsets { group, is_share: true, offsets, unstable_topics: Vec::new() });
+        }
+        Ok(())
     }
 
     fn read(
@@ -168,11 +228,21 @@ fn request(groups: &[String]) -> OffsetFetchRequest<'static> {
     OffsetFetchRequest { group_id, topics: None, groups, require_stable: true }
 }
 
-fn listed(reply: &Reply<ListGroups>, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, String> {
+fn share_request(groups: &[String]) -> DescribeShareGroupOffsetsRequest<'static> {
+    let all_of =
+        |group: &String| DescribeShareGroupOffsetsRequestGroup { group_id: group.clone().into(), topics: None };
+    DescribeShareGroupOffsetsRequest { groups: groups.iter().map(all_of).collect() }
+}
+
+fn listed(reply: &Reply<ListGroups>, is_wanted: impl Fn(&str) -> bool) -> Result<Remaining, String> {
     let response = reply.read()?;
     if response.error_code != 0 {
         return Err(format!("the source refuses to list groups with {}", ErrorCode::from_code(response.error_code)));
     }
-    let groups = response.groups.into_iter().filter(|group| !group.group_type.eq_ignore_ascii_case("share"));
-    Ok(groups.map(|group| group.group_id.into_owned()).filter(|group| is_wanted(group)).collect())
+    let mut all = Remaining::default();
+    for group in response.groups.into_iter().filter(|group| is_wanted(&group.group_id)) {
+        let list = if group.group_type.eq_ignore_ascii_case("share") { &mut all.shares } else { &mut all.groups };
+        list.push(group.group_id.into_owned());
+    }
+    Ok(all)
 }

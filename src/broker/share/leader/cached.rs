@@ -7,10 +7,12 @@ use crate::broker::replica_manager::ReplicaManager;
 use crate::broker::share::dead_letter::{DeadLetterCause, DeadLetters};
 use crate::config::{ShareGroupSettings, ShareOffsetReset};
 use crate::event::StorageQuery;
+use crate::meta::Image;
+use crate::meta::mirror::State;
 use crate::replica::Leader;
 use crate::share::partition::{DeliverySettings, SharePartition, WriteId};
 use crate::share::{SharePartitionKey, ShareState, StateCommand};
-use crate::types::{Epoch, LogId, Millis, Offset};
+use crate::types::{Epoch, LogId, Millis, Offset, changes_producers};
 use std::collections::BTreeMap;
 
 /// The pause after the share coordinator was unavailable, in milliseconds.
@@ -115,9 +117,17 @@ impl CachedPartition {
         })
     }
 
-    /// `None` once this broker no longer leads the log, or has reopened it.
+    /// `None` once this broker no longer leads the log, or has reopened it, and after a mirror's cutover.
     pub fn leader<'r>(&self, replicas: &'r ReplicaManager) -> Option<&'r Leader> {
-        replicas.hosted(self.log).filter(|hosted| hosted.generation == self.generation)?.leader().ok()
+        let hosted = replicas.hosted(self.log).filter(|hosted| hosted.generation == self.generation)?;
+        hosted.leader().ok().filter(|leader| !changes_producers(self.leader_epoch, leader.epoch))
+    }
+
+    /// Whether a mirror may be clamping the stored state, which an acknowledgement would undo. A fenced topic counts,
+    /// because the group's coordinator may learn of the truncation before this broker.
+    pub fn awaits_truncation(&self, image: &Image) -> bool {
+        let state = image.topic_by_id(self.key.topic_id).and_then(|topic| image.mirror_state(&topic.name));
+        matches!(state, Some(State::Fenced | State::Truncating))
     }
 
     pub fn partition(&self) -> Option<&SharePartition> {

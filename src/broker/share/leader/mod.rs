@@ -483,7 +483,7 @@ impl SharePartitionManager {
         let Some(cached) = self.cache.get_mut(&id) else { return };
         // A group's offsets can be altered while it is empty, so its state is not kept beyond its last session.
         let is_unused = cached.fetches.is_empty() && !self.sessions.has_group(&cached.key.group) && cached.is_idle();
-        let Some(leader) = cached.leader(replicas).filter(|_| !is_unused) else {
+        let Some(leader) = cached.leader(replicas).filter(|_| !is_unused && !cached.awaits_truncation(cx.image)) else {
             return self.evict(cx, id, &ErrorCode::NotLeaderOrFollower.into());
         };
         self.expired_locks = self.expired_locks.saturating_add(cached.maintain(cx, leader));

@@ -103,13 +103,13 @@ fn a_group_with_members_keeps_its_own_offsets() {
 }
 
 #[test]
-fn an_offset_that_has_advanced_in_the_target_stays_until_the_sources_changes() {
+fn an_offset_that_has_advanced_in_the_target_is_never_rewound() {
     let mut pair = Pair::mirroring(&[1], &["a", "b", "c"]);
     assert_eq!(sync(&mut pair, 1), 1);
     pair.target.commit(1, "g", "t", 3);
     pair.run(SYNC_MS);
     assert_eq!(pair.target.committed(1, "g", "t"), 3);
-    assert_eq!(sync(&mut pair, 2), 2);
+    assert_eq!([2, 0].map(|offset| sync(&mut pair, offset)), [3, 3]);
 }
 
 #[test]

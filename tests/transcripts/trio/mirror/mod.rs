@@ -8,5 +8,6 @@ mod entries;
 mod groups;
 mod own_settings;
 mod pair;
+mod queues;
 mod requests;
 mod status;

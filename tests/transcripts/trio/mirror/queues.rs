@@ -1,0 +1,47 @@
+//! The start offsets of share groups.
+
+use super::pair::{Pair, SYNC_MS};
+use crate::trio::world::{World, call};
+use kq::api::alter_mirror::MirrorAction;
+use kq::api::alter_share_group_offsets::*;
+use kq::api::describe_share_group_offsets::*;
+use kq::types::Offset;
+
+fn set_start(world: &mut World, start_offset: Offset) {
+    // This creates the offsets topic.
+    world.commit(1, "g", "t", 0);
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset }];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+    let (request, conn) = (AlterShareGroupOffsetsRequest { group_id: "q".into(), topics }, world.connect(1));
+    let response = call::<AlterShareGroupOffsets>(world, conn, 0, &request);
+    assert_eq!(response.responses[0].partitions[0].error_code, 0);
+}
+
+fn start(world: &mut World) -> Offset {
+    let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: "q".into(), topics: None }];
+    let (request, conn) = (DescribeShareGroupOffsetsRequest { groups }, world.connect(1));
+    call::<DescribeShareGroupOffsets>(world, conn, 0, &request).groups[0].topics[0].partitions[0].start_offset
+}
+
+fn sync(pair: &mut Pair, offset: Offset) -> Offset {
+    set_start(&mut pair.source, offset);
+    pair.run(2 * SYNC_MS);
+    start(&mut pair.target)
+}
+
+#[test]
+fn start_offsets_follow_within_the_copy_until_the_promotion() {
+    let mut pair = Pair::mirroring(&[1], &["a", "b", "c"]);
+    assert_eq!([2, 0, 5].map(|offset| sync(&mut pair, offset)), [2, 0, 3]);
+    set_start(&mut pair.source, 1);
+    pair.cut_over(MirrorAction::Promote);
+    assert_eq!(sync(&mut pair, 2), 1);
+}
+
+#[test]
+fn a_start_offset_that_has_advanced_in_the_target_stays() {
+    let mut pair = Pair::mirroring(&[1], &["a", "b", "c"]);
+    assert_eq!(sync(&mut pair, 1), 1);
+    set_start(&mut pair.target, 3);
+    assert_eq!([2, 0].map(|offset| sync(&mut pair, offset)), [3, 3]);
+}
