@@ -69,13 +69,13 @@ impl<'a> Pair<'a> {
                 Err(Error::Refused(why)) => return Err(refusal(&why)),
                 Err(Error::Retry(why)) => (format!("waiting: {why}"), true),
             };
-            let first_seen = *seen.entry(text.clone()).or_insert_with(Instant::now);
+            let kind = text.replace(|c: char| c.is_ascii_digit(), "");
+            let first_seen = *seen.entry(if is_retry { &kind } else { &text }.clone()).or_insert_with(Instant::now);
             changed = changed.max(first_seen);
             if changed.elapsed() >= self.patience {
                 let failure = Failure::timed_out(format!("no progress for {} s while {text}", self.patience.as_secs()));
                 return Err(failure.hint("fix the cause, and repeat the command to continue"));
             }
-            let kind = text.replace(|c: char| c.is_ascii_digit(), "");
             let is_news = shown.get(&kind).is_none_or(|at| at.elapsed() >= REPORT_INTERVAL && first_seen > *at);
             if is_news && (!is_retry || first_seen.elapsed() >= Duration::from_secs(1)) {
                 self.reporter.note(&text);

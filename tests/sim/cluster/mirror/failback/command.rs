@@ -4,6 +4,7 @@ use super::workload::Model;
 use super::{Pair, SCHEMAS, SIDES, Side, other};
 use crate::cluster::mirror::operator::NAME;
 use kq::api::Api;
+use kq::api::produce::{CONDITIONAL_CLIENT, Produce, ProduceRequest};
 use kq::client::{Connection, Handshake, Response};
 use kq::mirror::failback::{self, Clusters, Entry, Error, Failback, Options, Step};
 use kq::types::{Millis, NodeId};
@@ -45,6 +46,15 @@ impl Clusters for Connections<'_> {
         Ok(self.codec.answer::<A>(response)?)
     }
 
+    fn call_as_registry(
+        &mut self,
+        side: failback::Side,
+        broker: NodeId,
+        request: &ProduceRequest<'_>,
+    ) -> Result<Response<Produce>, Error> {
+        self.call::<Produce>(side, Some(broker), request)
+    }
+
     fn on_saved(&mut self, topic: &str, records: usize) {
         self.pair.trace(&format!("saved {records} records of {topic}"));
         if self.pair.rng.one_in(3) {
@@ -67,7 +77,7 @@ impl Connections<'_> {
 }
 
 fn negotiate(pair: &mut Pair) -> Result<Connection, String> {
-    let mut codec = Connection::new("sim", ("kq", "1"));
+    let mut codec = Connection::new(CONDITIONAL_CLIENT, ("kq", "1"));
     let response = pair.ask_with_frame((Side::Source, None), codec.negotiate().split_off(4), REQUEST_TIMEOUT_MS);
     match codec.negotiated(response.ok_or("ApiVersions gets no response")?) {
         Ok(Handshake::Ready) => Ok(codec),
