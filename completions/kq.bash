@@ -313,6 +313,9 @@ _kq() {
             kq__subcmd__mirror,delete)
                 cmd="kq__subcmd__mirror__subcmd__delete"
                 ;;
+            kq__subcmd__mirror,failback)
+                cmd="kq__subcmd__mirror__subcmd__failback"
+                ;;
             kq__subcmd__mirror,failover)
                 cmd="kq__subcmd__mirror__subcmd__failover"
                 ;;
@@ -330,6 +333,9 @@ _kq() {
                 ;;
             kq__subcmd__mirror,status)
                 cmd="kq__subcmd__mirror__subcmd__status"
+                ;;
+            kq__subcmd__mirror,switch)
+                cmd="kq__subcmd__mirror__subcmd__switch"
                 ;;
             kq__subcmd__mirror,update)
                 cmd="kq__subcmd__mirror__subcmd__update"
@@ -5616,7 +5622,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror)
-            opts="-h --help create update list status verify pause resume promote failover delete"
+            opts="-h --help create update list status verify pause resume promote failover failback switch delete"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5630,7 +5636,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__create)
-            opts="-c -b -C -X -o -v -q -h --from --from-config --topics --exclude-topics --groups --exclude-groups --acls --max-rate --config --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-c -b -C -X -o -v -q -h --from --from-config --topics --exclude-topics --groups --exclude-groups --acls --users --max-rate --config --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5661,6 +5667,10 @@ _kq() {
                     return 0
                     ;;
                 --acls)
+                    COMPREPLY=($(compgen -W "true false" -- "${cur}"))
+                    return 0
+                    ;;
+                --users)
                     COMPREPLY=($(compgen -W "true false" -- "${cur}"))
                     return 0
                     ;;
@@ -5777,8 +5787,82 @@ _kq() {
             COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
             return 0
             ;;
+        kq__subcmd__mirror__subcmd__failback)
+            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --from)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --from-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --standby)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --standby-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --schemas-topic)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap-server)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
         kq__subcmd__mirror__subcmd__failover)
-            opts="-t -y -b -C -X -o -v -q -h --topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-t -y -b -C -X -o -v -q -h --topic --yes --dry-run --from --from-config --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5789,6 +5873,14 @@ _kq() {
                     return 0
                     ;;
                 -t)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --from)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --from-config)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -6157,8 +6249,82 @@ _kq() {
             COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
             return 0
             ;;
+        kq__subcmd__mirror__subcmd__switch)
+            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --from)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --from-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --standby)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --standby-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --schemas-topic)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap-server)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
         kq__subcmd__mirror__subcmd__update)
-            opts="-c -b -C -X -o -v -q -h --from --from-config --topics --exclude-topics --groups --exclude-groups --acls --max-rate --config --unset --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-c -b -C -X -o -v -q -h --from --from-config --topics --exclude-topics --groups --exclude-groups --acls --users --max-rate --config --unset --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6189,6 +6355,10 @@ _kq() {
                     return 0
                     ;;
                 --acls)
+                    COMPREPLY=($(compgen -W "true false" -- "${cur}"))
+                    return 0
+                    ;;
+                --users)
                     COMPREPLY=($(compgen -W "true false" -- "${cur}"))
                     return 0
                     ;;

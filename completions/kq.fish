@@ -1607,17 +1607,19 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand broker; and __fish_seen_subcommand_from api-versions" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand broker; and __fish_seen_subcommand_from api-versions" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand broker; and __fish_seen_subcommand_from api-versions" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "create" -d 'Start copying topics and group offsets from another cluster'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "update" -d 'Change a mirror\'s settings while it runs'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "list" -d 'List the mirrors of this cluster'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "status" -d 'Show a mirror\'s progress, lag and failures; exit with 10 if something is not copied'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "verify" -d 'Compare the copied records with the source\'s; exit with 3 if they differ'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "pause" -d 'Stop copying for now. The topics stay read-only'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "resume" -d 'Continue copying after a pause, or retry after a failure'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "promote" -d 'Finish the copy and allow writes. Loses nothing, or refuses and says why'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "failover" -d 'Allow writes at once, without the source. Records that are not copied yet are lost'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover delete" -f -a "delete" -d 'Delete a mirror and its credentials. Its topics, offsets and ACLs stay'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "create" -d 'Start copying topics and group offsets from another cluster'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "update" -d 'Change a mirror\'s settings while it runs'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "list" -d 'List the mirrors of this cluster'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "status" -d 'Show a mirror\'s progress, lag and failures; exit with 10 if something is not copied'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "verify" -d 'Compare the copied records with the source\'s; exit with 3 if they differ'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "pause" -d 'Stop copying for now. The topics stay read-only'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "resume" -d 'Continue copying after a pause, or retry after a failure'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "promote" -d 'Finish the copy and allow writes. Loses nothing, or refuses and says why'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "failover" -d 'Allow writes at once, without the source. Records that are not copied yet are lost'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "failback" -d 'Return to the primary after a failover or a switch, and make this cluster its standby again'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "switch" -d 'Move the writes to this cluster without a loss, and make the primary copy it'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "delete" -d 'Delete a mirror and its credentials. Its topics, offsets and ACLs stay'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l from -d 'The source\'s bootstrap servers, comma-separated' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l from-config -d 'Client settings for the source. Its TLS and SASL settings, with the stores that they name, go to the brokers' -r -F
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l topics -d 'Copy the topics whose whole name matches this Java regular expression [default: all]' -r
@@ -1626,8 +1628,10 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l exclude-groups -d 'Leave out these groups' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l acls -d 'Copy the source\'s ACLs; --acls=false stops that' -r -f -a "true\t''
 false\t''"
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l users -d 'Copy the SCRAM users of a kq source; --users=false stops that' -r -f -a "true\t''
+false\t''"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l max-rate -d 'Limit the whole cluster to this many bytes per second, such as 50M; 0 for no limit' -r
-complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s c -l config -d 'Set follow.log.start, replication.factor or sync.interval.ms; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s c -l config -d 'Set follow.log.start, quotas.enable, replication.factor or sync.interval.ms; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -1642,7 +1646,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l dry-run -d 'Show what would be copied, the disk space needed, missing rights, and settings that would differ'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l dry-run -d 'Show what would be copied, the disk space needed, missing rights, and what would differ after a cutover'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help'
@@ -1654,8 +1658,10 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -l exclude-groups -d 'Leave out these groups' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -l acls -d 'Copy the source\'s ACLs; --acls=false stops that' -r -f -a "true\t''
 false\t''"
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -l users -d 'Copy the SCRAM users of a kq source; --users=false stops that' -r -f -a "true\t''
+false\t''"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -l max-rate -d 'Limit the whole cluster to this many bytes per second, such as 50M; 0 for no limit' -r
-complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -s c -l config -d 'Set follow.log.start, replication.factor or sync.interval.ms; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -s c -l config -d 'Set follow.log.start, quotas.enable, replication.factor or sync.interval.ms; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -l unset -d 'Restore a setting\'s default; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -1795,6 +1801,8 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s t -l topic -d 'Only this topic; can be repeated [default: all, and the mirror takes no new topics]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -l from -d 'The source\'s bootstrap servers, as this machine reaches them [default: the mirror\'s]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -l from-config -d 'Client settings for the source. The brokers never reveal those of the mirror' -r -F
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -1814,6 +1822,55 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l from -d 'The source\'s bootstrap servers, as this machine reaches them [default: the mirror\'s]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l from-config -d 'Client settings for the source. The brokers never reveal those of the mirror' -r -F
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l standby -d 'The standby\'s brokers, as the primary\'s nodes reach them [default: as before, or as advertised]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l standby-config -d 'A client.properties with which the primary\'s nodes log in to the standby. They store it' -r -F
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l schemas-topic -d 'The topic of the schema registry' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l catch-up -d 'Stop once the primary has caught up, before any write is refused'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l from -d 'The source\'s bootstrap servers, as this machine reaches them [default: the mirror\'s]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l from-config -d 'Client settings for the source. The brokers never reveal those of the mirror' -r -F
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l standby -d 'The standby\'s brokers, as the primary\'s nodes reach them [default: as before, or as advertised]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l standby-config -d 'A client.properties with which the primary\'s nodes log in to the standby. They store it' -r -F
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l schemas-topic -d 'The topic of the schema registry' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from delete" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from delete" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from delete" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r

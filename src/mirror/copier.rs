@@ -323,9 +323,11 @@ fn truncate(cx: &mut Cx<'_, '_>, log: LogId, to: Offset) -> bool {
     if !cx.remote.truncate(&mut cx.base, cx.replicas, log, to) {
         return false;
     }
-    let is_done = cx.replicas.leader_at(log, -1).expect("the partition is led here").end() <= to;
+    let leader = cx.replicas.leader_at(log, -1).expect("the partition is led here");
+    let is_done = leader.end() <= to;
+    let truncation = if to == 0 || to < leader.start() { Truncation::All(to) } else { Truncation::From(to) };
     if !is_done {
-        cx.replicas.truncate_leader(&mut cx.base, log, if to == 0 { Truncation::All(0) } else { Truncation::From(to) });
+        cx.replicas.truncate_leader(&mut cx.base, log, truncation);
     }
     is_done
 }

@@ -8,6 +8,7 @@ use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
 use super::{StorageManager, checkpoint_key, storage_error};
 use crate::event::StorageError;
+use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, DiskResult, Log, LogSeed, Truncation};
 use crate::step::Input;
 use crate::types::{LogId, Millis};
@@ -64,6 +65,13 @@ impl<D: Disk> StorageManager<D> {
         };
         entry.recovery_point = affected_segment.map(|base| base.min(open.recovery_point()));
         entry.in_job = true;
+        // After a crash, a log that ends below its checkpointed high watermark would count as damaged.
+        let (Truncation::From(end) | Truncation::All(end)) = truncation;
+        let state = &mut self.dirs[dir];
+        if let Some(offset) = state.high_watermarks.get_mut(&checkpoint_key(open.name())).filter(|at| **at > end) {
+            *offset = end;
+            state.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
+        }
         self.schedule_checkpoint(now);
         self.dirs[dir].due.recovery_points = true;
         self.dirs[dir].tasks.push(Task::Truncate(Box::new(TruncatedLog {

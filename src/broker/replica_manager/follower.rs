@@ -123,8 +123,10 @@ impl ReplicaManager {
             Truncation::From(to) => (to, to, "it diverges from the leader's log"),
             Truncation::All(at) => (start, at, "it is outside the leader's log, so all of it is discarded"),
         };
+        let is_reversed = hosted.mirror_state == Some(crate::meta::mirror::State::Truncating);
+        let reason = if is_reversed { "its mirror is reversed" } else { reason };
         // The leader lacks committed records that it has not deleted only after an unclean election.
-        let level = if to < high_watermark && end > start { Level::Warn } else { Level::Info };
+        let level = if to < high_watermark && end > start && !is_reversed { Level::Warn } else { Level::Info };
         cx.state.log_change(Change { level, text: "log truncated", subject: &name, reason }, |line| {
             let line = line.field("topic", &hosted.name.topic).field("partition", hosted.name.partition);
             line.field("from", end).field("to", to).field("high_watermark", high_watermark).field("leader", leader)
@@ -137,7 +139,7 @@ impl ReplicaManager {
             hosted.producers_complete_from = ProducerId::MAX;
         }
         hosted.generation = generation;
-        hosted.high_watermark = high_watermark;
+        hosted.high_watermark = high_watermark.min(to);
         hosted.state = State::Opening;
         generation
     }

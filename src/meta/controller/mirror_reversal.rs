@@ -118,7 +118,9 @@ impl Controller {
             let is_compacted =
                 TopicSettings::in_force(&self.settings, self.state.overrides(ResourceType::Topic, name)).compact;
             row.is_copied_afresh = change.topics.contains(name) || (is_compacted && offsets != row.ends);
-            (row.state, row.ends, row.attempt_at) = (State::Truncating, offsets, at);
+            (row.state, row.ends) = (State::Truncating, offsets);
+            // A log that is kept has been behind since its last record, and may have missed tombstones.
+            row.attempt_at = if row.is_copied_afresh { at } else { 0 };
         }
         if mirror.state != State::Fenced {
             return Ok(Vec::new());

@@ -19,9 +19,8 @@ const ORIGIN_HEADER: &[u8] = b"kq.origin";
 /// A batch is sent once its records have this size.
 const BATCH_BYTES: usize = 512 << 10;
 /// The topic takes every record as it is, and keeps it, whatever the brokers' defaults are.
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 7] = [
     ("cleanup.policy", "delete"),
-    ("flush.messages", "1"),
     ("max.message.bytes", "104857600"),
     ("message.timestamp.after.max.ms", "9223372036854775807"),
     ("message.timestamp.before.max.ms", "9223372036854775807"),

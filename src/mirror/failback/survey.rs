@@ -118,6 +118,9 @@ impl Site {
         Ok(match lacking {
             Some(topic) => Some(format!("creating {topic} on the {side}{}", self.delay())),
             None if backlogs.is_empty() && self.problems.is_empty() => None,
+            None if backlogs.iter().all(|offsets| *offsets == 0) => {
+                Some(format!("measuring the {side}'s lag{}", self.delay()))
+            }
             None => Some(format!("copying {} offsets to the {side}{}", backlogs.iter().sum::<Offset>(), self.delay())),
         })
     }

@@ -32,14 +32,14 @@ fn quotas(world: &mut World) -> Vec<String> {
 fn quotas_follow_unless_they_are_this_clusters_own() {
     let mut pair = Pair::new(&[1]);
     set(&mut pair.source, &[("a", 1), ("b", 1), ("c", 1), ("d", 1)]);
-    set(&mut pair.target, &[("a", 1)]);
+    set(&mut pair.target, &[("a", 7), ("c", 1)]);
     pair.create(&[]);
     pair.run(SYNC_MS);
     set(&mut pair.target, &[("b", 5)]);
     pair.target.power_cycle(&[1]);
     set(&mut pair.source, &[("a", 2), ("b", 2), ("c", 2), ("d", 0)]);
     pair.run(SYNC_MS);
-    assert_eq!(quotas(&mut pair.target), ["a=1", "b=5", "c=2"]);
+    assert_eq!(quotas(&mut pair.target), ["a=7", "b=5", "c=2"]);
 }
 
 #[test]
