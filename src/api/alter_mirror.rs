@@ -30,7 +30,8 @@ message! {
         /// A [`MirrorAction`].
         action: i8 [0..],
         validate_only: bool [0..],
-        /// To create or update: the mirror's settings. A null value restores the default.
+        /// To create or update: the mirror's settings. A null value restores the default. To reverse: a topic, and
+        /// one of its settings that must not follow.
         settings: Vec<MirrorSetting<'a>> [0..],
         /// To create or update: all security settings for the source, as in a `client.properties`. Null keeps them,
         /// and is refused if they hold credentials and a bootstrap server is new.

@@ -272,9 +272,12 @@ impl MirroredTopic {
     }
 
     /// The offset to which a partition is being truncated. Nothing is truncated before the source is known to have the
-    /// topic.
+    /// topic, and its settings are copied.
     pub fn truncation(&self, index: Partition) -> Option<Offset> {
-        let end = self.ends.get(&index).filter(|_| self.state == State::Truncating && !self.source_id.is_zero())?;
+        let end = self
+            .ends
+            .get(&index)
+            .filter(|_| self.state == State::Truncating && !self.source_id.is_zero() && !self.is_adopted)?;
         Some(if self.is_copied_afresh { 0 } else { *end })
     }
 
@@ -360,5 +363,8 @@ impl Image {
 
 /// The message of the POLICY_VIOLATION that a change to a mirrored topic gets.
 pub(crate) fn read_only_message(topic: &str) -> String {
-    format!("Topic {topic} is a mirror of another cluster's topic, and is read-only until `kq mirror promote`.")
+    format!(
+        "Topic {topic} is a mirror of another cluster's topic, and is read-only until `kq mirror promote`, \
+         or a failback or switch to this cluster."
+    )
 }

@@ -182,7 +182,7 @@ impl Copy {
             self.source_start = start;
             self.failure = Some(format!(
                 "offsets {end} to {} were deleted at the source before they were copied \
-                 (hint: `kq mirror resume --skip {}:{}:{start}`, or delete the copy to start afresh)",
+                 (hint: `kq mirror resume NAME --skip {}:{}:{start}`, or delete the copy to start afresh)",
                 start - 1,
                 self.topic,
                 self.index
@@ -367,7 +367,7 @@ fn check_format(rest: &[u8], offset: Offset) -> Result<(), String> {
     match rest.get(16) {
         Some(format @ (0 | 1)) => Err(format!(
             "the source has message format {format} at offset {offset}, and kq stores only format 2 \
-             (hint: `kq mirror resume --skip TOPIC:PARTITION:OFFSET` continues at a later offset)"
+             (hint: `kq mirror resume NAME --skip TOPIC:PARTITION:OFFSET` continues at a later offset)"
         )),
         _ => Ok(()),
     }

@@ -348,6 +348,9 @@ def test_revoked_rights_and_deleted_users_stay_gone(start, tmp_path):
 
     logins = ("--command-config", config, "--from-config", config)
     assert "--standby-config" in move(guarded_standby, "failback", *logins, code=2)["stderr"]
+    wrong = tmp_path / "wrong.properties"
+    wrong.write_text(client_properties(login.but(user="deleted")))
+    assert "could not copy" in str(move(guarded_standby, "failback", *logins, "--standby-config", wrong, code=1))
     move(guarded_standby, "failback", *logins, "--standby-config", config)
     assert access(primary) == access(standby) == ({"stays", "hired"}, {"stays", "revoked", "hired"})
     # A right that the standby granted follows the primary too. Its removal shows that another sync has run.
@@ -458,3 +461,34 @@ def test_a_switch_and_its_failback_lose_nothing_under_load(start):
     assert {*acknowledged[primary], *acknowledged[standby]} - stored == set()
     assert topics(primary) == topics(standby) == {"orders"}
     assert_follows(primary, standby, "orders")
+
+
+def test_settings_that_changed_after_the_failover_follow_unless_they_delete_more(start):
+    primary, standby = start("primary"), start("standby")
+    for topic in ("longer", "shorter"):
+        create_topic(primary, topic, "retention.ms=5000000")
+    create_mirror(primary, standby)
+    until("the topics are copied", lambda: topics(standby) == topics(primary))
+    with failover(primary, standby):
+        pass
+    run(standby, "config", "set", "topic", "longer", "retention.ms=9000000")
+    run(standby, "config", "set", "topic", "shorter", "retention.ms=1000000")
+    assert "another cluster" in str(move(standby, "failback", "--standby", primary.bootstrap, code=1))
+    move(standby, "failback")
+    with raw.Conn(primary) as connection:
+        found = [raw.describe_configs(connection, 2, topic)[1]["retention.ms"]["value"] for topic in ("longer", "shorter")]
+    assert found == ["9000000", "5000000"]
+
+
+def test_an_abandoned_transaction_stops_a_switch_before_it_stops_writes(start):
+    primary, standby = start("primary"), start("standby")
+    create_topic(primary, "orders")
+    send(transactional(primary, "abandoned"), "orders", values("open"))
+    create_mirror(primary, standby)
+    await_copy(primary, standby, "orders", 1)
+    result = kq(standby, "mirror", "switch", MIRROR, "-y", "--timeout", "3s")
+    assert result.returncode != 0 and b"of abandoned" in result.stderr
+    write(primary, "orders", "still accepted")
+    transactional(primary, "abandoned")
+    move(standby, "switch")
+    assert texts(standby, "orders") == ["still accepted"]

@@ -1,8 +1,9 @@
 //! Makes topics that this cluster already has follow a source: they are fenced, and then truncated where they diverge.
 
 use super::mirror::{Topics, position, refuse};
+use super::mirror_settings::is_local_setting;
 use super::{Controller, Refusal};
-use crate::config::{TopicSettings, excerpt};
+use crate::config::{self, TopicSettings, excerpt};
 use crate::error::ErrorCode;
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirroredTopic, State};
 use crate::meta::{MetadataRecord, ResourceType};
@@ -91,6 +92,7 @@ impl Controller {
     }
 
     /// `change.skips` has the offsets where the partitions diverge, and `change.topics` the topics to copy afresh.
+    /// `change.settings` pairs topics with the settings that the source keeps for itself.
     pub(super) fn reverse(
         &self,
         mirror: &mut Mirror,
@@ -101,6 +103,14 @@ impl Controller {
         let mut wanted: BTreeMap<usize, BTreeMap<Partition, Offset>> = BTreeMap::new();
         for (topic, index, offset) in &change.skips {
             wanted.entry(position(topics, &change.name, topic)?).or_default().insert(*index, *offset);
+        }
+        for (topic, setting) in &change.settings {
+            let at = position(topics, &change.name, topic)?;
+            let own = &mut topics[at].1.own_settings;
+            let is_new =
+                |name: &String| config::topic::find(name).is_some() && !is_local_setting(name) && !own.contains(name);
+            let new = setting.clone().filter(is_new);
+            own.extend(new);
         }
         for (position, offsets) in wanted {
             let (name, row) = &mut topics[position];

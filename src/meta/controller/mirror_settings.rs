@@ -115,12 +115,16 @@ impl Controller {
         let stored = self.state.overrides(ResourceType::Topic, &source.name);
         let mut followed = self.followed_settings(source);
         if std::mem::take(&mut row.is_adopted) {
-            row.own_settings.extend(self.differences(source, stored).into_keys());
+            // A reversal deletes no record that this cluster's own settings would keep.
+            let here = describe_topic(&self.settings, stored);
+            let longer = here.iter().filter(|here| {
+                let values = here.value.as_deref().zip(source.effective_settings.get(here.name));
+                values.is_some_and(|(value, there)| retains_longer(here.name, value, there))
+            });
+            row.own_settings.extend(longer.map(|here| here.name.to_owned()));
             row.own_settings.sort();
             row.own_settings.dedup();
-            let shared = stored.keys().filter(|name| followed.contains_key(*name) && !row.own_settings.contains(name));
-            row.copied_settings = shared.cloned().collect();
-            return Vec::new();
+            row.copied_settings = stored.keys().filter(|name| !is_local_setting(name)).cloned().collect();
         }
         followed.retain(|name, _| !row.own_settings.contains(name));
         let dropped =
@@ -141,6 +145,15 @@ impl Controller {
             (items(there) != items(here.value.as_deref()?)).then(|| (here.name.to_owned(), there.clone()))
         });
         differing.collect()
+    }
+}
+
+fn retains_longer(setting: &str, here: &str, there: &str) -> bool {
+    let limit = |value: &str| value.trim().parse::<u64>().unwrap_or(u64::MAX);
+    match setting {
+        "retention.bytes" | "retention.ms" => limit(here) > limit(there),
+        "cleanup.policy" => !items(here).contains("delete") && items(there).contains("delete"),
+        _ => false,
     }
 }
 

@@ -114,7 +114,7 @@ impl Controller {
             records = accepted(self.decide_configs(self.now, vec![change]))?;
         }
         let have = self.state.topic_by_id(row.id).map_or(0, |topic| topic.partitions.len());
-        if usize::try_from(source.partitions).is_ok_and(|total| total > have) && row.state != State::Promoting {
+        if usize::try_from(source.partitions).is_ok_and(|total| total > have) && !row.state.is_in_cutover() {
             let more = MorePartitions { topic: source.name.clone(), total: source.partitions, assignments: None };
             self.decide_more_partitions(more, &mut Default::default(), &mut records)?;
         }

@@ -202,8 +202,11 @@ impl TopicSync {
                 line.field("topic", name).field("reason", why)
             });
         }
+        let is_adopted = |topic: &Topic| {
+            plan.topics.get(&topic.name).is_some_and(|known| known.is_adopted && known.state == State::Truncating)
+        };
         let is_followed = |topic: &Topic| match plan.topics.get(&topic.name) {
-            Some(known) => plan.copies(known) && !failed.contains_key(&topic.name),
+            Some(known) => (plan.copies(known) || is_adopted(topic)) && !failed.contains_key(&topic.name),
             None => is_wanted(source, topic) && !plan.deleted.contains(&topic.name),
         };
         let followed: Vec<Topic> = cluster.topics.into_values().filter(is_followed).collect();
@@ -217,7 +220,10 @@ impl TopicSync {
             let copy = plan.topics.get(&topic.name).and_then(|known| cx.image().topic_by_id(known.id));
             copy.is_none_or(|copy| copy.partitions.len() < topic.partitions.len())
         };
-        let due = followed.into_iter().enumerate().filter(|(at, topic)| in_turn.contains(at) || has_grown(topic));
+        let due = followed
+            .into_iter()
+            .enumerate()
+            .filter(|(at, topic)| in_turn.contains(at) || has_grown(topic) || is_adopted(topic));
         due.map(|(_, topic)| topic).filter(|topic| !topic.partitions.is_empty()).collect()
     }
 

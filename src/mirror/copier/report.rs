@@ -42,7 +42,9 @@ impl Copier {
                 State::Fencing if !is_sealed => {
                     Some("a transaction is open until it times out, or `kq txn abort` ends it".to_owned())
                 }
-                State::Truncating if topic.source_id.is_zero() => Some("waiting for the source's topic".to_owned()),
+                State::Truncating if topic.truncation(copy.index).is_none() => {
+                    Some("waiting until the mirror can read the source's topic".to_owned())
+                }
                 State::Truncating if !is_sealed => Some("waiting for the replicas and the remote store".to_owned()),
                 // Before the first response, there is no age of a contact that would show the silence.
                 _ if copy.is_active() && copy.source_end < 0 && state.now - copy.contact_at > SILENCE_MS_MAX => {

@@ -26,7 +26,7 @@ use crate::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSetting, 
 use crate::api::produce::{Produce, ProduceRequest};
 use crate::client::Response;
 use crate::error::ErrorCode;
-use crate::types::{NodeId, Offset, Partition};
+use crate::types::{Millis, NodeId, Offset, Partition};
 use std::collections::{BTreeMap, BTreeSet};
 use survey::{Phase, Site, Survey};
 
@@ -125,14 +125,26 @@ pub struct Failback {
     /// The topics that the plan has shown. No other loses records.
     planned: BTreeSet<String>,
     may_switch: bool,
+    /// The primary's mirror has the address and the login of the options.
+    is_configured: bool,
     promotions: u32,
+    /// The transactions that were open when the switch was allowed, and still are.
+    awaited: Option<BTreeSet<(String, Millis)>>,
     /// The partitions that are saved up to their fenced end.
     saved: BTreeMap<(Side, String, Partition, Offset), Divergence>,
 }
 
 impl Failback {
     pub fn new(options: Options) -> Failback {
-        Failback { options, planned: BTreeSet::new(), may_switch: false, promotions: 0, saved: BTreeMap::new() }
+        Failback {
+            options,
+            planned: BTreeSet::new(),
+            may_switch: false,
+            is_configured: false,
+            promotions: 0,
+            awaited: None,
+            saved: BTreeMap::new(),
+        }
     }
 
     pub fn allow_switch(&mut self) {
@@ -165,6 +177,10 @@ impl Failback {
     pub fn advance(&mut self, clusters: &mut impl Clusters) -> Result<Step, Error> {
         let survey = Survey::take(clusters, &self.options.name)?;
         let (active, passive) = survey.roles(self.options.goal)?;
+        if !self.is_configured && survey.primary.phase != Phase::Absent {
+            self.alter(clusters, &survey.primary, MirrorAction::Update, self.primary_settings(&survey))?;
+        }
+        self.is_configured = true;
         let working = |text: String| Ok(Step::Working(text));
         if active.phase == Phase::Stopping || passive.phase == Phase::Stopping {
             let site = if active.phase == Phase::Stopping { active } else { passive };
@@ -197,7 +213,15 @@ impl Failback {
         match passive.backlog(survey.lacking_topic(passive, active))? {
             Some(backlog) => working(backlog),
             None if self.may_switch => {
-                self.fence(clusters, &survey, active, survey.own_topics(active, passive).0).map(Step::Working)
+                // An abandoned transaction would keep both clusters from accepting writes until it times out.
+                let topics = survey.own_topics(active, passive).0;
+                let open = requests::open_transactions(clusters, active, |topic| passive.topics.contains_key(topic))?;
+                let awaited = self.awaited.get_or_insert_with(|| open.clone());
+                awaited.retain(|transaction| open.contains(transaction));
+                match awaited.first() {
+                    Some((id, _)) => working(awaiting(id, active)),
+                    None => self.fence(clusters, &survey, active, topics).map(Step::Working),
+                }
             }
             None => Ok(Step::ReadyToSwitch),
         }
@@ -210,32 +234,32 @@ impl Failback {
         site: &Site,
         topics: Vec<String>,
     ) -> Result<String, Error> {
-        let setting = |(name, value): (&String, &String)| MirrorSetting {
-            name: name.clone().into(),
-            value: Some(value.clone().into()),
+        let mut request = match site.side {
+            Side::Primary => self.primary_settings(survey),
+            Side::Standby => AlterMirrorRequest { source_settings: None, ..Default::default() },
         };
-        let mut request = AlterMirrorRequest {
-            topics: topics.into_iter().map(Into::into).collect(),
-            source_settings: None,
-            ..Default::default()
-        };
-        if site.side == Side::Primary {
-            let mut settings = BTreeMap::new();
-            if site.phase == Phase::Absent {
-                settings = survey.standby.settings.clone();
-                settings.retain(|name, _| !["bootstrap.servers", "replication.factor"].contains(&name.as_str()));
-                // A shorter retention on the standby must not delete the primary's older records.
-                settings.insert("follow.log.start".to_owned(), "false".to_owned());
-            }
-            settings
-                .extend(self.options.standby_servers.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
-            request.settings = settings.iter().map(setting).collect();
-            let security = self.options.standby_security.as_ref();
-            request.source_settings =
-                security.map(|all| all.iter().map(|(name, value)| setting((name, value))).collect());
-        }
+        request.topics = topics.into_iter().map(Into::into).collect();
         self.alter(clusters, site, MirrorAction::Fence, request)?;
         Ok(format!("stopping writes on the {}", site.side.name()))
+    }
+
+    /// The settings of the primary's mirror. A new one selects what the standby's does.
+    fn primary_settings(&self, survey: &Survey) -> AlterMirrorRequest<'static> {
+        let setting = |(name, value): (String, String)| MirrorSetting { name: name.into(), value: Some(value.into()) };
+        let mut settings = BTreeMap::new();
+        if survey.primary.phase == Phase::Absent {
+            settings = survey.standby.settings.clone();
+            settings.retain(|name, _| !["bootstrap.servers", "replication.factor"].contains(&name.as_str()));
+            // A shorter retention on the standby must not delete the primary's older records.
+            settings.insert("follow.log.start".to_owned(), "false".to_owned());
+        }
+        settings.extend(self.options.standby_servers.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
+        let source_settings = self.options.standby_security.clone().map(|all| all.into_iter().map(setting).collect());
+        AlterMirrorRequest {
+            settings: settings.into_iter().map(setting).collect(),
+            source_settings,
+            ..Default::default()
+        }
     }
 
     /// Promotes `passive`, whose source is being fenced.
@@ -256,7 +280,7 @@ impl Failback {
             return self.fence(clusters, survey, fenced, late);
         }
         if fenced.topics_in(&["fencing"]).next().is_some() {
-            return Ok(format!("stopping writes on the {}{}", fenced.side.name(), fenced.delay()));
+            return fencing(clusters, fenced);
         }
         if let Some(step) = &passive.promotion_step {
             return Ok(format!("promoting the {}: {step}", passive.side.name()));
@@ -281,7 +305,7 @@ impl Failback {
     fn reverse(&mut self, clusters: &mut impl Clusters, active: &Site, passive: &Site) -> Result<String, Error> {
         let side = passive.side.name();
         if passive.topics_in(&["fencing"]).next().is_some() {
-            return Ok(format!("stopping writes on the {side}{}", passive.delay()));
+            return fencing(clusters, passive);
         }
         if passive.is_fenced && active.phase == Phase::Stopped {
             self.alter(clusters, active, MirrorAction::Merge, AlterMirrorRequest::default())?;
@@ -290,6 +314,10 @@ impl Failback {
         let mut request = AlterMirrorRequest::default();
         for topic in passive.topics_in(&["fenced"]) {
             let found = self.save_topic(clusters, active, passive, topic)?;
+            let own = active.topics.get(topic).into_iter().flat_map(|row| &row.own_settings);
+            request
+                .settings
+                .extend(own.map(|name| MirrorSetting { name: topic.into(), value: Some(name.as_str().into()) }));
             request.topics.extend(found.iter().any(|found| found.is_copied_afresh).then(|| topic.into()));
             request.skips.extend(found.iter().map(|found| MirrorSkip {
                 topic: topic.into(),
@@ -299,10 +327,6 @@ impl Failback {
         }
         if passive.is_fenced || !request.skips.is_empty() {
             self.alter(clusters, passive, MirrorAction::Reverse, request)?;
-        } else if !passive.is_connected() && !passive.problems.is_empty() && passive.side == Side::Primary {
-            // The operator may have corrected the address or the credentials.
-            let survey = Survey::take(clusters, &self.options.name)?;
-            self.fence(clusters, &survey, passive, Vec::new())?;
         }
         Ok(format!("making the {side} follow the {}{}", active.side.name(), passive.delay()))
     }
@@ -346,6 +370,19 @@ impl Failback {
         let request = AlterMirrorRequest { name: self.options.name.clone().into(), action: action as i8, ..request };
         requests::alter_mirror(clusters, site.side, &request)
     }
+}
+
+/// What a cluster that is being fenced waits for.
+fn fencing(clusters: &mut impl Clusters, site: &Site) -> Result<String, Error> {
+    Ok(match requests::open_transactions(clusters, site, |topic| site.topics.contains_key(topic))?.first() {
+        Some((id, _)) => awaiting(id, site),
+        None => format!("stopping writes on the {}{}", site.side.name(), site.delay()),
+    })
+}
+
+fn awaiting(transactional_id: &str, site: &Site) -> String {
+    let (id, side) = (crate::config::excerpt(transactional_id), site.side.name());
+    format!("waiting for a transaction on the {side} (of {id}; `kq txn abort` ends it)")
 }
 
 /// Turns an error code into an error that says where it occurred.

@@ -6,16 +6,19 @@ use crate::api::alter_mirror::{AlterMirror, AlterMirrorRequest};
 use crate::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use crate::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
+use crate::api::describe_transactions::{DescribeTransactions, DescribeTransactionsRequest};
 use crate::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use crate::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use crate::api::list_transactions::{ListTransactions, ListTransactionsRequest};
 use crate::api::produce::{CONDITIONAL_ACKS, PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use crate::client::Topic;
 use crate::error::ErrorCode;
 use crate::meta::ResourceType;
 use crate::record::aborted::AbortedBatches;
 use crate::record::{BatchHeader, Builder, RecordError, batch};
-use crate::types::{Epoch, NodeId, Offset, Partition, ProducerId};
+use crate::types::{Epoch, Millis, NodeId, Offset, Partition, ProducerId};
 use crate::wire::Records;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 const TIMEOUT_MS: i32 = 20_000;
@@ -202,6 +205,31 @@ pub(super) fn is_compacted(clusters: &mut impl Clusters, side: Side, topic: &str
     let result = answer.read()?.results.pop().unwrap_or_default();
     check(result.error_code, side, &format!("describe the settings of {topic}"), result.error_message.as_deref())?;
     Ok(result.configs.iter().any(|config| config.value.as_deref().is_some_and(|policy| policy.contains("compact"))))
+}
+
+/// The transactional ids and start times of the open transactions in some topics, as far as the caller may see them.
+pub(super) fn open_transactions(
+    clusters: &mut impl Clusters,
+    site: &Site,
+    is_chosen: impl Fn(&str) -> bool,
+) -> Result<BTreeSet<(String, Millis)>, Error> {
+    let mut open = BTreeSet::new();
+    for broker in site.cluster.brokers.keys().copied() {
+        let request = ListTransactionsRequest { state_filters: vec!["Ongoing".into()], ..Default::default() };
+        let answer = clusters.call::<ListTransactions>(site.side, Some(broker), &request)?;
+        let listed = answer.read()?;
+        check(listed.error_code, site.side, "list transactions", None)?;
+        let transactional_ids = listed.transaction_states.into_iter().map(|txn| txn.transactional_id).collect();
+        let answer = clusters.call::<DescribeTransactions>(
+            site.side,
+            Some(broker),
+            &DescribeTransactionsRequest { transactional_ids },
+        )?;
+        let described = answer.read()?.transaction_states.into_iter();
+        let chosen = described.filter(|txn| txn.topics.iter().any(|data| is_chosen(&data.topic)));
+        open.extend(chosen.map(|txn| (txn.transactional_id.into_owned(), txn.transaction_start_time_ms)));
+    }
+    Ok(open)
 }
 
 /// Creates a topic, unless it exists.

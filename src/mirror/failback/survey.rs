@@ -27,6 +27,8 @@ pub(super) enum Phase {
 
 pub(super) struct MirroredTopic {
     pub state: String,
+    /// The settings that do not follow the source.
+    pub own_settings: Vec<String>,
     /// Where a fenced topic ends, or where the copying of a stopped one has ended.
     pub ends: BTreeMap<Partition, Offset>,
     /// The offsets that are missing, unless the topic has caught up.
@@ -112,11 +114,14 @@ impl Site {
     pub fn backlog(&self, lacking: Option<&str>) -> Result<Option<String>, Error> {
         let side = self.side.name();
         if let Some(failure) = self.topics.values().find_map(|topic| topic.failure.as_ref()) {
-            return Err(Error::Refused(format!("copying to the {side} has stopped at {failure}")));
+            let hint = format!("do that on the {side} only, with -b, and repeat this command");
+            return Err(Error::Refused(format!("copying to the {side} has stopped at {failure} (hint: {hint})")));
         }
         let backlogs: Vec<Offset> = self.topics.values().filter_map(|topic| topic.backlog).collect();
         Ok(match lacking {
-            Some(topic) => Some(format!("creating {topic} on the {side}{}", self.delay())),
+            Some(topic) => {
+                Some(format!("creating {topic} on the {side}, whose mirror needs rights to it{}", self.delay()))
+            }
             None if backlogs.is_empty() && self.problems.is_empty() => None,
             None if backlogs.iter().all(|offsets| *offsets == 0) => {
                 Some(format!("measuring the {side}'s lag{}", self.delay()))
@@ -168,8 +173,15 @@ impl Survey {
             }
             (Stopped | Stopping, Reversed) => {
                 return refuse(
-                    "the primary has failed over after the standby did, so it may have the latest records (hint: if so, run \
-                     the command with the roles swapped; otherwise delete the mirror on the primary)",
+                    "the primary has failed over after the standby did, so it may have the latest records (hint: if so, \
+                     run `kq mirror switch` against the primary; otherwise delete the mirror on the primary)",
+                );
+            }
+            (Stopped | Stopping, Stopped | Stopping) => {
+                return refuse(
+                    "both clusters have stopped their mirror, and either may have the latest records (hint: delete the \
+                     mirror on the cluster whose own records may be saved and truncated, and run `kq mirror switch` \
+                     against the other)",
                 );
             }
             (_, Copying) | (Absent | Stopping | Stopped | Reversed, Reversing) => (primary, standby),
@@ -177,10 +189,7 @@ impl Survey {
         };
         if active.side == goal && active.phase == Reversing {
             let side = goal.name();
-            return refuse(&format!(
-                "a switch away from the {side} is unfinished (hint: repeat that command, or lift the fence with \
-                 `kq mirror failover` on the {side})"
-            ));
+            return refuse(&format!("a switch away from the {side} is unfinished (hint: repeat that command first)"));
         }
         match passive.topics_in(&["stopped"]).next().filter(|_| passive.phase == Copying && active.side == goal) {
             Some(topic) => refuse(&format!(
@@ -245,6 +254,7 @@ fn topics_of(mirror: &DescribedMirror<'_>) -> BTreeMap<String, MirroredTopic> {
         let failure = topic.failure.as_deref().or(paused).filter(|_| !is_stopped).map(|why| format!("{name}: {why}"));
         let mut read = MirroredTopic {
             state: topic.state.to_string(),
+            own_settings: topic.skipped_settings.iter().map(ToString::to_string).collect(),
             ends: BTreeMap::new(),
             backlog: None,
             failure,

@@ -1,6 +1,7 @@
 //! Runs [`kq::mirror::failback`] over two clients.
 
 use super::POLL_INTERVAL;
+use super::state::Mirror;
 use crate::client::settings::Origin;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
@@ -8,6 +9,7 @@ use crate::report::{ProgressFn, Reporter};
 use kq::api::Api;
 use kq::api::produce::{CONDITIONAL_CLIENT, Produce, ProduceRequest};
 use kq::client::Response;
+use kq::error::ErrorCode;
 use kq::mirror::failback::{Clusters, Entry, Error, Failback, Plan, Side, Step, saved_topic};
 use kq::types::NodeId;
 use std::collections::BTreeMap;
@@ -74,7 +76,9 @@ impl<'a> Pair<'a> {
             changed = changed.max(first_seen);
             if changed.elapsed() >= self.patience {
                 let failure = Failure::timed_out(format!("no progress for {} s while {text}", self.patience.as_secs()));
-                return Err(failure.hint("fix the cause, and repeat the command to continue"));
+                return Err(failure.hint(
+                    "fix the cause, and repeat the command; --standby and --standby-config correct the way back",
+                ));
             }
             let is_news = shown.get(&kind).is_none_or(|at| at.elapsed() >= REPORT_INTERVAL && first_seen > *at);
             if is_news && (!is_retry || first_seen.elapsed() >= Duration::from_secs(1)) {
@@ -137,6 +141,30 @@ fn call<A: Api>(
         let why = format!("{}: {failure}", side.name());
         if failure.is_authentication() { Error::Refused(why) } else { Error::Retry(why) }
     })
+}
+
+/// Tries the address and the login that the primary will use. Returns a warning if this machine cannot reach the address.
+///
+/// # Errors
+/// The login is refused or lacks rights, or the address leads to another cluster.
+pub fn check_way_back(way_back: &mut Kafka, standby: &Kafka, mirror: &Mirror) -> Result<Option<String>, Failure> {
+    let refuse = |why: String| {
+        let failure = Failure::new("FAILBACK_REFUSED", format!("the primary could not copy the standby: {why}"));
+        Err(failure.hint("correct --standby or --standby-config; nothing was changed"))
+    };
+    let topics: Vec<&str> = mirror.topics.iter().map(|topic| topic.name.as_str()).collect();
+    match way_back.refresh(&topics) {
+        Err(failure) if failure.is_authentication() => return refuse(failure.to_string()),
+        Err(failure) => return Ok(Some(format!("this machine cannot check --standby: {failure}"))),
+        Ok(()) if way_back.cluster.id != standby.cluster.id => {
+            return refuse("the address leads to another cluster".to_owned());
+        }
+        Ok(()) => {}
+    }
+    match way_back.cluster.topics.values().find(|topic| topic.error == ErrorCode::TopicAuthorizationFailed) {
+        Some(topic) => refuse(format!("the login has no right to topic {}", topic.name)),
+        None => Ok(None),
+    }
 }
 
 fn refusal(why: &str) -> Failure {

@@ -147,7 +147,9 @@ impl Mirror {
                 "the topics are read-only until `kq mirror failback` or `kq mirror switch` finishes; \
                  `kq mirror failover` lifts the fence",
             ),
-            "reversed" => Some("the mirror has stopped, and its source copies this cluster"),
+            "reversed" => {
+                Some("the mirror has stopped, and was reversed; `kq mirror status` at its source shows that copy")
+            }
             _ => None,
         }
     }

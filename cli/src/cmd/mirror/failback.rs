@@ -6,18 +6,21 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::Kafka;
 use crate::client::mirror::NO_MIRRORS;
 use crate::client::mirror::differences::after_cutover;
-use crate::client::mirror::failback::Pair;
+use crate::client::mirror::failback::{Pair, check_way_back};
 use crate::client::mirror::source::{at_source, connect, inline_security};
+use crate::client::mirror::state::Mirror;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use kq::mirror::failback::{Divergence, Failback, Options, Plan, Side, Step, saved_topic};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// For how long a step may make no progress. It covers the default timeout of a transaction.
 const PATIENCE: Duration = Duration::from_secs(120);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Return to the primary after a failover or a switch, and make this cluster its standby again
 #[derive(clap::Args, Debug)]
@@ -98,9 +101,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
         false => at_source(failure),
     })?;
     let is_new = mirrors.iter().all(|mirror| mirror.name != *name);
-    let mut failback = Failback::new(options(ui, args, &mut standby, goal, is_new)?);
+    let mut failback = Failback::new(options(ui, args, &mut standby, &mirror, goal, is_new)?);
     let patience = timeout.unwrap_or(PATIENCE);
     let plan = Pair::new(&mut standby, &mut primary, ui, patience).plan(&mut failback)?;
+    let (host, port) = standby.settings().seeds.first().cloned().unwrap_or_default();
+    ui.note(format!("The primary is {servers}, and the standby is {host}:{port}."));
+    let address = if goal == Side::Primary { servers.to_owned() } else { format!("{host}:{port}") };
     show(ui, &plan, goal, only_catches_up)?;
     if let Some(side) = plan.truncated.filter(|_| plan.divergences.iter().any(|found| found.offset < found.end)) {
         warn_of_consumers(ui, if side == Side::Primary { &mut primary } else { &mut standby }, side);
@@ -112,6 +118,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
             show_differences(ui, &after_cutover(target, Some(source), &mirror));
         }
     };
+    warn_of_missing_records(ui, &plan, name);
     if args.change.dry_run {
         warn_of_differences(ui, &mut standby, &mut primary);
         ui.note("dry run: nothing was changed");
@@ -133,12 +140,19 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
         failback.allow_switch();
         Pair::new(&mut standby, &mut primary, ui, patience).run(&mut failback)?;
     }
-    ui.note(format!("the {to} accepts writes, and the {from} copies it; run the clients against the {to}"));
+    ui.note(format!("the {to} accepts writes, and the {from} copies it; run the clients against {address}"));
     Ok(())
 }
 
 /// `is_new`: the primary has no mirror yet that knows how to reach the standby.
-fn options(ui: &mut Ui, args: &PairArgs, standby: &mut Kafka, goal: Side, is_new: bool) -> Result<Options, Failure> {
+fn options(
+    ui: &mut Ui,
+    args: &PairArgs,
+    standby: &mut Kafka,
+    mirror: &Mirror,
+    goal: Side,
+    is_new: bool,
+) -> Result<Options, Failure> {
     standby.refresh::<&str>(&[])?;
     let address = |broker: &kq::client::Broker| match broker.host.contains(':') {
         true => format!("[{}]:{}", broker.host, broker.port),
@@ -146,27 +160,22 @@ fn options(ui: &mut Ui, args: &PairArgs, standby: &mut Kafka, goal: Side, is_new
     };
     let advertised = standby.cluster.brokers.values().map(address).collect::<Vec<_>>().join(",");
     let own = standby.settings().security.config();
-    let standby_security = match &args.standby_config {
-        Some(file) => {
-            let renamed = |failure: Failure| Failure {
-                message: failure.message.replace("--from-config", "--standby-config"),
-                ..failure
-            };
-            let client = source_client(ui, &advertised, Some(file), None).map_err(renamed)?;
-            Some(
-                inline_security(client.settings())?
-                    .into_iter()
-                    .map(|(name, value)| (name, value.expose().to_owned()))
-                    .collect(),
-            )
-        }
-        // The operator's own credentials are not stored in another cluster unless they are named.
-        None if is_new && (own.tls.is_some() || own.sasl.is_some()) => {
-            return Err(Failure::usage("the primary needs credentials to copy from the standby")
-                .hint("pass a client.properties for the standby with --standby-config"));
-        }
-        None => None,
-    };
+    let lacks_login = args.standby_config.is_none() && (own.tls.is_some() || own.sasl.is_some());
+    // The operator's own credentials are not stored in another cluster unless they are named.
+    if is_new && lacks_login {
+        return Err(Failure::usage("the primary needs credentials to copy from the standby")
+            .hint("pass a client.properties for the standby with --standby-config"));
+    }
+    let servers = args.standby.as_deref().unwrap_or(&advertised);
+    let renamed = |failure: Failure| Failure { message: failure.message.replace("--from", "--standby"), ..failure };
+    let mut way_back =
+        source_client(ui, servers, args.standby_config.as_deref(), Some(CHECK_TIMEOUT)).map_err(renamed)?;
+    if !lacks_login && (is_new || args.standby.is_some() || args.standby_config.is_some()) {
+        check_way_back(&mut way_back, standby, mirror)?.iter().for_each(|warning| ui.warn(warning));
+    }
+    let security = args.standby_config.as_ref().map(|_| inline_security(way_back.settings())).transpose()?;
+    let standby_security =
+        security.map(|all| all.into_iter().map(|(name, value)| (name, value.expose().to_owned())).collect());
     let standby_servers = args.standby.clone().or(is_new.then_some(advertised));
     Ok(Options {
         name: args.name.clone(),
@@ -188,7 +197,7 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
         let (old, new) = (side.name(), side.other().name());
         steps.push(format!("Make these topics read-only on the {old}"));
         let added = plan.divergences.iter().filter(|found| found.active.is_none());
-        let added: std::collections::BTreeSet<&str> = added.map(|found| found.topic.as_str()).collect();
+        let added: BTreeSet<&str> = added.map(|found| found.topic.as_str()).collect();
         steps.extend(added.iter().map(|topic| format!("Add the missing partitions of {topic} to the {new}")));
         steps.push(format!("Save the unreplicated records on the {new}, and truncate them on the {old}"));
     }
@@ -201,7 +210,7 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
     if !plan.is_done && !only_catches_up {
         steps.push(format!("Make the {from} copy the {to}"));
     }
-    ui.note(if plan.is_done { "Nothing is left to do." } else { "Plan:" });
+    ui.note(if plan.is_done { format!("Nothing is left to do: the {to} has the writes.") } else { "Plan:".to_owned() });
     (1..).zip(steps).for_each(|(number, step)| ui.note(format!("  {number}. {step}")));
     if !plan.kept_topics.is_empty() {
         ui.note(format!(
@@ -210,6 +219,28 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
         ));
     }
     Ok(())
+}
+
+/// Names the records that the truncated cluster will not get.
+fn warn_of_missing_records(ui: &Ui, plan: &Plan, name: &str) {
+    let Some((old, new)) = plan.truncated.map(|side| (side.name(), side.other().name())) else { return };
+    let mut shorter = BTreeSet::new();
+    for found in plan.divergences.iter().filter(|found| found.offset > 0 && !found.is_copied_afresh) {
+        let (Some((start, _)), Divergence { topic, partition, offset, .. }) = (found.active, found) else { continue };
+        if start > *offset {
+            ui.warn(format!("the {new} has deleted offsets {offset} to {} of {topic}-{partition}, so copying will stop there; then run \
+                 `kq mirror resume {name} --skip {topic}:{partition}:{start}` on the {old}", start - 1));
+        } else if start < found.start.min(*offset) {
+            shorter.insert(topic.as_str());
+        }
+    }
+    if !shorter.is_empty() {
+        ui.warn(format!(
+            "the {old} has deleted old records that the {new} still has. To get them back, use --catch-up, and then \
+             delete these topics on the {old}: {}",
+            Vec::from_iter(shorter).join(", ")
+        ));
+    }
 }
 
 /// A running consumer keeps a position beyond the truncation, and would skip the records that take those offsets.

@@ -56,6 +56,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mirror = kafka.mirror(&args.name)?;
+    if mirror.state == "reversed" {
+        return Err(Failure::new(
+            "MIRROR_REVERSED",
+            format!("mirror {} was reversed, so its source has the copy", mirror.name),
+        )
+        .hint(format!("run this command with -b {}", mirror.source())));
+    }
     let topics = mirror.select(&args.topics)?;
     if topics.is_empty() {
         return Err(Failure::new("NO_TOPICS", format!("mirror {} has no topics to compare", mirror.name))
