@@ -4,8 +4,9 @@ import signal
 import subprocess
 
 import yaml
-from engine import GATEWAY, eventually, http
 from image import REPOSITORY
+
+from engine import GATEWAY, eventually, http
 
 CHART = REPOSITORY / "config/helm/kq"
 # Every optional part that needs no other operator.

@@ -5,6 +5,7 @@ import subprocess
 
 import image as images
 import pytest
+
 from engine import GATEWAY, Engine, isolate
 
 SOAK = bool(os.environ.get("KQ_SOAK"))

@@ -8,9 +8,10 @@ import time
 import pytest
 from chart import EVERYTHING, StatefulSet, helm, render
 from confluent_kafka import Producer
-from engine import GATEWAY, TIMEOUT_S
 from image import REPOSITORY
 from workload import QUICK, certificates, consume, metadata
+
+from engine import GATEWAY, TIMEOUT_S
 
 SERVERS = ",".join(f"kq-{ordinal}.kq-nodes.shop.svc.cluster.local:9092" for ordinal in range(3))
 

@@ -3,9 +3,10 @@ import base64
 import re
 
 import yaml
-from engine import eventually, http
 from image import REPOSITORY
 from workload import assert_works, metadata
+
+from engine import eventually, http
 
 PASSWORD = "correct horse battery"
 

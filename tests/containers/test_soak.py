@@ -8,9 +8,10 @@ import time
 
 import pytest
 from chart import EVERYTHING, StatefulSet, helm, render
-from engine import GATEWAY, eventually
 from image import REPOSITORY, run
 from workload import assert_works, certificates, consume, metadata, produce
+
+from engine import GATEWAY, eventually
 
 SERVER = "kq.shop.svc.cluster.local:9092"
 

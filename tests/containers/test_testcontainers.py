@@ -3,8 +3,9 @@ in once they know the published port."""
 import socket
 
 import pytest
-from engine import eventually
 from workload import assert_works, metadata
+
+from engine import eventually
 
 SCRIPT = "/tmp/start.sh"
 CONFLUENT = "/etc/confluent/docker"

@@ -2,9 +2,10 @@
 import re
 
 import pytest
-from engine import eventually, http
 from image import REPOSITORY
 from workload import assert_works, certificates, consume, metadata, produce
+
+from engine import eventually, http
 
 BITNAMI = {
     "KAFKA_CFG_NODE_ID": "0", "KAFKA_CFG_PROCESS_ROLES": "controller,broker",

@@ -3,8 +3,9 @@ import contextlib
 
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient
-from engine import TIMEOUT_S, eventually
 from image import run
+
+from engine import TIMEOUT_S, eventually
 
 QUICK = {"retry.backoff.ms": 10, "reconnect.backoff.ms": 20, "reconnect.backoff.max.ms": 200, "broker.address.ttl": 0,
          "socket.connection.setup.timeout.ms": 1000, "log_level": 0}
