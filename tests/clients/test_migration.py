@@ -2,7 +2,6 @@
 Streams application."""
 import collections
 import contextlib
-import json
 import pathlib
 import re
 import subprocess
