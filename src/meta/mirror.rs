@@ -205,7 +205,7 @@ row! {
 row! {
     struct Mirror, enum MirrorField {
         state: State => State("state"),
-        /// Tells the mirror from an earlier one of the same name.
+        /// Distinguishes the mirror from an earlier one of the same name.
         created_at: Millis => CreatedAt("created.at"),
         settings: Overrides => Setting("setting."),
         source_cluster: Option<String> => SourceCluster("source.cluster.id"),

@@ -114,7 +114,7 @@ tables! {
     mirrored_topics: MirroredTopic(String, MirroredTopic) = -34, secret: false;
     /// The ACLs that a mirror has created, by the mirror's name.
     mirrored_acls: MirroredAcl(String, MirroredAcls) = -35, secret: false;
-    /// The state of this cluster's backup. Its key tells it from the remote topics, which have the same code.
+    /// The state of this cluster's backup. Its key distinguishes it from the remote topics, which have the same code.
     backup_state: BackupState(ClusterKey, BackupState) = -40, secret: false;
     /// Topics that have objects in the remote store. A row outlives its topic until they are deleted.
     remote_topics: RemoteTopic(TopicId, TopicBackup) = -40, secret: false;

@@ -4,8 +4,8 @@
 
 use crate::world::Verbosity;
 use crate::{
-    CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, MIRRORS, SHARES, STREAMS, TIERED, TIERED_SCENARIOS, TRANSACTIONS,
-    attempt, number,
+    CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, LOST_PAGE_CACHE, MIRRORS, SHARES, STREAMS, TIERED,
+    TIERED_SCENARIOS, TRANSACTIONS, attempt, number,
 };
 use kq::engine::{Flaw, Planted};
 use std::io::{self, Write};
@@ -61,7 +61,7 @@ fn flaw_earlier_fetch_counted() {
 
 #[test]
 fn flaw_joining_not_counted() {
-    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 94);
+    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 121);
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn flaw_damage_untold() {
 
 #[test]
 fn flaw_unclean_stop_trusted() {
-    assert_detected(Flaw::UncleanStopTrusted, CLUSTER, 615);
+    assert_detected(Flaw::UncleanStopTrusted, LOST_PAGE_CACHE, 0);
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn flaw_accept_answered_before_write() {
 
 #[test]
 fn flaw_unstored_offsets_skipped() {
-    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 9);
+    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 16);
 }
 
 #[test]

@@ -83,6 +83,7 @@ const FAILBACKS: Kind = ("KQ_FAILBACK_SEED", cluster::mirror::failback::run);
 /// Scripted scenarios that random runs hit too rarely.
 const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::scenarios::earlier_fetch);
 const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::scenarios::late_answer);
+const LOST_PAGE_CACHE: Kind = ("KQ_LOST_PAGE_CACHE_SEED", cluster::scenarios::lost_page_cache);
 const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::scenarios::meeting_changes);
 const RECREATED_TOPIC: Kind = ("KQ_RECREATED_TOPIC_SEED", cluster::scenarios::recreated_topic);
 /// The loss of a majority of the quorum, and its recovery.
@@ -91,7 +92,7 @@ const LOST_QUORUM: Kind = ("KQ_LOST_QUORUM_SEED", cluster::lost_quorum::run);
 const TIERED: Kind = ("KQ_TIERED_SEED", cluster::tiering::run);
 /// Unclean elections, outages of the store, and restores.
 const TIERED_SCENARIOS: Kind = ("KQ_TIERED_SCENARIO_SEED", cluster::tiering::scenarios::run);
-const KINDS: [Kind; 16] = [
+const KINDS: [Kind; 17] = [
     DATA,
     GROUPS,
     QUORUM,
@@ -103,6 +104,7 @@ const KINDS: [Kind; 16] = [
     FAILBACKS,
     EARLIER_FETCH,
     LATE_ANSWER,
+    LOST_PAGE_CACHE,
     MEETING_CHANGES,
     RECREATED_TOPIC,
     LOST_QUORUM,

@@ -129,7 +129,7 @@ impl Purger {
         let is_checking = matches!(self.phase, Phase::CheckingCopy(_) | Phase::RecordingCopy(_));
         assert!(is_checking || self.copies.is_empty(), "all copies are checked before anything is deleted");
         let is_purging = matches!(self.phase, Phase::Marking(..) | Phase::Deleting(..) | Phase::RemovingRow(_));
-        assert!(is_purging || self.expired.is_empty(), "each pass decides anew which topics have expired");
+        assert!(is_purging || self.expired.is_empty(), "each pass decides again which topics have expired");
         assert!(self.expired.iter().all(|topic| !topic.is_lost), "a topic that a recovery has lost is never purged");
     }
 

@@ -5,7 +5,7 @@
 //!
 //! - If any of them has entries, the cluster exists. The node joins as an observer under a fresh peer id, and the
 //!   leader later replaces the node's old voter with it ([`super::reconfiguration`]).
-//! - If none has entries, they form the cluster. A node that does so tells the others which Raft logs took part. Any of
+//! - If none has entries, they form the cluster. A node that does so announces which Raft logs took part. Any of
 //!   those that is still unchanged forms the cluster too.
 //! - If some are unreachable, a majority proceeds without them after a delay. If those had the only copy of an existing
 //!   cluster's metadata, the result is a second cluster. Its [formation](super::formation) keeps the two apart.

@@ -95,6 +95,29 @@ pub fn late_answer(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
     })
 }
 
+/// The last replica in the ISR acknowledged from its page cache, and returns from a power cut before the others do. It
+/// must not lead, because only they have all committed records.
+pub fn lost_page_cache(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    let mut cluster = cluster_of(seed, &[[Role::Broker; NODES], [Role::Controller; NODES]].concat());
+    cluster.profile.page_cache = true;
+    // A retention check would sync the log, and a checkpointed high watermark would reveal the loss.
+    cluster.tuning += "log.retention.check.interval.ms=60000\nreplica.high.watermark.checkpoint.interval.ms=60000\n";
+    cluster.tuning += &format!("log.flush.interval.messages={}\n", i64::MAX);
+    run_scenario(cluster, verbosity, |cluster| {
+        if cluster.open().is_none() {
+            return;
+        }
+        cluster.elect([0, 1, 2]);
+        cluster.write_for(100);
+        let cut = cluster.cut(both_ways(&[1, 2], &[0, 3, 4, 5]), STEP_MS_MAX);
+        cluster.advance(cluster.now + 300);
+        cluster.end(0, StopKind::PowerCut, 100);
+        cluster.advance(cluster.now + 600);
+        cluster.heal(cut);
+        cluster.write_for(100);
+    })
+}
+
 /// Changes a config while the previous change is not durable yet, and while its topic is being deleted.
 pub fn meeting_changes(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
     let mut cluster = scenario_cluster(seed);
@@ -140,6 +163,10 @@ pub fn recreated_topic(seed: u64, verbosity: Verbosity) -> Result<Summary, Strin
 
 /// Creates three nodes and one partition, with acks=1 and acks=all producers, a consumer and a reassignment client.
 fn scenario_cluster(seed: u64) -> Cluster {
+    cluster_of(seed, &[Role::Both; NODES])
+}
+
+fn cluster_of(seed: u64, roles: &[Role]) -> Cluster {
     let mut clients = vec![
         AnyClient::Admin(Admin::of_cluster()),
         AnyClient::Observer(Observer::default()),
@@ -148,8 +175,7 @@ fn scenario_cluster(seed: u64) -> Cluster {
     ];
     clients.extend((4..8).map(|id| AnyClient::Producer(Producer::plain(id, 0, 0, 1))));
     clients.extend((8..10).map(|id| AnyClient::Producer(Producer::idempotent(id, 0, 0))));
-    let mut cluster =
-        Cluster::with(seed, Rng::new(seed), &[Role::Both; NODES], vec![topic(0, 1, Cleanup::Delete)], clients);
+    let mut cluster = Cluster::with(seed, Rng::new(seed), roles, vec![topic(0, 1, Cleanup::Delete)], clients);
     cluster.tuning.push_str(TUNING);
     cluster
 }
