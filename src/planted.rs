@@ -37,6 +37,10 @@ flaws! {
     UncleanStopTrusted,
     /// The recovery point checkpoint covers records that are not synced yet.
     CheckpointBeforeSync,
+    /// A checkpoint frees entries of the write-ahead log without syncing their segments.
+    WriteAheadFreedBeforeSync,
+    /// The write-ahead log replays the appends of a log that has since been truncated or replaced.
+    TruncatedRecordsReplayed,
     /// A future log replaces the current one before its files are synced.
     FutureLogNotSynced,
     /// A partition leader accepts the first batch of a transaction without asking the coordinator (as before KIP-890).

@@ -33,7 +33,10 @@ impl<D: Disk> LogManager<D> {
         settings: &BrokerSettings,
     ) -> Self {
         let output = Output { inputs: Vec::new(), jobs: Vec::new(), log_events: Vec::new() };
-        LogManager { inner: StorageManager::new(dirs, unusable_dirs, real_paths, settings), output }
+        let mut inner = StorageManager::new(dirs, unusable_dirs, real_paths, settings);
+        // Its users may open a log after a crash without loading its directory, and so without a replay.
+        inner.limit_write_ahead_log(0);
+        LogManager { inner, output }
     }
 
     /// Writes the appends of a pass or starts their jobs, and starts a flush job for each directory that has work.

@@ -21,6 +21,8 @@ pub(crate) struct InternalSettings {
     pub exports_client_metrics: bool,
     /// `telemetry.max.bytes`.
     pub telemetry_max_bytes: i32,
+    /// `log.write.ahead.max.bytes`.
+    pub write_ahead_max_bytes: u64,
     /// Whether this node serves the schema registry.
     pub serves_registry: bool,
     /// `schema.registry.topic`.
@@ -52,6 +54,7 @@ impl InternalSettings {
             streams_protocol: list(text("group.coordinator.rebalance.protocols")).any(|name| name == "streams"),
             exports_client_metrics: broker.otlp_endpoint().is_some(),
             telemetry_max_bytes: text("telemetry.max.bytes").parse().unwrap_or_default(),
+            write_ahead_max_bytes: text("log.write.ahead.max.bytes").parse().unwrap_or_default(),
             serves_registry: broker.schema_registry().is_some(),
             registry_topic: text("schema.registry.topic").to_owned(),
             tokens: TokenSettings::of(broker),

@@ -88,7 +88,9 @@ impl<D: Disk> Log<D> {
     /// Like [`Log::take_dirty`], but a checkpoint that is due is staged by the returned work, which must run first.
     pub(crate) fn take_dirty_deferred(&mut self) -> (DirtyFiles<D>, Option<DeferredIo<D>>) {
         let is_due = std::mem::take(&mut self.epochs.due) | self.epochs.take_failure();
+        let position = if self.active_dirty { Some(self.active_segment().size) } else { self.tail_position };
         let mut dirty = self.take_dirty();
+        self.tail_position = position;
         if !is_due {
             return (dirty, None);
         }

@@ -9,6 +9,7 @@
 //! log-start-offset-checkpoint           per log: first readable offset
 //! replication-offset-checkpoint         per log: high watermark
 //! cleaner-offset-checkpoint             per log: all lower offsets are compacted
+//! write-ahead.*                         the write-ahead log; see `storage::wal`
 //! <topic>-<partition>/                  one log
 //! <topic>-<partition>.<32 hex>-delete/  a deleted log; removed at startup
 //! <topic>-<partition>.<32 hex>-future/  a log being copied from another directory; removed at startup
@@ -80,7 +81,8 @@
 //!
 //! # Durability
 //!
-//! - Everything below the recovery point is durable: the files were synced first, then their directory.
+//! - Everything below the recovery point is durable: the files were synced first, then their directory. The end of
+//!   the active segment may be in the write-ahead log instead, which is replayed before any log is opened.
 //! - Later appends may be complete, partial or torn. After an unclean shutdown, the log is scanned from the recovery
 //!   point and truncated at the first incomplete or invalid batch ([`Log::open`]).
 //! - Files are deleted only after the checkpoint that makes them obsolete is written: the log start offset is
@@ -113,6 +115,7 @@ mod scanner;
 mod seed;
 mod segment;
 mod side_writes;
+mod tail;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -133,10 +136,12 @@ pub use names::{
     EPOCHS_FILE, METADATA_FILE, aside_dir_name, is_aside_dir, is_deleted_dir, is_stray_dir, parse_dir_name,
     replace_file, stray_dir_name, stray_of_aside, topic_id_of,
 };
+pub(crate) use names::{is_same_topic, read_optional, remove_optional};
 pub use partition::{DirtyFiles, Log};
 pub use recover::{Opening, Recovered, exists};
 pub(crate) use roll::PendingRoll;
 pub(crate) use seed::LogSeed;
 pub(crate) use side_writes::{SideResult, SideWrites};
+pub(crate) use tail::{TailAppend, UnsyncedTail, open_if_active};
 pub use transfer::Transfer;
 pub use truncate::Truncation;

@@ -124,10 +124,15 @@ pub fn topic_id_of<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<TopicId>> 
     Ok(text.lines().find_map(|line| TopicId::from_text(line.strip_prefix("topic_id:")?.trim())))
 }
 
+/// Whether two IDs differ by at most one corrupt character in a file. The IDs of two topics differ in dozens of bits.
+pub(crate) fn is_same_topic(id: TopicId, other: TopicId) -> bool {
+    id.0.iter().zip(other.0).map(|(a, b)| (a ^ b).count_ones()).sum::<u32>() <= 6
+}
+
 pub(super) const METADATA_BYTES_MAX: usize = 4 << 10;
 
 /// Reads a whole file of at most `max` bytes. Returns `None` if it does not exist.
-pub(super) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskResult<Option<Vec<u8>>> {
+pub(crate) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskResult<Option<Vec<u8>>> {
     let file = match disk.open(path) {
         Ok(file) => file,
         Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(None),
@@ -147,7 +152,7 @@ pub(super) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskRe
 }
 
 /// Removes a file if it exists.
-pub(super) fn remove_optional<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
+pub(crate) fn remove_optional<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
     match disk.remove(path) {
         Err(error) if error.kind != DiskErrorKind::NotFound => Err(error),
         _ => Ok(()),

@@ -12,6 +12,7 @@ use super::read_positions::ReadPositionCache;
 use super::roll::PendingRoll;
 use super::segment::{Segment, open_or_create, open_segment_file};
 use super::side_writes::SideWrite;
+use super::tail::UnsyncedTail;
 use crate::event::LogName;
 use crate::record::transactions::Transactions;
 use crate::types::{FileRange, Millis, Offset};
@@ -38,6 +39,11 @@ pub struct Log<D: Disk> {
     /// All lower offsets are synced.
     pub(super) recovery_point: Offset,
     pub(super) active_dirty: bool,
+    /// The position in the active segment up to which syncs were requested. `None` until one has covered that file.
+    pub(super) tail_position: Option<u32>,
+    pub(super) tail: Option<Arc<UnsyncedTail<D::File>>>,
+    /// A roll is in progress or has failed, so the directory may have a segment after the active one.
+    pub(super) has_begun_roll: bool,
     /// The active file may be preallocated, and so longer than its batches.
     pub(super) preallocated: bool,
     /// The directory's entries changed since the last sync.
@@ -162,6 +168,9 @@ impl<D: Disk> Log<D> {
             end: start,
             recovery_point: start,
             active_dirty: false,
+            tail_position: None,
+            tail: None,
+            has_begun_roll: false,
             preallocated: false,
             dir_dirty: false,
             parent_dirty: false,
@@ -230,7 +239,7 @@ impl<D: Disk> Log<D> {
     /// Takes the files to sync to make all appends so far durable. Pass their `end` to [`Log::synced`] afterwards.
     pub fn take_dirty(&mut self) -> DirtyFiles<D> {
         let mut files = std::mem::take(&mut self.dirty);
-        self.dirty_txn_index = None;
+        (self.dirty_txn_index, self.tail_position) = (None, None);
         if std::mem::take(&mut self.active_dirty) {
             files.push(self.active.clone());
         }
@@ -253,7 +262,12 @@ impl<D: Disk> Log<D> {
 
     /// Whether [`Log::take_dirty`] would return anything.
     pub fn is_dirty(&self) -> bool {
-        self.active_dirty || self.dir_dirty || self.parent_dirty || self.epochs.is_due() || !self.dirty.is_empty()
+        self.active_dirty || self.has_dirty_side_files()
+    }
+
+    /// Whether anything other than the active segment needs a sync.
+    pub(super) fn has_dirty_side_files(&self) -> bool {
+        self.dir_dirty || self.parent_dirty || self.epochs.is_due() || !self.dirty.is_empty()
     }
 
     /// Advances the recovery point to `end` after a sync.
@@ -304,6 +318,7 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error. Nothing above the recovery point may then be considered durable.
     pub fn sync_all(&mut self) -> DiskResult<()> {
+        self.sync_tail()?;
         self.run_deferred()?;
         let due = std::mem::take(&mut self.epochs.due);
         let dirty = self.take_dirty();

@@ -96,7 +96,10 @@ impl<D: Disk> Log<D> {
         assert_ne!(old_base, base, "a roll must not replace the active segment's file");
         let oversized = self.preallocated.then(|| self.active.clone());
         let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), Arc::clone(&self.config));
+        let tail = self.unsynced_tail();
+        self.has_begun_roll = true;
         let roll = Deferred::shared(move || -> DiskResult<RollFiles<D::File>> {
+            tail.map_or(Ok(()), |tail| tail.sync())?;
             if let Some(file) = oversized {
                 file.set_len(u64::from(old_size))?;
             }
@@ -121,7 +124,7 @@ impl<D: Disk> Log<D> {
         let old_base = old.base;
         self.queue_indexes(self.segments.len() - 1, [IndexFile::Closed(index), IndexFile::Closed(time_index)]);
         let old_file = std::mem::replace(&mut self.active, next);
-        self.preallocated = preallocated;
+        (self.preallocated, self.has_begun_roll, self.tail_position) = (preallocated, false, None);
         self.dirty.push(old_file.clone());
         self.keep_open(old_base, old_file);
         self.segments.push(Segment::empty(base, now));

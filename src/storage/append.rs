@@ -135,12 +135,13 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn sync(&mut self, log: LogId, generation: u32) {
+        let bytes_max = if log == META_LOG { 0 } else { self.wal_limits.append_bytes() };
         let result = match self.open_log(log, generation) {
             Ok((_, open)) if open.recovery_point() == open.end() => Ok(open.end()),
             Ok((dir, open)) => {
-                let (dirty, staging) = open.take_dirty_deferred();
-                self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
-                return self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty });
+                let Some(append) = open.take_tail(bytes_max) else { return self.sync_files(log, generation) };
+                self.dirs[dir].wal.note_append(&append);
+                return self.dirs[dir].tasks.push(Task::Append { log, generation, append });
             }
             Err(error) => Err(error),
         };
@@ -149,13 +150,16 @@ impl<D: Disk> StorageManager<D> {
 
     /// Queues a sync that the node did not ask for, if the log has unsynced files.
     pub(super) fn sync_if_dirty(&mut self, log: LogId, generation: u32) {
-        if let Ok((dir, open)) = self.open_log(log, generation)
-            && open.is_dirty()
-        {
-            let (dirty, staging) = open.take_dirty_deferred();
-            self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
-            self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty });
+        if self.open_log(log, generation).is_ok_and(|(_, open)| open.is_dirty()) {
+            self.sync_files(log, generation);
         }
+    }
+
+    fn sync_files(&mut self, log: LogId, generation: u32) {
+        let Ok((dir, open)) = self.open_log(log, generation) else { return };
+        let ((dirty, staging), tail) = (open.take_dirty_deferred(), open.unsynced_tail());
+        self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
+        self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty, tail });
     }
 
     /// Preallocates the active segment of the metadata log, so that a topic can still be deleted on a full disk.

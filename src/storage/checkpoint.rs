@@ -4,6 +4,7 @@ use super::delete::Removal;
 use super::flush::{FlushJob, FlushResult, Task};
 use super::hold::Held;
 use super::job::{Work, Worker};
+use super::wal::Request;
 use super::{Entry, StorageManager, checkpoint_key, storage_error};
 use crate::log::checkpoint::{CLEANED, HIGH_WATERMARKS, Offsets, RECOVERY_POINTS};
 use crate::log::{Disk, DiskErrorKind, Log, parse_dir_name};
@@ -35,6 +36,7 @@ impl<D: Disk> StorageManager<D> {
             disk: state.disk.clone(),
             in_use: Arc::clone(&state.in_use),
             flusher: Arc::clone(&state.flusher),
+            wal_limits: self.wal_limits,
             tasks: std::mem::take(&mut state.tasks),
         };
         self.spawn(Worker::Flusher(dir), Work::Flush(job));
@@ -74,6 +76,9 @@ impl<D: Disk> StorageManager<D> {
         let checkpoint_error = result.failure.clone().or_else(|| result.checkpoint_failure.clone());
         for error in &result.deferred_errors {
             self.disk_failed(dir, error);
+        }
+        if let Some(report) = result.wal {
+            self.dirs[dir].wal.note_round(report);
         }
         if !result.synced.is_empty() {
             self.schedule_checkpoint(now);
@@ -167,6 +172,7 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn checkpoint_recovery_points(&mut self) {
         for dir in self.dirs.iter_mut().filter(|dir| dir.online) {
             dir.due.recovery_points = true;
+            dir.tasks.push(Task::WriteAhead(Request::Checkpoint));
             dir.due.log_starts |= std::mem::take(&mut dir.failed.log_starts);
         }
     }

@@ -7,10 +7,9 @@
 
 use super::flush::Task;
 use super::job::{Outcome, Work, Worker};
-use super::recover::is_same_topic;
 use super::{StorageManager, checkpoint_key};
 use crate::event::LogName;
-use crate::log::{Disk, DiskErrorKind, DiskResult, move_away, topic_id_of};
+use crate::log::{Disk, DiskErrorKind, DiskResult, is_same_topic, move_away, topic_id_of};
 use crate::types::{LogId, Millis};
 
 /// Removes a directory that no log uses. The next startup retries whatever fails.

@@ -4,6 +4,7 @@ use super::delete::Removal;
 use super::flush::{Flusher, LogOffset, Task};
 use super::ignore_missing;
 use super::recover::OpenJob;
+use super::wal::{self, Background};
 use crate::event::StorageError;
 use crate::log::checkpoint::{
     CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, MetaProperties, Offsets, RECOVERY_POINTS, read_offsets,
@@ -25,6 +26,9 @@ pub struct LogDir<D: Disk> {
     pub(super) cordoned: bool,
     /// The last shutdown was clean.
     pub(super) was_clean: bool,
+    /// The write-ahead log was damaged at startup, so each log that was found may lack synced data.
+    pub(super) has_lost_appends: bool,
+    pub(super) wal: Background<D::File>,
     /// As of startup.
     pub(super) recovery_points: Offsets,
     /// As of startup.
@@ -49,7 +53,7 @@ pub struct LogDir<D: Disk> {
     pub(super) failed: DueCheckpoints,
     pub(super) in_use: Arc<InUseMark>,
     /// Locked by the running flush job.
-    pub(super) flusher: Arc<Mutex<Flusher>>,
+    pub(super) flusher: Arc<Mutex<Flusher<D>>>,
 }
 
 /// Checkpoint files to rewrite with the next flush job: once each, however many logs changed.
@@ -80,13 +84,14 @@ impl InUseMark {
 }
 
 impl<D: Disk> LogDir<D> {
-    /// Reads the checkpoints and removes the clean-shutdown file. `new_meta` is written if the directory has no
-    /// `meta.properties` yet.
+    /// Replays the write-ahead log, reads the checkpoints and removes the clean-shutdown file. `new_meta` is written if
+    /// the directory has no `meta.properties` yet.
     ///
     /// # Errors
     /// Any disk error.
     pub fn load(path: PathBuf, disk: D, new_meta: Option<MetaProperties>) -> DiskResult<Self> {
         drop_untrusted_cache(&disk)?;
+        let has_lost_appends = wal::replay(&disk)?;
         let mut recovery_points = read_offsets(&disk, RECOVERY_POINTS)?;
         let (deleted, names): (Vec<String>, Vec<String>) =
             disk.list("")?.into_iter().partition(|name| is_deleted_dir(name));
@@ -104,6 +109,8 @@ impl<D: Disk> LogDir<D> {
             path,
             online: true,
             cordoned: false,
+            has_lost_appends,
+            wal: Background::new(),
             recovery_points,
             log_starts: read_offsets(&disk, LOG_STARTS)?,
             cleaner_offsets: read_offsets(&disk, CLEANED)?,
@@ -117,7 +124,7 @@ impl<D: Disk> LogDir<D> {
             due: DueCheckpoints::default(),
             failed: DueCheckpoints::default(),
             in_use: Arc::new(InUseMark { meta: new_meta, result: OnceLock::new() }),
-            flusher: Arc::default(),
+            flusher: Arc::new(Mutex::new(Flusher::new())),
             // Last, because from here on the next startup sees a crash.
             was_clean: remove_clean_shutdown(&disk)?,
             disk,

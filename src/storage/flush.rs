@@ -1,7 +1,9 @@
 //! Group commit: one round makes everything that waits in a log directory durable.
 //!
-//! A round runs the logs' deferred file operations, syncs data, renames deleted logs, writes checkpoints and truncates
-//! logs, in that order. After a failed sync every later round fails too: Linux reports the error once and then treats
+//! A round runs the logs' deferred file operations, writes small appends to the [write-ahead log](super::wal), syncs
+//! other data, renames deleted logs, writes checkpoints and truncates logs, in that order.
+//!
+//! After a failed sync every later round fails too: Linux reports the error once and then treats
 //! the lost pages as clean.
 
 use super::dir::{InUseMark, sync_each_log};
@@ -9,10 +11,15 @@ use super::ignore_missing;
 use super::job::SharedJob;
 use super::recover::OpenJob;
 use super::truncate::TruncatedLog;
+use super::wal::{Limits, Request, RoundReport, WriteAheadLog};
 use super::write::WriteJob;
 use crate::log::checkpoint::{LOG_STARTS, Offsets, write_offsets};
-use crate::log::{DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs};
+use crate::log::{
+    DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
+    UnsyncedTail,
+};
 use crate::types::{LogId, Offset};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The number of files from which one `syncfs` may be faster than syncing each.
@@ -28,7 +35,17 @@ pub(super) enum Task<D: Disk> {
         log: LogId,
         generation: u32,
         dirty: DirtyFiles<D>,
+        tail: Option<Arc<UnsyncedTail<D::File>>>,
     },
+    /// Like [`Task::Sync`], through the write-ahead log if it has room.
+    Append {
+        log: LogId,
+        generation: u32,
+        append: TailAppend<D::File>,
+    },
+    /// Keep the write-ahead log from replaying the earlier appends of the log with this name.
+    CancelAppends(String),
+    WriteAhead(Request<D::File>),
     /// Write or remove files in a log's directory, and sync the change.
     Deferred(DeferredIo<D>),
     /// Allocate space for a file, if possible.
@@ -63,15 +80,24 @@ pub(super) enum Task<D: Disk> {
 }
 
 /// The state that a directory's flusher keeps between rounds.
-#[derive(Default)]
-pub(super) struct Flusher {
+pub(super) struct Flusher<D: Disk> {
+    wal: WriteAheadLog<D::File>,
     failure: Option<DiskError>,
     costs: SyncCosts,
 }
 
-impl Flusher {
+impl<D: Disk> Flusher<D> {
+    pub fn new() -> Self {
+        Flusher { wal: WriteAheadLog::default(), failure: None, costs: SyncCosts::default() }
+    }
+
+    /// Empties and removes the write-ahead log, after the last round.
+    pub fn close(flusher: &Mutex<Self>, disk: &D) -> DiskResult<()> {
+        flusher.lock().unwrap_or_else(PoisonError::into_inner).wal.close(disk)
+    }
+
     /// The error of the first round that failed. Waits for a round in progress.
-    pub fn failure(flusher: &Mutex<Flusher>) -> Option<DiskError> {
+    pub fn failure(flusher: &Mutex<Flusher<D>>) -> Option<DiskError> {
         flusher.lock().unwrap_or_else(PoisonError::into_inner).failure.clone()
     }
 }
@@ -80,7 +106,8 @@ pub(super) struct FlushJob<D: Disk> {
     pub dir: usize,
     pub disk: D,
     pub in_use: Arc<InUseMark>,
-    pub flusher: Arc<Mutex<Flusher>>,
+    pub flusher: Arc<Mutex<Flusher<D>>>,
+    pub wal_limits: Limits,
     pub tasks: Vec<Task<D>>,
 }
 
@@ -96,6 +123,7 @@ pub(super) struct FlushResult<D: Disk> {
     pub truncated: Vec<(Box<TruncatedLog<D>>, DiskResult<()>)>,
     pub promotions: Vec<(LogId, u64)>,
     pub opens: Vec<OpenJob<D>>,
+    pub wal: Option<RoundReport<D::File>>,
     /// Deferred operations that failed although the disk works, such as for lack of space.
     pub deferred_errors: Vec<DiskError>,
     /// Nothing in this round counts, and the directory goes offline.
@@ -107,6 +135,7 @@ pub(super) struct FlushResult<D: Disk> {
 impl<D: Disk> FlushJob<D> {
     pub fn merge(&mut self, later: FlushJob<D>) {
         self.tasks.extend(later.tasks);
+        self.wal_limits = later.wal_limits;
     }
 
     pub fn run(self) -> FlushResult<D> {
@@ -123,11 +152,14 @@ impl<D: Disk> FlushJob<D> {
             truncated: Vec::new(),
             promotions: Vec::new(),
             opens: Vec::new(),
+            wal: None,
             deferred_errors: Vec::new(),
             failure: flusher.failure.clone(),
             checkpoint_failure: None,
         };
-        let mut dirty_set = DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), everything: false };
+        let mut dirty_set =
+            DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), tails: Vec::new(), everything: false };
+        let (mut appends, mut cancelled, mut requests) = (Vec::new(), BTreeSet::new(), Vec::new());
         let (mut log_starts, mut checkpoints) = (None, Vec::new());
         let (mut deletions, mut truncations) = (Vec::new(), Vec::new());
         if result.failure.is_none() {
@@ -135,12 +167,19 @@ impl<D: Disk> FlushJob<D> {
         }
         for task in self.tasks {
             match task {
-                Task::Sync { log, generation, dirty } => {
+                Task::Sync { log, generation, dirty, tail } => {
+                    dirty_set.tails.extend(tail);
                     result.synced.push((log, generation, dirty.end));
                     dirty_set.files.extend(dirty.files);
                     dirty_set.dirs.extend(dirty.dirs);
                     dirty_set.epochs.extend(dirty.epochs);
                 }
+                Task::Append { log, generation, append } => {
+                    result.synced.push((log, generation, append.end));
+                    appends.push(append);
+                }
+                Task::CancelAppends(name) => _ = cancelled.insert(name),
+                Task::WriteAhead(request) => requests.push(request),
                 Task::Deferred(io) => result.run_deferred(io, &mut dirty_set),
                 Task::Reserve { path, bytes } => {
                     if let Ok(file) = disk.open(&path) {
@@ -157,7 +196,10 @@ impl<D: Disk> FlushJob<D> {
                     checkpoints.retain(|(other, _)| *other != name);
                     checkpoints.push((name, offsets));
                 }
-                Task::Release(name) => result.released.push(name),
+                Task::Release(name) => {
+                    cancelled.insert(name.clone());
+                    result.released.push(name);
+                }
                 Task::CancelWrite(write) => write.cancel(),
                 Task::Delete(name, log) => deletions.push((name, log)),
                 Task::Truncate(log) => truncations.push(log),
@@ -166,10 +208,17 @@ impl<D: Disk> FlushJob<D> {
             }
         }
         if result.failure.is_none() {
-            result.failure = dirty_set.sync(disk, &mut flusher.costs).err();
+            flusher.wal.limits = self.wal_limits;
+            let has_appends = !appends.is_empty();
+            let synced = dirty_set.sync_with(disk, &mut flusher, appends, &cancelled);
+            match synced.and_then(|()| flusher.wal.end_round(disk, requests, has_appends)) {
+                Ok(report) => result.wal = Some(report),
+                Err(error) => result.failure = Some(error),
+            }
         }
         if !deletions.is_empty() {
             result.rename_deleted(disk, deletions);
+            result.renamed.iter().for_each(|(name, _)| flusher.wal.discard(name));
         }
         if result.failure.is_none() {
             let starts = log_starts.map(|starts| (LOG_STARTS, starts));
@@ -253,10 +302,32 @@ struct DirtySet<D: Disk> {
     files: Vec<D::File>,
     dirs: Vec<String>,
     epochs: Vec<StagedEpochs>,
+    /// Those of the logs in `files`.
+    tails: Vec<Arc<UnsyncedTail<D::File>>>,
     everything: bool,
 }
 
 impl<D: Disk> DirtySet<D> {
+    /// Makes this set and `appends` durable.
+    fn sync_with(
+        mut self,
+        disk: &D,
+        flusher: &mut Flusher<D>,
+        mut appends: Vec<TailAppend<D::File>>,
+        cancelled: &BTreeSet<String>,
+    ) -> DiskResult<()> {
+        // These may precede the cancellation or follow it.
+        let unordered: Vec<_> = appends.extract_if(.., |append| cancelled.contains(&append.tail.dir)).collect();
+        flusher.wal.cancel(cancelled)?;
+        for append in flusher.wal.append(appends)?.into_iter().chain(unordered) {
+            self.files.push(append.file);
+            self.tails.push(append.tail);
+        }
+        let tails = std::mem::take(&mut self.tails);
+        self.sync(disk, &mut flusher.costs)?;
+        tails.iter().try_for_each(|tail| tail.check())
+    }
+
     fn sync(mut self, disk: &D, costs: &mut SyncCosts) -> DiskResult<()> {
         self.dirs.sort();
         self.dirs.dedup();
@@ -306,9 +377,16 @@ mod tests {
         let files = vec![dir.disk.create("f").unwrap(); files];
         let dirty =
             DirtyFiles { files, dirs: dirs.iter().map(|dir| (*dir).to_owned()).collect(), epochs: None, end: 7 };
-        let tasks = vec![Task::Sync { log: LogId(1), generation: 2, dirty }];
-        FlushJob { dir: 0, disk: dir.disk.clone(), in_use: dir.in_use.clone(), flusher: dir.flusher.clone(), tasks }
-            .run()
+        let tasks = vec![Task::Sync { log: LogId(1), generation: 2, dirty, tail: None }];
+        FlushJob {
+            dir: 0,
+            disk: dir.disk.clone(),
+            in_use: dir.in_use.clone(),
+            flusher: dir.flusher.clone(),
+            wal_limits: Limits::default(),
+            tasks,
+        }
+        .run()
     }
 
     #[test]

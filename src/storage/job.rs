@@ -11,6 +11,7 @@ use super::query::{self, ReadJob};
 use super::recover::{OpenJob, OpenResult};
 use super::strays::StrayScan;
 use super::truncate::TruncatedLog;
+use super::wal::{BackgroundJob, BackgroundResult};
 use super::write::WriteJob;
 use crate::event::QueryResult;
 use crate::log::{Disk, DiskResult, PendingRoll, Transfer};
@@ -25,7 +26,8 @@ pub enum Worker {
     Flusher(usize),
     /// Creates the files of new segments. Appends wait for it, so it shares no thread with syncs or recovery.
     Roller(usize),
-    /// Opens, recovers and deletes logs, on `num.recovery.threads.per.data.dir` threads.
+    /// Opens, recovers and deletes logs, and checkpoints the write-ahead log, on
+    /// `num.recovery.threads.per.data.dir` threads.
     Recovery(usize),
     /// Copies logs into the directory, one at a time so that the first ones finish early.
     Mover(usize),
@@ -117,6 +119,7 @@ impl<J: Blocking> SharedJob<J> {
 pub(super) enum Work<D: Disk> {
     Write { info: WriteInfo, id: u64, job: SharedJob<WriteJob<D>> },
     Flush(FlushJob<D>),
+    WriteAhead(Box<BackgroundJob<D>>),
     Roll { log: LogId, id: u64, files: PendingRoll<D> },
     Open(Box<OpenJob<D>>),
     Reload(Box<TruncatedLog<D>>),
@@ -142,7 +145,8 @@ pub(super) enum Outcome<D: Disk> {
         dir: usize,
         request: OpenRequest,
     },
-    Flushed(FlushResult<D>),
+    Flushed(Box<FlushResult<D>>),
+    WriteAhead(Box<BackgroundResult<D>>),
     Written {
         dir: usize,
         log: LogId,
@@ -203,7 +207,8 @@ impl<D: Disk> Job<D> {
                 job.run();
                 Outcome::Written { dir: info.dir, log: info.log, id }
             }
-            Work::Flush(job) => Outcome::Flushed(job.run()),
+            Work::Flush(job) => Outcome::Flushed(Box::new(job.run())),
+            Work::WriteAhead(job) => Outcome::WriteAhead(Box::new(job.run())),
             Work::Roll { log, id, files } => {
                 // The log keeps the result.
                 let _ = files.run();

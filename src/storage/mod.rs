@@ -34,6 +34,7 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 mod truncate;
+mod wal;
 mod write;
 
 pub use crate::compat::storage::{LogManager, Output};
@@ -45,6 +46,7 @@ pub use monitoring::MetricsCursor;
 
 use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
+use crate::config::internal::InternalSettings;
 use crate::event::{Level, LogName, Opened, QueryResult, StorageError};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
 use crate::step::{Effect, Input};
@@ -105,6 +107,7 @@ pub struct StorageManager<D: Disk> {
     holds: hold::Holds<D>,
     /// Appends and index writes are jobs.
     uses_writers: bool,
+    wal_limits: wal::Limits,
     timers: Timers,
     /// No other node has replicas.
     is_standalone: bool,
@@ -181,6 +184,7 @@ impl<D: Disk> StorageManager<D> {
             loaded: Vec::new(),
             holds: hold::Holds::default(),
             uses_writers: false,
+            wal_limits: wal::Limits { total_bytes: InternalSettings::of(settings).write_ahead_max_bytes },
             timers: Timers {
                 checkpoint_delay_ms: CHECKPOINT_DELAY_MS,
                 checkpoint_at: None,
@@ -197,6 +201,14 @@ impl<D: Disk> StorageManager<D> {
         for dir in 0..manager.dirs.len() {
             // An empty round marks the directory as in use. Startup continues meanwhile: reading needs no mark.
             manager.start_flush(dir);
+            if manager.dirs[dir].has_lost_appends {
+                let message = format!(
+                    "the write-ahead log in {} is damaged, so any partition there may have lost its last records; those \
+                     with other replicas copy them from there (hint: check the disk, and never delete write-ahead.* files)",
+                    manager.dirs[dir].path.display()
+                );
+                manager.report(Level::Error, message);
+            }
             for removal in std::mem::take(&mut manager.dirs[dir].leftovers) {
                 manager.spawn(Worker::Recovery(dir), Work::Remove(removal));
             }
@@ -216,6 +228,11 @@ impl<D: Disk> StorageManager<D> {
     /// Sets the delay from a sync to the checkpoint of the recovery points.
     pub fn set_checkpoint_delay(&mut self, delay_ms: Millis) {
         self.timers.checkpoint_delay_ms = delay_ms;
+    }
+
+    /// Replaces `log.write.ahead.max.bytes`, before the first append.
+    pub fn limit_write_ahead_log(&mut self, bytes: u64) {
+        self.wal_limits.total_bytes = bytes;
     }
 
     /// Sets the time that retention and compaction compare record timestamps with.
@@ -312,7 +329,7 @@ impl<D: Disk> StorageManager<D> {
             Outcome::Opened(result) => self.opened(*result),
             Outcome::Foreign { dir, request } => self.found_foreign(now, dir, request),
             Outcome::Flushed(result) => {
-                self.flushed(now, result);
+                self.flushed(now, *result);
                 self.queue_synced_logs(now);
             }
             // Most completions are writes, so they skip the cleaner and the other directories.
@@ -321,6 +338,7 @@ impl<D: Disk> StorageManager<D> {
                 return self.start_due_flush(dir);
             }
             Outcome::Written { log, id, .. } | Outcome::Rolled { log, id } => self.job_done(now, log, id),
+            Outcome::WriteAhead(done) => self.write_ahead_job_done(now, *done),
             Outcome::Copied(future) => self.copied(*future),
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
@@ -334,6 +352,7 @@ impl<D: Disk> StorageManager<D> {
             Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
         }
         self.run_cleaner(now);
+        self.run_write_ahead_jobs(now);
         self.start_flushes();
     }
 
@@ -343,6 +362,7 @@ impl<D: Disk> StorageManager<D> {
             .into_iter()
             .flatten()
             .chain(self.cleaner.deadline())
+            .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
             .min()
     }
 
@@ -358,6 +378,7 @@ impl<D: Disk> StorageManager<D> {
             self.sweep(now, now, None);
         }
         self.run_cleaner(now);
+        self.run_write_ahead_jobs(now);
         self.out.log_events.extend(self.changes.take(now));
         self.start_flushes();
     }

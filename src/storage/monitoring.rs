@@ -1,4 +1,4 @@
-//! The cleaner's metrics, collected in slices of bounded size.
+//! The metrics of the cleaner and the write-ahead logs, collected in slices of bounded size.
 
 use super::StorageManager;
 use crate::log::{Disk, Log};
@@ -31,6 +31,11 @@ impl<D: Disk> StorageManager<D> {
         sink.sample(&metrics::CLEANER_BACKLOG_LOGS, &[], self.cleaner.backlog().count() as f64);
         sink.sample(&metrics::CLEANER_BACKLOG_AGE, &[], waited_ms as f64 / 1000.0);
         sink.sample(&metrics::CLEANER_DIRTY_BYTES, &[], cursor.dirty_bytes as f64);
+        for dir in &self.dirs {
+            let path = dir.path.to_string_lossy();
+            sink.sample(&metrics::WRITE_AHEAD_BYTES, &[("dir", &path)], dir.wal.used_bytes as f64);
+            sink.sample(&metrics::WRITE_AHEAD_OVERFLOWS, &[("dir", &path)], dir.wal.overflows as f64);
+        }
         true
     }
 }

@@ -49,6 +49,10 @@ impl<D: Disk> StorageManager<D> {
             }
             let has_candidates = previous.is_none() && self.candidates(&request).next().is_some();
             let deferred_move = previous.as_ref().and_then(|entry| entry.deferred_move);
+            if let Some(entry) = &previous {
+                // Recovery may truncate the log.
+                self.dirs[dir].tasks.push(Task::CancelAppends(entry.name.dir_name()));
+            }
             let (mode, start, recovery_point) = self.open_mode(dir, &request.name, previous);
             // An offline directory gets the entry too: a checkpoint that is still written there must keep the start.
             let online = self.dirs[dir].online;
@@ -223,8 +227,9 @@ impl<D: Disk> StorageManager<D> {
         self.start_deferred_move(log);
     }
 
-    fn install(&mut self, log: LogId, generation: u32, dir: usize, mut open: Log<D>, opened: Opened) {
+    fn install(&mut self, log: LogId, generation: u32, dir: usize, mut open: Log<D>, mut opened: Opened) {
         let (state, key) = (&mut self.dirs[dir], checkpoint_key(open.name()));
+        opened.damaged |= state.has_lost_appends && opened.unclean && log != META_LOG;
         let mut had_high_watermark = false;
         if open.end() == 0 && !opened.damaged {
             // The checkpoints may have entries of an earlier topic of this name.
@@ -258,7 +263,7 @@ impl<D: Disk> StorageManager<D> {
                 (dirty.files, dirty.dirs) = (Vec::new(), Vec::new());
                 state.tasks.push(Task::SyncEverything);
             }
-            state.tasks.push(Task::Sync { log, generation, dirty });
+            state.tasks.push(Task::Sync { log, generation, dirty, tail: None });
         }
         let Some(entry) = self.entry(log) else { return };
         let recovery_point = entry.recovery_point.take().unwrap_or(0);

@@ -4,13 +4,13 @@
 //! rest and opens the copy. The log's operations are [held](super::hold) meanwhile, and so are its queries. The node
 //! keeps its generation and its state, and only sees the results later.
 
-use super::StorageManager;
 use super::flush::{Flusher, Task};
 use super::hold::Awaited;
 use super::job::{Blocking, SharedJob, Work, Worker};
 use super::moves::FutureLog;
 use super::open::OpenRequest;
 use super::recover::{OpenResult, describe};
+use super::{StorageManager, checkpoint_key};
 use crate::event::{Opened, StorageError, StorageQuery};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
 use crate::step::Input;
@@ -35,8 +35,8 @@ pub(super) struct PromoteJob<D: Disk> {
     copy: Transfer<D>,
     source: (usize, D),
     target: (usize, D),
-    source_flusher: Arc<Mutex<Flusher>>,
-    target_flusher: Arc<Mutex<Flusher>>,
+    source_flusher: Arc<Mutex<Flusher<D>>>,
+    target_flusher: Arc<Mutex<Flusher<D>>>,
     /// Why the target's checkpoints do not have the log start offset.
     checkpoint_error: Option<DiskError>,
     now: Millis,
@@ -85,6 +85,7 @@ impl<D: Disk> Blocking for PromoteJob<D> {
 }
 
 fn sync_source<D: Disk>(old: &mut Log<D>, source: &D) -> DiskResult<()> {
+    old.sync_tail()?;
     match old.finish() {
         Ok(dirty) => dirty.sync(source)?,
         // Indexes and leader epochs are rebuilt when the log is opened.
@@ -165,6 +166,9 @@ impl<D: Disk> StorageManager<D> {
         let from = entry.dir;
         (entry.dir, entry.leaving, entry.start, entry.in_job) = (dir, Some(from), Some(old.start()), true);
         entry.promotions = entry.promotions.wrapping_add(1);
+        // A later log of this name is created there only after a round, and so after the cancellation.
+        self.dirs[from].tasks.push(Task::CancelAppends(name.dir_name()));
+        self.dirs[from].stale.insert(checkpoint_key(&name));
         // The copy may replace a stale directory of the same name.
         let target = &mut self.dirs[dir];
         target.log_count -= usize::from(target.unopened.remove(&name.dir_name()));

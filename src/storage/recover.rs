@@ -5,8 +5,8 @@ use super::open::OpenRequest;
 use super::strays::{log_name, stray_warning};
 use crate::event::{LogName, Opened};
 use crate::log::{
-    Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, quarantine, restore_aside,
-    set_aside, stray_dir_name, topic_id_of,
+    Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, is_same_topic, quarantine,
+    restore_aside, set_aside, stray_dir_name, topic_id_of,
 };
 use crate::types::{LogId, Millis, Offset, TopicId};
 use std::sync::Arc;
@@ -172,9 +172,4 @@ fn drop_cached_segments<D: Disk>(disk: &D, dir_name: &str, from: Offset) -> Disk
         disk.open(&format!("{dir_name}/{name}"))?.drop_cache();
     }
     Ok(())
-}
-
-/// Whether two IDs differ by at most one corrupt character in a file. The IDs of two topics differ in dozens of bits.
-pub(super) fn is_same_topic(id: TopicId, other: TopicId) -> bool {
-    id.0.iter().zip(other.0).map(|(a, b)| (a ^ b).count_ones()).sum::<u32>() <= 6
 }

@@ -51,6 +51,7 @@ impl<D: Disk> StorageManager<D> {
     fn close_dir(&mut self, dir: usize) -> DiskResult<()> {
         let state = &self.dirs[dir];
         let disk = state.disk.clone();
+        Flusher::close(&state.flusher, &disk)?;
         let together = self.entries_in(dir).count() >= SYNC_TOGETHER_LOGS;
         let starts = self.log_starts(dir);
         // The clean-shutdown file vouches for every log that has a recovery point.

@@ -53,6 +53,10 @@ impl<D: Disk> StorageManager<D> {
         let closed = self.entries.iter().flatten().filter(|entry| entry.log.is_none());
         let wanted: BTreeSet<String> = closed.map(|entry| aside_dir_name(&entry.name)).collect();
         for index in 0..self.dirs.len() {
+            if self.dirs[index].has_lost_appends {
+                // If this fails, the next start reports the damage again.
+                let _ = self.dirs[index].disk.remove(super::wal::DAMAGED_FILE);
+            }
             let dir = &self.dirs[index];
             for path in dir.unopened.iter().map(|name| dir.path.join(name)) {
                 let message = format!(

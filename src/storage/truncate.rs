@@ -26,6 +26,7 @@ pub(super) struct TruncatedLog<D: Disk> {
 
 impl<D: Disk> TruncatedLog<D> {
     pub fn truncate(&mut self) -> DiskResult<()> {
+        self.open.sync_tail()?;
         match &self.seed {
             Some(seed) => self.open.restart_with(seed, self.now),
             None => self.open.apply_truncation(self.truncation, self.now),
@@ -72,6 +73,7 @@ impl<D: Disk> StorageManager<D> {
             *offset = end;
             state.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
         }
+        state.tasks.push(Task::CancelAppends(open.name().dir_name()));
         self.schedule_checkpoint(now);
         self.dirs[dir].due.recovery_points = true;
         self.dirs[dir].tasks.push(Task::Truncate(Box::new(TruncatedLog {

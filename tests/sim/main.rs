@@ -53,7 +53,7 @@ fn seeds((name, _): Kind) -> u64 {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
         "KQ_SHARE_SEED" => all / 2,
         "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" => all / 5,
-        "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => (all / 25).max(4),
+        "KQ_LOST_PAGE_CACHE_SEED" | "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => (all / 25).max(4),
         "KQ_RECREATED_TOPIC_SEED" | "KQ_TIERED_SCENARIO_SEED" => all / 10,
         _ => all,
     }
@@ -380,6 +380,11 @@ fn scenario_seeds(kind: Kind) {
 #[test]
 fn a_lost_quorum_is_recovered_with_all_records() {
     scenario_seeds(LOST_QUORUM);
+}
+
+#[test]
+fn a_replica_that_lost_its_page_cache_does_not_lead() {
+    scenario_seeds(LOST_PAGE_CACHE);
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub const DEAD_LETTER_TOPIC: &str = "dlq.workers";
 
 /// The longest delay of a write. Most have 1 ms at most.
 const WRITE_STALL_MS: Millis = 25;
-/// The recorded seeds of regressions and flaws that were found without writers. Writers would change their runs.
+/// The recorded seeds of regressions and flaws that were found without writers and a write-ahead log.
 const INLINE_SEEDS: [u64; 30] = [
     0, 1, 2, 9, 17, 21, 23, 25, 33, 107, 112, 298, 326, 394, 485, 1_322, 1_467, 3_328, 4_291, 4_370, 4_750, 5_958,
     6_319, 6_674, 7_316, 7_995, 9_452, 35_619, 62_192, 77_346,
@@ -35,15 +35,17 @@ const INLINE_SEEDS: [u64; 30] = [
 pub struct Shape {
     rng: Rng,
     uses_writers: bool,
+    write_ahead_bytes: u64,
     /// No log gets a small `retention.bytes`.
     pub keeps_records: bool,
 }
 
 impl Shape {
-    /// Three quarters of the seeds use writers. That choice takes no number from `rng`.
+    /// Three quarters of the seeds use writers, and four fifths a write-ahead log. That takes no number from `rng`.
     pub fn new(seed: u64, rng: &mut Rng) -> Shape {
         let uses_writers = !INLINE_SEEDS.contains(&seed) && !Rng::new(!seed).one_in(4);
-        Shape { rng: Rng::new(rng.bits()), uses_writers, keeps_records: false }
+        let kib = if INLINE_SEEDS.contains(&seed) { 0 } else { [0, 32, 128, 256, 512][(seed % 5) as usize] };
+        Shape { rng: Rng::new(rng.bits()), write_ahead_bytes: kib << 10, uses_writers, keeps_records: false }
     }
 }
 
@@ -108,6 +110,7 @@ impl Storage {
         let dirs = disks.iter().enumerate().map(|(dir, disk)| LogDir::load(path_of(dir), disk.clone(), None));
         let mut manager = StorageManager::new(dirs.collect::<DiskResult<_>>()?, Vec::new(), Vec::new(), settings);
         manager.set_checkpoint_delay(checkpoint_ms);
+        manager.limit_write_ahead_log(shape.write_ahead_bytes);
         if shape.uses_writers {
             manager.use_writers();
         }

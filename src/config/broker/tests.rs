@@ -282,6 +282,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "schema.registry.listener",
     "schema.registry.security.listener",
     "schema.registry.topic",
+    "log.write.ahead.max.bytes",
     "telemetry.max.bytes",
     "telemetry.otlp.authorization",
     "telemetry.otlp.endpoint",

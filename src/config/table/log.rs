@@ -31,6 +31,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("log.remote.copy.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(-1), "Age at which a closed segment of a tiered topic is uploaded; -1 uses the local retention.").cluster_wide().topic("remote.copy.lag.ms"),
     Setting::new("log.segment.bytes", Kind::Int, Some("1073741824"), Rule::AtLeast(1048576), "Size at which the active segment is rolled.").cluster_wide().topic("segment.bytes"),
     Setting::new("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "Delay before the files of a deleted segment are removed from disk.").cluster_wide().topic("file.delete.delay.ms"),
+    Setting::new("log.write.ahead.max.bytes", Kind::Int, Some("134217728"), Rule::AtLeast(0), "Maximum size of each log directory's write-ahead log. With 0, every sync writes to the partitions' own files (kq only)."),
     Setting::new("max.decompressed.message.bytes", Kind::Int, Some("2147483639"), Rule::Between(1, 2_147_483_639), "Maximum size of a record after decompression.").cluster_wide().topic("max.decompressed.message.bytes").ignored(RECORD_SIZE),
     Setting::new("message.max.bytes", Kind::Int, Some("1048588"), Rule::AtLeast(0), "Maximum size of a record batch as stored, after any compression.").cluster_wide().topic("max.message.bytes"),
     Setting::new("min.insync.replicas", Kind::Int, Some("1"), Rule::AtLeast(1), "Minimum number of in-sync replicas required to accept and acknowledge a write with acks=all.").cluster_wide().topic("min.insync.replicas"),

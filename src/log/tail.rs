@@ -1,0 +1,113 @@
+//! The end of the active segment, which a write-ahead log may make durable in place of a sync.
+//!
+//! That is possible only while nothing else in the log has changed since its last sync. A roll syncs the segment before
+//! it creates the next one, so a write-ahead log never holds the only copy of anything in a closed segment. Compaction
+//! and retention can therefore ignore it.
+
+use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use super::names::{LOG, parse_file_name, segment_path, topic_id_of};
+use super::partition::Log;
+use crate::types::{Offset, TopicId};
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The part of a log's active segment that was handed to the write-ahead log and is not synced in the segment yet.
+pub(crate) struct UnsyncedTail<F> {
+    /// The name of the log's directory.
+    pub dir: String,
+    pub topic_id: TopicId,
+    /// The file and the number of bytes. Never locked during I/O, because the event loop uses it.
+    unsynced: Mutex<Option<(F, u64)>>,
+    /// Locked during a sync. Linux reports a write error only once, so the other threads learn of it here.
+    failure: Mutex<Option<DiskError>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<F: DiskFile> UnsyncedTail<F> {
+    pub fn bytes(&self) -> u64 {
+        lock(&self.unsynced).as_ref().map_or(0, |(_, bytes)| *bytes)
+    }
+
+    pub fn start_writeback(&self) {
+        let unsynced = lock(&self.unsynced).clone();
+        if let Some((file, _)) = unsynced {
+            file.start_writeback();
+        }
+    }
+
+    /// Syncs the segment, unless it has been synced since the last append was taken.
+    pub fn sync(&self) -> DiskResult<()> {
+        let mut failure = lock(&self.failure);
+        let unsynced = lock(&self.unsynced).take();
+        if let (Some((file, _)), None) = (unsynced, &*failure) {
+            *failure = file.sync().map_err(DiskError::unsynced).err();
+        }
+        failure.clone().map_or(Ok(()), Err)
+    }
+
+    /// Call this after any other sync of the segment, whose error [`UnsyncedTail::sync`] may have taken.
+    pub fn check(&self) -> DiskResult<()> {
+        lock(&self.failure).clone().map_or(Ok(()), Err)
+    }
+
+    /// Releases the file of a deleted log.
+    pub fn discard(&self) {
+        let unsynced = lock(&self.unsynced).take();
+        drop(unsynced);
+    }
+}
+
+/// The batches that a log has gained since its last sync.
+pub(crate) struct TailAppend<F> {
+    pub tail: Arc<UnsyncedTail<F>>,
+    pub file: F,
+    /// The segment's base offset.
+    pub base: Offset,
+    pub positions: Range<u32>,
+    /// The offset to pass to [`Log::synced`] afterwards.
+    pub end: Offset,
+}
+
+impl<D: Disk> Log<D> {
+    /// Takes the place of [`Log::take_dirty`] if only the active segment has changed, by at most `bytes_max`.
+    pub(crate) fn take_tail(&mut self, bytes_max: u64) -> Option<TailAppend<D::File>> {
+        let (base, size) = (self.active_segment().base, self.active_segment().size);
+        let positions = self.tail_position?..size;
+        if self.has_begun_roll || self.has_dirty_side_files() || !(1..=bytes_max).contains(&(positions.len() as u64)) {
+            return None;
+        }
+        let tail = Arc::clone(self.tail.get_or_insert_with(|| {
+            let (dir, topic_id) = (self.dir.clone(), self.name.topic_id);
+            Arc::new(UnsyncedTail { dir, topic_id, unsynced: Mutex::default(), failure: Mutex::default() })
+        }));
+        let bytes = tail.bytes() + positions.len() as u64;
+        *lock(&tail.unsynced) = Some((self.active.clone(), bytes));
+        (self.tail_position, self.active_dirty) = (Some(size), false);
+        Some(TailAppend { tail, file: self.active.clone(), base, positions, end: self.end })
+    }
+
+    pub(crate) fn unsynced_tail(&self) -> Option<Arc<UnsyncedTail<D::File>>> {
+        self.tail.clone()
+    }
+
+    /// Afterwards, no other thread syncs the active segment until the next [`Log::take_tail`].
+    pub(crate) fn sync_tail(&self) -> DiskResult<()> {
+        self.tail.as_ref().map_or(Ok(()), |tail| tail.sync())
+    }
+}
+
+/// Opens segment `base` of a log that is not open, if it is still the active segment of that topic's log.
+pub(crate) fn open_if_active<D: Disk>(disk: &D, dir: &str, id: TopicId, base: Offset) -> DiskResult<Option<D::File>> {
+    let names = match disk.list(dir) {
+        Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(None),
+        names => names?,
+    };
+    let last = names.iter().filter_map(|name| parse_file_name(name)).filter(|(_, ext)| *ext == LOG).max();
+    if last != Some((base, LOG)) || topic_id_of(disk, dir)?.is_some_and(|stored| !super::is_same_topic(stored, id)) {
+        return Ok(None);
+    }
+    disk.open(&segment_path(dir, base, LOG)).map(Some)
+}

@@ -1,0 +1,183 @@
+//! The write-ahead log's work off the flusher: syncing segments, and creating files. It runs in small jobs with pauses,
+//! because a burst would use up the writes that a cloud volume allows, and stall the rounds.
+
+use super::format::file_name;
+use super::writer::{Request, RoundReport, sync_tails};
+use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
+use crate::storage::StorageManager;
+use crate::storage::flush::Task;
+use crate::storage::job::{Work, Worker};
+use crate::types::Millis;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+const PAUSE_MS: Millis = 20;
+/// What one job syncs. A segment with this many unsynced bytes does not wait for a checkpoint.
+const JOB_BYTES: u64 = 512 << 10;
+const JOB_FILES: usize = 16;
+/// The factor by which jobs are larger while the write-ahead log is nearly full. They have no pauses then.
+const HURRY: usize = 16;
+/// The write-ahead log grows only while the file system has this many times its size free.
+const FREE_SPACE_FACTOR: u64 = 16;
+/// The page cache's units follow the size of a write, and some file systems write back a whole unit for any change.
+const FILL_BYTES: usize = super::BLOCK_BYTES;
+
+pub(in crate::storage) enum Step<F> {
+    Sync(Arc<UnsyncedTail<F>>),
+    /// The end of a checkpoint: see [`Request::Free`].
+    Free(i64),
+}
+
+/// A file that is being filled with zeros, so that a sync of an entry changes no file system metadata.
+pub(in crate::storage) struct NewFile<F> {
+    index: u32,
+    bytes: u64,
+    /// The size of the other files.
+    others_bytes: u64,
+    file: Option<F>,
+    filled: u64,
+}
+
+impl<F: DiskFile> NewFile<F> {
+    pub(super) fn new(index: u32, bytes: u64, others_bytes: u64) -> Self {
+        NewFile { index, bytes, others_bytes, file: None, filled: 0 }
+    }
+
+    /// Returns the request for the flusher once there is nothing more to do.
+    fn fill<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<Option<Request<F>>> {
+        let wanted = (self.others_bytes + self.bytes) * FREE_SPACE_FACTOR;
+        let file = match self.file.take() {
+            Some(file) => file,
+            None if disk.space()?.is_some_and(|space| space.usable_bytes < wanted) => {
+                return Ok(Some(Request::StopGrowing));
+            }
+            None => disk.create(&file_name(self.index))?,
+        };
+        let end = self.bytes.min(self.filled + JOB_BYTES);
+        (self.filled..end).step_by(FILL_BYTES).try_for_each(|at| file.write_at(&[&[0; FILL_BYTES]], at))?;
+        file.sync()?;
+        self.filled = end;
+        if end < self.bytes {
+            self.file = Some(file);
+            return Ok(None);
+        }
+        Ok(Some(Request::Add { file, bytes: self.bytes }))
+    }
+}
+
+/// The log manager's view of one directory's write-ahead log.
+pub(in crate::storage) struct Background<F> {
+    steps: VecDeque<Step<F>>,
+    new_file: Option<NewFile<F>>,
+    is_running: bool,
+    is_nearly_full: bool,
+    pause_end: Millis,
+    pub used_bytes: u64,
+    pub overflows: u64,
+}
+
+impl<F: DiskFile> Background<F> {
+    pub fn new() -> Self {
+        let (steps, new_file) = (VecDeque::new(), None);
+        Background {
+            steps,
+            new_file,
+            is_running: false,
+            is_nearly_full: false,
+            pause_end: 0,
+            used_bytes: 0,
+            overflows: 0,
+        }
+    }
+
+    pub fn note_append(&mut self, append: &TailAppend<F>) {
+        if (JOB_BYTES..JOB_BYTES + append.positions.len() as u64).contains(&append.tail.bytes()) {
+            self.steps.push_back(Step::Sync(Arc::clone(&append.tail)));
+        }
+    }
+
+    pub fn note_round(&mut self, report: RoundReport<F>) {
+        self.steps.extend(report.steps);
+        self.new_file = self.new_file.take().or(report.new_file);
+        (self.used_bytes, self.overflows) = (report.used_bytes, report.overflows);
+        self.is_nearly_full = report.is_nearly_full;
+    }
+
+    /// When the next job is due.
+    pub fn deadline(&self) -> Option<Millis> {
+        let has_work = !self.steps.is_empty() || self.new_file.is_some();
+        (has_work && !self.is_running).then_some(self.pause_end - if self.is_nearly_full { PAUSE_MS } else { 0 })
+    }
+}
+
+pub(in crate::storage) struct BackgroundJob<D: Disk> {
+    dir: usize,
+    disk: D,
+    tails: Vec<Arc<UnsyncedTail<D::File>>>,
+    /// For the flusher, if the job succeeds.
+    requests: Vec<Request<D::File>>,
+    new_file: Option<NewFile<D::File>>,
+}
+
+pub(in crate::storage) struct BackgroundResult<D: Disk>(BackgroundJob<D>, DiskResult<()>);
+
+impl<D: Disk> BackgroundJob<D> {
+    pub fn run(mut self) -> BackgroundResult<D> {
+        let result = sync_tails(&self.tails).and_then(|()| self.fill());
+        BackgroundResult(self, result)
+    }
+
+    fn fill(&mut self) -> DiskResult<()> {
+        let Some(mut new_file) = self.new_file.take() else { return Ok(()) };
+        match new_file.fill(&self.disk) {
+            Ok(None) => self.new_file = Some(new_file),
+            Ok(Some(request)) => self.requests.push(request),
+            Err(error) if error.kind == DiskErrorKind::Full => {
+                let _ = self.disk.remove(&file_name(new_file.index));
+                self.requests.push(Request::StopGrowing);
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+}
+
+impl<D: Disk> StorageManager<D> {
+    /// Starts the jobs that are due.
+    pub(in crate::storage) fn run_write_ahead_jobs(&mut self, now: Millis) {
+        for dir in 0..self.dirs.len() {
+            let state = &mut self.dirs[dir];
+            if !state.online || state.wal.deadline().is_none_or(|at| at > now) {
+                continue;
+            }
+            let (disk, wal) = (state.disk.clone(), &mut state.wal);
+            let mut job =
+                BackgroundJob { dir, disk, tails: Vec::new(), requests: Vec::new(), new_file: wal.new_file.take() };
+            let (factor, mut bytes) = (if wal.is_nearly_full { HURRY } else { 1 }, 0);
+            while job.tails.len() < JOB_FILES * factor && bytes < JOB_BYTES * factor as u64 {
+                match wal.steps.pop_front() {
+                    Some(Step::Sync(tail)) => {
+                        bytes += tail.bytes();
+                        job.tails.push(tail);
+                    }
+                    Some(Step::Free(number)) => job.requests.push(Request::Free(number)),
+                    None => break,
+                }
+            }
+            wal.is_running = true;
+            self.spawn(Worker::Recovery(dir), Work::WriteAhead(Box::new(job)));
+        }
+    }
+
+    pub(in crate::storage) fn write_ahead_job_done(&mut self, now: Millis, done: BackgroundResult<D>) {
+        let BackgroundResult(job, result) = done;
+        if let Err(error) = result {
+            // A failed sync frees nothing, so the next start replays what the segment may have lost.
+            return self.disk_failed(job.dir, &error.unsynced());
+        }
+        let state = &mut self.dirs[job.dir];
+        (state.wal.is_running, state.wal.pause_end) = (false, now + PAUSE_MS);
+        state.wal.new_file = state.wal.new_file.take().or(job.new_file);
+        state.tasks.extend(job.requests.into_iter().map(Task::WriteAhead));
+    }
+}

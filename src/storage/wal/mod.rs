@@ -1,0 +1,40 @@
+//! A log directory's write-ahead log: a round of group commit costs one write and one sync, however many logs it has.
+//!
+//! Appends reach their segments' page cache as usual, and all reads use the segments. The flusher [copies](writer) small
+//! appends into an [entry](format). Paced jobs [sync the segments](background) later, which frees the entries. Only a
+//! start after a crash [reads](replay) them.
+//!
+//! Whatever the write-ahead log cannot take syncs its own files: a large append, a log with new files or epochs, and
+//! everything while it is full. So does the metadata log, which offline commands can therefore read without a replay.
+
+mod background;
+mod format;
+mod replay;
+mod writer;
+
+pub(super) use background::{Background, BackgroundJob, BackgroundResult};
+pub(super) use replay::{DAMAGED_FILE, replay};
+pub(super) use writer::{Request, RoundReport, WriteAheadLog};
+
+use format::BLOCK_BYTES;
+
+/// The sizes that follow from `log.write.ahead.max.bytes`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Limits {
+    pub total_bytes: u64,
+}
+
+impl Limits {
+    /// The largest append that is copied. A larger one is worth a sync of its own, and is then written only once.
+    pub fn append_bytes(self) -> u64 {
+        if self.total_bytes == 0 { 0 } else { (self.file_bytes() / 4).min(128 << 10) }
+    }
+
+    fn file_bytes(self) -> u64 {
+        (self.total_bytes / 16 / BLOCK_BYTES as u64).max(2) * BLOCK_BYTES as u64
+    }
+
+    fn first_file_bytes(self) -> u64 {
+        self.file_bytes().min(256 << 10)
+    }
+}

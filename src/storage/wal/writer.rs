@@ -1,0 +1,276 @@
+//! The flusher's side of the write-ahead log: it writes entries, and decides when to grow and when to checkpoint.
+
+use super::Limits;
+use super::background::{NewFile, Step};
+use super::format::{Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel};
+use super::replay::remove_files;
+use crate::log::checkpoint::add_write_ahead_mark;
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
+use crate::planted::Flaw;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// The payload at which a round starts another entry, which bounds the buffers.
+const ENTRY_BYTES_MAX: usize = 2 << 20;
+
+/// What the log manager asks of the write-ahead log, besides appends.
+pub(in crate::storage) enum Request<F> {
+    /// Use a new file.
+    Add { file: F, bytes: u64 },
+    /// There is no space for another file.
+    StopGrowing,
+    /// Start a checkpoint of all entries, however few.
+    Checkpoint,
+    /// The segments have everything in the entries below this number.
+    Free(i64),
+}
+
+/// The state after a round, and the background work that it calls for.
+pub(in crate::storage) struct RoundReport<F> {
+    pub steps: Vec<Step<F>>,
+    pub new_file: Option<NewFile<F>>,
+    pub used_bytes: u64,
+    pub is_nearly_full: bool,
+    /// The appends since startup that found no room.
+    pub overflows: u64,
+}
+
+struct WalFile<F> {
+    file: F,
+    bytes: u64,
+    /// The number of its first entry, while it is in use.
+    first: i64,
+}
+
+pub(in crate::storage) struct WriteAheadLog<F> {
+    pub limits: Limits,
+    control: Control,
+    control_file: Option<F>,
+    /// Oldest first. Entries go to the last.
+    used: VecDeque<WalFile<F>>,
+    free: VecDeque<WalFile<F>>,
+    /// The bytes that are left in the last used file.
+    room: u64,
+    next_number: i64,
+    /// The logs that have appends in the used files, each with the number of its last entry.
+    logs: BTreeMap<String, (Arc<UnsyncedTail<F>>, i64)>,
+    overflows: u64,
+    is_growing: bool,
+    lacks_space: bool,
+    is_checkpointing: bool,
+    payload: Vec<u8>,
+    blocks: Vec<u8>,
+}
+
+impl<F> Default for WriteAheadLog<F> {
+    fn default() -> Self {
+        WriteAheadLog {
+            limits: Limits::default(),
+            control: Control::default(),
+            control_file: None,
+            used: VecDeque::new(),
+            free: VecDeque::new(),
+            room: 0,
+            next_number: 0,
+            logs: BTreeMap::new(),
+            overflows: 0,
+            is_growing: false,
+            lacks_space: false,
+            is_checkpointing: false,
+            payload: Vec::new(),
+            blocks: Vec::new(),
+        }
+    }
+}
+
+impl<F: DiskFile> WriteAheadLog<F> {
+    /// Makes appends durable, and returns those that have to sync their segments instead.
+    pub fn append(&mut self, appends: Vec<TailAppend<F>>) -> DiskResult<Vec<TailAppend<F>>> {
+        let (mut refused, mut copied) = (Vec::new(), Vec::with_capacity(appends.len()));
+        for append in appends {
+            let bytes = append_bytes(&append);
+            let together = self.payload.len() + bytes;
+            if together > ENTRY_BYTES_MAX || entry_bytes(together) > self.room {
+                self.commit(&mut copied, &mut refused)?;
+            }
+            let has_room = self.make_room(bytes);
+            self.overflows += u64::from(!has_room);
+            if has_room && put_append(&append, &mut self.payload) { copied.push(append) } else { refused.push(append) }
+        }
+        self.commit(&mut copied, &mut refused)?;
+        Ok(refused)
+    }
+
+    fn commit(&mut self, copied: &mut Vec<TailAppend<F>>, refused: &mut Vec<TailAppend<F>>) -> DiskResult<()> {
+        let number = self.next_number;
+        if copied.is_empty() || !self.write_entry()? {
+            refused.append(copied);
+        }
+        for TailAppend { tail, .. } in copied.drain(..) {
+            match self.logs.get_mut(&tail.dir) {
+                Some((known, last)) => {
+                    assert!(Arc::ptr_eq(known, &tail), "a log's appends are cancelled when it is reopened");
+                    *last = number;
+                }
+                None => _ = self.logs.insert(tail.dir.clone(), (tail, number)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Syncs the segments of these logs, and keeps a replay from touching them. They may then be truncated or replaced.
+    pub fn cancel(&mut self, dirs: &BTreeSet<String>) -> DiskResult<()> {
+        let tails: Vec<_> = dirs.iter().filter_map(|dir| self.logs.remove(dir)).map(|(tail, _)| tail).collect();
+        sync_tails(&tails)?;
+        if tails.is_empty() || Flaw::TruncatedRecordsReplayed.is_planted() {
+            return Ok(());
+        }
+        tails.iter().for_each(|tail| put_cancel(&tail.dir, &mut self.payload));
+        if self.make_room(self.payload.len()) && self.write_entry()? {
+            return Ok(());
+        }
+        self.payload.clear();
+        sync_tails(&self.tails())?;
+        self.free_below(self.next_number)
+    }
+
+    /// Releases the segment of a log whose deletion is durable.
+    pub fn discard(&self, dir: &str) {
+        if let Some((tail, _)) = self.logs.get(dir) {
+            tail.discard();
+        }
+    }
+
+    /// Carries out the requests, and plans the background work. `has_appends`: the round had a use for this log.
+    pub fn end_round<D: Disk<File = F>>(
+        &mut self,
+        disk: &D,
+        requests: Vec<Request<F>>,
+        has_appends: bool,
+    ) -> DiskResult<RoundReport<F>> {
+        let mut is_checkpoint_due = false;
+        for request in requests {
+            let done = match request {
+                Request::Add { file, bytes } => self.add(disk, file, bytes),
+                Request::StopGrowing => {
+                    (self.is_growing, self.lacks_space) = (false, true);
+                    Ok(())
+                }
+                Request::Checkpoint => {
+                    (is_checkpoint_due, self.lacks_space) = (true, false);
+                    Ok(())
+                }
+                Request::Free(number) => {
+                    self.is_checkpointing = false;
+                    self.free_below(number)
+                }
+            };
+            match done {
+                // A copy-on-write file system needs space even to overwrite the control file.
+                Err(error) if error.kind == DiskErrorKind::Full => self.lacks_space = true,
+                done => done?,
+            }
+        }
+        let [taken, free] = [&self.used, &self.free].map(|files| files.iter().map(|file| file.bytes).sum::<u64>());
+        let (total, used_bytes) = (taken + free, taken - self.room);
+        let bytes = total.clamp(self.limits.first_file_bytes(), self.limits.file_bytes());
+        let may_grow = !self.lacks_space && total + bytes <= self.limits.total_bytes;
+        let capacity = if may_grow { self.limits.total_bytes } else { total };
+        let grows = has_appends && may_grow && !self.is_growing && free <= taken.min(self.limits.file_bytes());
+        self.is_growing |= grows;
+        let new_file = grows.then(|| NewFile::new(self.control.files, bytes, total));
+        let is_checkpoint_due = is_checkpoint_due || (has_appends && used_bytes >= capacity / 2);
+        let steps = if is_checkpoint_due { self.start_checkpoint() } else { Vec::new() };
+        let is_nearly_full = used_bytes > capacity / 4 * 3;
+        Ok(RoundReport { steps, new_file, used_bytes, is_nearly_full, overflows: self.overflows })
+    }
+
+    /// Syncs the segments and removes the write-ahead log, at a clean shutdown.
+    pub fn close<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
+        sync_tails(&self.tails())?;
+        *self = WriteAheadLog::default();
+        remove_files(disk)
+    }
+
+    fn tails(&self) -> Vec<Arc<UnsyncedTail<F>>> {
+        self.logs.values().map(|(tail, _)| Arc::clone(tail)).collect()
+    }
+
+    /// Ends the current file, so that the checkpoint frees whole files.
+    fn start_checkpoint(&mut self) -> Vec<Step<F>> {
+        if self.is_checkpointing || self.used.is_empty() {
+            return Vec::new();
+        }
+        (self.is_checkpointing, self.room) = (true, 0);
+        let tails = if Flaw::WriteAheadFreedBeforeSync.is_planted() { Vec::new() } else { self.tails() };
+        tails.into_iter().map(Step::Sync).chain([Step::Free(self.next_number)]).collect()
+    }
+
+    fn add<D: Disk<File = F>>(&mut self, disk: &D, file: F, bytes: u64) -> DiskResult<()> {
+        self.is_growing = false;
+        disk.sync_dir("").map_err(DiskError::unsynced)?;
+        if self.control_file.is_none() {
+            let control_file = Control::create(disk)?;
+            add_write_ahead_mark(disk)?;
+            self.control_file = Some(control_file);
+        }
+        self.set_control(Control { files: self.control.files + 1, ..self.control })?;
+        self.free.push_back(WalFile { file, bytes, first: 0 });
+        Ok(())
+    }
+
+    fn free_below(&mut self, number: i64) -> DiskResult<()> {
+        if number > self.control.first {
+            self.set_control(Control { first: number, ..self.control })?;
+        }
+        let is_empty = number == self.next_number;
+        while let Some(file) = self.used.pop_front_if(|file| is_empty || file.first < number) {
+            self.free.push_back(file);
+        }
+        if self.used.is_empty() {
+            self.room = 0;
+        }
+        self.logs.retain(|_, (_, last)| *last >= number);
+        Ok(())
+    }
+
+    fn set_control(&mut self, control: Control) -> DiskResult<()> {
+        control.write(self.control_file.as_ref().expect("the control file comes with the first file"))?;
+        self.control = control;
+        Ok(())
+    }
+
+    /// Goes on to the next file if an entry with this payload needs that. Returns whether it fits.
+    fn make_room(&mut self, payload_bytes: usize) -> bool {
+        let bytes = entry_bytes(payload_bytes);
+        if bytes > self.room
+            && let Some(file) = self.free.pop_front_if(|file| bytes <= file.bytes)
+        {
+            self.room = file.bytes;
+            self.used.push_back(WalFile { first: self.next_number, ..file });
+        }
+        bytes <= self.room
+    }
+
+    /// Writes and syncs the payload. Returns false if the disk is full.
+    fn write_entry(&mut self) -> DiskResult<bool> {
+        self.blocks.clear();
+        encode_entry(self.next_number, &self.payload, &mut self.blocks);
+        self.payload.clear();
+        let WalFile { file, bytes, .. } = self.used.back().expect("an entry has room in a file");
+        match file.write_at(&[&self.blocks], bytes - self.room) {
+            Err(error) if error.kind == DiskErrorKind::Full => return Ok(false),
+            written => written?,
+        }
+        file.sync().map_err(DiskError::unsynced)?;
+        self.room -= self.blocks.len() as u64;
+        self.next_number += 1;
+        Ok(true)
+    }
+}
+
+/// Starts all writes before it waits for one, so that the file system can commit them together.
+pub(super) fn sync_tails<F: DiskFile>(tails: &[Arc<UnsyncedTail<F>>]) -> DiskResult<()> {
+    tails.iter().for_each(|tail| tail.start_writeback());
+    tails.iter().try_for_each(|tail| tail.sync())
+}
