@@ -234,6 +234,12 @@ impl BrokerSettings {
             .or_else(|| table::find(name).and_then(|setting| setting.default))
     }
 
+    /// Whether a broker setting has a static or dynamic value, even one that equals its default.
+    #[doc(hidden)]
+    pub fn is_set(&self, name: &str) -> bool {
+        self.layers().into_iter().any(|layer| layer.get(name).is_some())
+    }
+
     /// The layers above the defaults, in order of precedence.
     pub(super) fn layers(&self) -> [&Values; 3] {
         [&self.broker_values, &self.cluster_values, &self.static_values]

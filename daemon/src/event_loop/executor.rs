@@ -24,7 +24,7 @@ use crate::tls::Contexts;
 use crate::zookeeper::ZooKeeper;
 use kq::config::BrokerSettings;
 use kq::engine::{ConnectionFact, Effect, Engine, Input};
-use kq::event::{CloseKind, Level};
+use kq::event::{CloseKind, Level, Peer};
 use kq::log::DiskFile;
 use kq::mirror::SourceEvent;
 use kq::storage::{JobResult, Pass, StorageManager};
@@ -35,6 +35,8 @@ use std::time::Instant;
 
 /// Maximum number of concurrent hostname lookups.
 const RESOLVERS: usize = 2;
+/// The capacity that a reused list keeps after a burst.
+pub(super) const SPARE_ITEMS_MAX: usize = 4096;
 
 static INVALID_REQUESTS: LogLimit = LogLimit::new();
 static FAILED_LOGINS: LogLimit = LogLimit::new();
@@ -59,6 +61,9 @@ pub struct EffectExecutor {
     /// Results that wait for [`EffectExecutor::perform`], so that no compaction is installed between locating a file
     /// range and opening its file.
     cold_fetches: Vec<JobResult<RealDisk>>,
+    /// The requests of [`Effect::Again`], with the next one last.
+    redispatched: Vec<(ConnId, u64, Peer, Vec<u8>)>,
+    spare_effects: Vec<Effect<'static>>,
     /// Runs the jobs for the remote store, if there is one.
     pub remote: Option<RemoteWorkers>,
     /// Forwards clients' metrics, if there is a collector.
@@ -116,6 +121,8 @@ impl EffectExecutor {
             placeholders: Placeholders::default(),
             workers,
             cold_fetches: Vec::new(),
+            redispatched: Vec::new(),
+            spare_effects: Vec::new(),
             remote: None,
             telemetry: None,
             mailbox,
@@ -141,8 +148,28 @@ impl EffectExecutor {
     }
 
     /// Like [`EffectExecutor::perform`], for effects that borrow from the buffers that are shared with `pass`.
-    pub fn perform_in<'a>(&mut self, mut pass: Pass<'a>, node: &mut Engine, mut effects: Vec<Effect<'a>>) {
-        let mut redispatched = Vec::new();
+    pub fn perform_in<'a>(&mut self, pass: Pass<'a>, node: &mut Engine, effects: Vec<Effect<'a>>) {
+        self.execute(pass, node, effects);
+        // Each deferred request releases the next, and a connection may have thousands, so this must not recurse.
+        while let Some((conn, slot, peer, bytes)) = self.redispatched.pop() {
+            let mut effects = self.effect_buffer();
+            let started = node.status().measures_request_time().then(Instant::now);
+            node.step(self.now, Input::Frame { conn, slot, peer: &peer, bytes: &bytes, summary: None }, &mut effects);
+            if let Some(started) = started {
+                let fact = ConnectionFact::RequestMicros(started.elapsed().as_micros() as u64);
+                node.step(self.now, Input::Connection { conn, fact }, &mut effects);
+            }
+            self.execute(Pass::default(), node, effects);
+        }
+    }
+
+    /// An empty list of effects, with the memory of the last one that was executed.
+    pub(super) fn effect_buffer<'a>(&mut self) -> Vec<Effect<'a>> {
+        recycle(std::mem::take(&mut self.spare_effects))
+    }
+
+    fn execute<'a>(&mut self, mut pass: Pass<'a>, node: &mut Engine, mut effects: Vec<Effect<'a>>) {
+        let earlier = self.redispatched.len();
         loop {
             // This blocks once in a cluster's life, before its first partition is created.
             if !self.placeholders.is_empty()
@@ -159,7 +186,7 @@ impl EffectExecutor {
                         log_close(self.connections.peek(conn), kind, &reason);
                         self.close(conn);
                     }
-                    Effect::Again { conn, slot, peer, bytes } => redispatched.push((conn, slot, peer, bytes)),
+                    Effect::Again { conn, slot, peer, bytes } => self.redispatched.push((conn, slot, peer, bytes)),
                     Effect::Note { level, message } => logging::emit(level, &message),
                     Effect::Peer { node, channel, address } => self.peers.set_address(self.now, node, channel, address),
                     Effect::Send { node, channel, frame } => self.peers.send(self.now, node, channel, frame),
@@ -201,22 +228,14 @@ impl EffectExecutor {
         if self.storage.all_dirs_offline() {
             self.fatal.get_or_insert_with(|| "all log directories are offline".into());
         }
-        for (conn, slot, peer, bytes) in redispatched {
-            let mut effects = Vec::new();
-            let started = node.status().measures_request_time().then(Instant::now);
-            node.step(self.now, Input::Frame { conn, slot, peer: &peer, bytes: &bytes, summary: None }, &mut effects);
-            if let Some(started) = started {
-                let fact = ConnectionFact::RequestMicros(started.elapsed().as_micros() as u64);
-                node.step(self.now, Input::Connection { conn, fact }, &mut effects);
-            }
-            self.perform(node, effects);
-        }
+        self.redispatched[earlier..].reverse();
+        self.spare_effects = recycle(effects);
     }
 
     /// Passes the sources' responses to the core, which appends fetched batches without a copy.
     pub fn step_sources(&mut self, node: &mut Engine) {
         for SourceResult { id, response } in std::mem::take(&mut self.sources.results) {
-            let (mut pass, mut effects) = (Pass::default(), Vec::new());
+            let (mut pass, mut effects) = (Pass::default(), self.effect_buffer());
             let event = match &response {
                 Ok((buffer, check)) => {
                     pass.share(buffer);
@@ -376,6 +395,13 @@ impl EffectExecutor {
         let file = self.storage.file_of(range)?;
         Ok(Part::File(FilePart { file, position: range.position, left: u64::from(range.len), warm_to: 0 }))
     }
+}
+
+/// Empties a list for effects of another lifetime. `collect` reuses the allocation, because the layouts are equal.
+fn recycle<'a>(mut effects: Vec<Effect<'_>>) -> Vec<Effect<'a>> {
+    effects.clear();
+    effects.shrink_to(SPARE_ITEMS_MAX);
+    effects.into_iter().map(|_| Effect::Stopped).collect()
 }
 
 /// Logs why the core has closed a connection.

@@ -20,7 +20,7 @@ use crate::net::processor::{Action, Event};
 use crate::runtime::clock::Clock;
 use crate::runtime::poller::Poller;
 use crate::runtime::timers::Timers;
-use kq::engine::{ConnectionFact, Effect, Engine, Input};
+use kq::engine::{ConnectionFact, Engine, Input};
 use kq::storage::SharedBytes;
 use kq::types::ConnId;
 use requests::Staged;
@@ -92,6 +92,7 @@ pub struct EventLoop {
     /// Requests that are kept to push back on their connections; see [`EventLoop::account_for_copies`].
     pinned: Vec<SharedBytes>,
     completions: Vec<Completion>,
+    spare_inputs: Vec<Input<'static>>,
 }
 
 /// How the loop ended.
@@ -142,6 +143,7 @@ impl EventLoop {
             staged_requests: 0,
             pinned: Vec::new(),
             completions: Vec::new(),
+            spare_inputs: Vec::new(),
         })
     }
 
@@ -248,11 +250,13 @@ impl EventLoop {
         if self.completions.is_empty() {
             return;
         }
-        let mut inputs = Vec::new();
+        let mut inputs = std::mem::take(&mut self.spare_inputs);
         for done in self.completions.drain(..) {
             self.executor.handle_completion(done, &mut inputs);
         }
-        self.step_all(inputs);
+        self.step_all(inputs.drain(..));
+        inputs.shrink_to(executor::SPARE_ITEMS_MAX);
+        self.spare_inputs = inputs;
         self.executor.step_sources(&mut self.node);
         self.finish_reloads();
         self.finish_scrape();
@@ -281,13 +285,14 @@ impl EventLoop {
     }
 
     fn step(&mut self, input: Input<'_>) {
-        self.step_all(vec![input]);
+        self.step_all([input]);
     }
 
-    fn step_all(&mut self, inputs: Vec<Input<'_>>) {
-        let mut effects: Vec<Effect<'_>> = Vec::new();
-        let (timer, is_tick) = (StepTimer::start(), matches!(inputs[..], [Input::Tick]));
+    fn step_all<'a>(&mut self, inputs: impl IntoIterator<Item = Input<'a>>) {
+        let mut effects = self.executor.effect_buffer();
+        let (timer, mut is_tick) = (StepTimer::start(), false);
         for input in inputs {
+            is_tick = matches!(input, Input::Tick);
             self.node.step(self.executor.now, input, &mut effects);
         }
         timer.finish(if is_tick { "timers" } else { "completions" });
@@ -304,7 +309,8 @@ impl EventLoop {
         }
         if self.executor.storage.deadline().is_some_and(|at| at <= self.executor.now) {
             self.executor.storage.tick(self.executor.now);
-            self.executor.perform(&mut self.node, Vec::new());
+            let effects = self.executor.effect_buffer();
+            self.executor.perform(&mut self.node, effects);
         }
     }
 

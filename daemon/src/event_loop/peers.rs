@@ -34,9 +34,7 @@ impl EventLoop {
             if lost.is_empty() {
                 break;
             }
-            self.step_all(
-                lost.into_iter().map(|(node, channel, loss)| Input::PeerLost { node, channel, loss }).collect(),
-            );
+            self.step_all(lost.into_iter().map(|(node, channel, loss)| Input::PeerLost { node, channel, loss }));
         }
     }
 
@@ -49,7 +47,7 @@ impl EventLoop {
     /// Passes responses to the core from their read buffer, so fetched batches are appended without a copy.
     pub(super) fn step_responses(&mut self, frames: &Frames) {
         let EventLoop { node, executor, .. } = self;
-        let (now, mut effects) = (executor.now, Vec::new());
+        let (now, mut effects) = (executor.now, executor.effect_buffer());
         let timer = StepTimer::start();
         for frame in &frames.frames {
             let bytes = frames.bytes(frame);

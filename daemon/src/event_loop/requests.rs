@@ -105,7 +105,8 @@ impl EventLoop {
         }
         let mut stage = std::mem::take(&mut self.stage);
         let (node, now) = (&mut self.node, self.executor.now);
-        let mut effects = Vec::with_capacity(std::mem::take(&mut self.staged_requests) * 2);
+        self.staged_requests = 0;
+        let mut effects = self.executor.effect_buffer();
         let mut pass = Pass::default();
         let is_measured = node.status().measures_request_time();
         let mut timer = StepTimer::start();

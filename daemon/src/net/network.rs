@@ -64,6 +64,13 @@ pub fn cores() -> usize {
     chosen.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from)).max(1)
 }
 
+/// The limit on the threads of one kind. The default leaves half of a large machine to the loop and the disks' threads.
+fn threads_max(settings: &BrokerSettings, cores: usize) -> usize {
+    let configured = usize::try_from(settings.num_network_threads).unwrap_or(1);
+    let wanted = if settings.is_set("num.network.threads") { configured } else { configured.max(cores / 2) };
+    wanted.clamp(1, cores)
+}
+
 impl Network {
     /// `epoll` and `mailbox` are the event loop's.
     pub fn new(cores: usize, epoll: Arc<OwnedFd>, settings: Arc<BrokerSettings>, mailbox: Sender<Report>) -> Self {
@@ -193,7 +200,7 @@ impl Network {
     fn choose_thread(&mut self, kind: Kind) -> Option<usize> {
         let limit = match kind {
             Kind::PeerHandshakes => 1,
-            _ => usize::try_from(self.settings.num_network_threads).unwrap_or(1).clamp(1, self.cores),
+            _ => threads_max(&self.settings, self.cores),
         };
         let running = || self.threads.iter().enumerate().filter(|(_, thread)| thread.kind == kind).take(limit);
         let (count, least) = (running().count(), running().map(|(at, thread)| (thread.connections, at)).min());

@@ -5,6 +5,8 @@ use crate::disk::RealFile;
 use crate::logging::{self, LogLimit};
 use crate::net::transport::Transport;
 use crate::tls::Session;
+use kq::api::Api;
+use kq::api::produce::Produce;
 use kq::event::Level;
 use kq::log::DiskFile as _;
 use rustix::fd::OwnedFd;
@@ -15,8 +17,13 @@ use std::io::IoSlice;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Maximum number of requests per connection that are waiting for a response.
-pub const IN_FLIGHT_MAX: usize = 64;
+/// The estimated memory of a connection's unanswered requests at which reading from it pauses.
+const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
+/// The estimate for a request whose response may have any size. It is also the most for a Produce request, so that
+/// large ones overlap. Their buffers count against the connection's account.
+const CHARGE_BYTES_MAX: usize = IN_FLIGHT_BYTES_MAX / 64;
+/// The estimate for a Produce request's state in the core and its response.
+const PRODUCE_OVERHEAD_BYTES: usize = 1024;
 /// Response bytes in memory at which reading from the connection pauses.
 pub const UNSENT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum number of bytes written to one connection per pass.
@@ -25,9 +32,12 @@ const WRITE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 const PARTS_MAX: usize = 256;
 /// Queued parts at which reading from the connection pauses. File parts use no memory, but they hold file handles.
 const UNSENT_PARTS_MAX: usize = 256;
-/// Responses up to this size share a buffer of [`PACKED_BYTES`].
+/// Responses up to this size share a buffer of [`PACKED_BYTES`], or a larger one in a long queue.
 const SMALL_RESPONSE_BYTES: usize = 256;
 const PACKED_BYTES: usize = 1000;
+const LONG_QUEUE_PACKED_BYTES: usize = 16 * 1024;
+/// The most parts of a short queue, which is sent without an allocation.
+const SHORT_QUEUE_PARTS: usize = 16;
 /// Slots that stay allocated while a connection is idle: enough for a client that pipelines.
 const IDLE_SLOTS_MAX: usize = 16;
 /// File ranges smaller than this are copied into the response. Larger ones use sendfile.
@@ -71,6 +81,7 @@ pub struct Slot {
     pub api_key: i16,
     /// When the request was read, in microseconds since boot.
     pub since_us: u64,
+    charge_bytes: usize,
     reply: Option<Reply>,
 }
 
@@ -88,6 +99,8 @@ pub struct Outbound {
     pub transport: Transport,
     first_slot: u64,
     slots: VecDeque<Slot>,
+    /// The sum of the slots' charges.
+    in_flight_bytes: usize,
     queue: VecDeque<Part>,
     /// Bytes of the first queued part that are already sent.
     sent: usize,
@@ -114,6 +127,7 @@ impl Outbound {
             transport: Transport::Plaintext,
             first_slot: 0,
             slots: VecDeque::new(),
+            in_flight_bytes: 0,
             queue: VecDeque::new(),
             sent: 0,
             unsent_bytes: 0,
@@ -121,9 +135,14 @@ impl Outbound {
     }
 
     /// Reserves the response slot for a request. Slots are numbered from 0, without gaps.
-    pub fn reserve_slot(&mut self, slot: u64, api_key: i16, since_us: u64) {
+    pub fn reserve_slot(&mut self, slot: u64, api_key: i16, request_bytes: usize, since_us: u64) {
         assert_eq!(slot, self.first_slot + self.slots.len() as u64, "frames are expected in order");
-        self.slots.push_back(Slot { api_key, since_us, reply: None });
+        let charge_bytes = match api_key {
+            Produce::KEY => (request_bytes + PRODUCE_OVERHEAD_BYTES).min(CHARGE_BYTES_MAX),
+            _ => CHARGE_BYTES_MAX,
+        };
+        self.in_flight_bytes += charge_bytes;
+        self.slots.push_back(Slot { api_key, since_us, charge_bytes, reply: None });
     }
 
     /// Stores the response for a slot and returns the slot. Returns `None` if it is already filled or was not reserved.
@@ -156,7 +175,7 @@ impl Outbound {
     pub fn advance(&mut self) -> u32 {
         let mut throttle_ms = 0;
         while let Some(reply) = self.slots.front_mut().and_then(|slot| slot.reply.take()) {
-            self.slots.pop_front();
+            self.in_flight_bytes -= self.slots.pop_front().map_or(0, |slot| slot.charge_bytes);
             self.first_slot += 1;
             throttle_ms = throttle_ms.max(reply.throttle_ms);
             if reply.parts.is_empty() {
@@ -183,7 +202,8 @@ impl Outbound {
             Some(Part::Bytes(last)) if last.capacity() - last.len() >= 4 + body.len() => last,
             other => {
                 self.queue.extend(other);
-                Vec::with_capacity(PACKED_BYTES)
+                let is_short = self.queue.len() < SHORT_QUEUE_PARTS;
+                Vec::with_capacity(if is_short { PACKED_BYTES } else { LONG_QUEUE_PACKED_BYTES })
             }
         };
         buffer.extend_from_slice(&length.to_be_bytes());
@@ -213,7 +233,7 @@ impl Outbound {
 
     /// Whether reading more requests must pause.
     pub fn is_full(&self) -> bool {
-        self.slots.len() >= IN_FLIGHT_MAX
+        self.in_flight_bytes >= IN_FLIGHT_BYTES_MAX
             || self.unsent_bytes >= UNSENT_BYTES_MAX
             || self.queue.len() >= UNSENT_PARTS_MAX
     }
@@ -230,7 +250,7 @@ impl Outbound {
         self.first_slot += self.slots.len() as u64;
         self.slots.clear();
         self.queue.clear();
-        (self.sent, self.unsent_bytes) = (0, 0);
+        (self.sent, self.unsent_bytes, self.in_flight_bytes) = (0, 0, 0);
     }
 
     /// Discards the send queue. Requests in progress keep their slots, and so still limit reading.
@@ -298,8 +318,14 @@ impl Outbound {
     }
 
     fn send_bytes(&mut self) -> Result<u64, SendError> {
-        let mut slices = Vec::with_capacity(self.queue.len().min(PARTS_MAX));
-        let mut flags = SendFlags::NOSIGNAL;
+        let (mut short, mut long) = ([IoSlice::new(&[]); SHORT_QUEUE_PARTS], Vec::new());
+        let slices = if self.queue.len() <= SHORT_QUEUE_PARTS {
+            &mut short[..]
+        } else {
+            long.resize(self.queue.len().min(PARTS_MAX), IoSlice::new(&[]));
+            &mut long[..]
+        };
+        let (mut count, mut flags) = (0, SendFlags::NOSIGNAL);
         for part in &self.queue {
             let bytes = match part {
                 Part::Length(bytes) => &bytes[..],
@@ -309,15 +335,16 @@ impl Outbound {
                     break;
                 }
             };
-            if slices.len() == PARTS_MAX {
+            if count == slices.len() {
                 break;
             }
-            let bytes = if slices.is_empty() { &bytes[self.sent..] } else { bytes };
-            slices.push(IoSlice::new(bytes));
+            let bytes = if count == 0 { &bytes[self.sent..] } else { bytes };
+            slices[count] = IoSlice::new(bytes);
+            count += 1;
         }
         let sent = match &mut self.transport {
-            Transport::Tls(session) => session.encrypt(&slices),
-            _ => sendmsg(&self.socket, &slices, &mut SendAncillaryBuffer::default(), flags),
+            Transport::Tls(session) => session.encrypt(&slices[..count]),
+            _ => sendmsg(&self.socket, &slices[..count], &mut SendAncillaryBuffer::default(), flags),
         };
         let n = match sent {
             Ok(n) => n,
@@ -472,7 +499,7 @@ mod tests {
     #[test]
     fn only_the_ready_prefix_is_sent_and_in_order() {
         let (mut out, mut theirs) = outbound();
-        (0..4).for_each(|slot| out.reserve_slot(slot, 0, 0));
+        (0..4).for_each(|slot| out.reserve_slot(slot, 0, 0, 0));
         assert!(out.fill(2, vec![Part::Bytes(vec![2])], 0).is_some());
         assert_eq!(out.advance(), 0);
         assert!(!out.has_unsent());
@@ -496,7 +523,7 @@ mod tests {
         for slot in 0..60u8 {
             let body = vec![slot; if slot == 30 { SMALL_RESPONSE_BYTES + 1 } else { 46 }];
             expected.extend((body.len() as u32).to_be_bytes().into_iter().chain(body.iter().copied()));
-            out.reserve_slot(slot.into(), 0, 0);
+            out.reserve_slot(slot.into(), 0, 0, 0);
             out.fill(slot.into(), vec![Part::Bytes(body)], 0);
         }
         out.advance();
@@ -505,6 +532,22 @@ mod tests {
         let mut got = vec![0; expected.len()];
         theirs.read_exact(&mut got).unwrap();
         assert_eq!((got, out.unsent_bytes), (expected, 0));
+    }
+
+    #[test]
+    fn unanswered_requests_are_bounded_by_memory() {
+        for (api_key, request_bytes, count) in [(0, 1024, 4096), (0, 1 << 20, 64), (1, 50, 64), (3, 20, 64)] {
+            let (mut out, _theirs) = outbound();
+            for slot in 0..count {
+                assert!(!out.is_full());
+                out.reserve_slot(slot, api_key, request_bytes, 0);
+                out.fill(slot, vec![Part::Bytes(vec![0; 100])], 0);
+            }
+            assert!(out.is_full());
+            out.advance();
+            assert_eq!(out.in_flight_bytes, 0);
+            assert!(out.queue.len() < PARTS_MAX, "the responses fit in one write");
+        }
     }
 
     #[test]
@@ -517,7 +560,7 @@ mod tests {
         let (mut out, mut theirs) = outbound();
         let part = FilePart { file, position: 400, left: 1_000_000, warm_to: 0 };
         for slot in 0..2 {
-            out.reserve_slot(slot, 1, 0);
+            out.reserve_slot(slot, 1, 0, 0);
         }
         let head = vec![3; 100_000];
         out.fill(0, vec![Part::Bytes(head.clone()), Part::File(part), Part::Bytes(vec![4])], 0);

@@ -113,7 +113,7 @@ fn a_session_carries_files_and_sends_everything_before_it_closes() {
     let file = RealDisk::open_root(dir.path()).unwrap().create("segment").unwrap();
     file.write_at(&[&bytes], 0).unwrap();
     let file = Part::File(FilePart { file, position: 1, left: bytes.len() as u64 - 1, warm_to: u64::MAX - 1 });
-    server.out.reserve_slot(0, 1, 0);
+    server.out.reserve_slot(0, 1, 0, 0);
     server.out.fill(0, vec![Part::Bytes(bytes.clone()), file, Part::Bytes(b"end".to_vec())], 0);
     server.out.advance();
     while matches!(server.out.write(), (1.., WriteEnd::Blocked)) {}

@@ -270,7 +270,8 @@ impl Connection {
         if self.is_closing && (self.is_draining || !self.out.has_unsent()) {
             self.end(CloseReason::Ended, cx);
         }
-        if self.has_backlog && self.accepts_frames(cx.now) {
+        // One call takes at most `queued.max.requests` frames, and the rest must not wait for a response.
+        while self.has_backlog && self.accepts_frames(cx.now) {
             self.take_frames(false, cx);
         }
         let mut wanted = self.desired_interest(cx.now);

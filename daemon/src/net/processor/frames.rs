@@ -47,7 +47,7 @@ impl Connection {
                 NextFrame::Frame(slot, range) => {
                     let bytes = self.inbound.bytes(range.clone());
                     if self.is_client() {
-                        self.out.reserve_slot(slot, api_key(bytes, is_logging_in), now_us);
+                        self.out.reserve_slot(slot, api_key(bytes, is_logging_in), bytes.len(), now_us);
                         self.uses_acks_zero = has_acks_zero(bytes).unwrap_or(self.uses_acks_zero);
                     }
                     cx.received = (cx.received.0 + bytes.len(), cx.received.1 + 1);
