@@ -210,6 +210,25 @@ fn the_serial_rows_run_without_kafka() {
 }
 
 #[test]
+fn each_broker_can_have_a_directory() {
+    let dir = scratch("compare-disks");
+    std::fs::create_dir_all(&dir).unwrap();
+    let flag = format!(" --broker-dir {}", dir.display());
+    let rows = compare_briefly("compare-placed", &format!("--brokers 3 --row start{}", flag.repeat(3)));
+    assert!(kqd_value(&rows[0], "start_empty_ms").is_some(), "{}", rows[0]);
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0, "files were left behind");
+    let (code, _, err) = run("", &format!("bench compare --only kqd --brokers 3 --row start{flag}"));
+    assert_eq!(code, Some(2), "{err}");
+}
+
+#[test]
+fn a_steady_row_says_how_to_get_its_client() {
+    let (code, _, err) = run("", "bench compare --only kqd --row steady-1 --python false");
+    assert_eq!(code, Some(1), "{err}");
+    assert!(err.contains("pip install confluent-kafka"), "{err}");
+}
+
+#[test]
 fn kqd_is_compared_with_the_bare_server() {
     let dir = scratch("bare-server");
     std::fs::create_dir_all(&dir).unwrap();
@@ -236,7 +255,7 @@ fn a_comparison_reports_missing_prerequisites() {
         expect![[r#"
             $ kq bench compare --row nonsense
             ! error: invalid value 'nonsense' for '--row <NAME>'
-            !   [possible values: tiny, tiny-synced, 16k-1, 16k-16, 16k-16-lz4, 16k-16-zstd, 16k-16-synced, 1m-4, fetch-64k, fetch-1m, serial-tiny, serial-16k, serial-1m, serial-fetch-64k, serial-fetch-1m, cold-read, open-loop, tls-16k, tls-zstd, tls-fetch, tls-fetch-16k, acls, producer-tool, producer-tool-1000, partitions-5000, partitions-50000, compaction, memory, start, kill, topic-list, mirror-backlog, mirror-lag, mirror-idle, group-join, group-commits, group-load, consumer-tool, txn, share, 1m-2, leader, coordinator, create, idle]
+            !   [possible values: steady-1, steady-100, steady-1000, tiny, tiny-synced, 16k-1, 16k-16, 16k-16-lz4, 16k-16-zstd, 16k-16-synced, 1m-4, 1m-4-synced, fetch-64k, fetch-1m, serial-tiny, serial-16k, serial-1m, serial-fetch-64k, serial-fetch-1m, cold-read, open-loop, tls-16k, tls-zstd, tls-fetch, tls-fetch-16k, acls, producer-tool, producer-tool-1000, partitions-5000, partitions-50000, compaction, memory, start, kill, kill-wal, topic-list, mirror-backlog, mirror-lag, mirror-idle, group-join, group-commits, group-load, consumer-tool, txn, share, 1m-2, leader, coordinator, create, idle]
             ! 
             ! For more information, try '--help'.
             exit 2
@@ -247,7 +266,7 @@ fn a_comparison_reports_missing_prerequisites() {
             exit 2
             $ kq bench compare --brokers 3 --row fetch-1m
             ! error: there is no row fetch-1m for --brokers 3
-            !   hint:  available rows: tiny, 16k-16, 16k-16-synced, serial-16k, 1m-2, open-loop, leader, coordinator, start, create, kill, idle
+            !   hint:  available rows: tiny, 16k-16, 16k-16-synced, serial-16k, 1m-2, open-loop, steady-100, leader, coordinator, start, create, kill, idle
             exit 2
             $ kq bench compare --rounds 0
             ! error: invalid value '0' for '--rounds <N>': 0 is not in 1..=100

@@ -8,13 +8,17 @@ use std::path::PathBuf;
 /// Flags that control how the benchmarked brokers are run.
 #[derive(clap::Args)]
 struct RunFlags {
-    /// Duration of each run in seconds. Above about 4, disk throughput affects the results
-    #[arg(long, value_name = "S", default_value_t = 3.0, value_parser = positive)]
-    seconds: f64,
-    /// Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles (at
-    /// most 5 minutes); for kqd it is capped at 1 second
+    /// Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the
+    /// steady rows of a comparison]
+    #[arg(long, value_name = "S", value_parser = positive)]
+    seconds: Option<f64>,
+    /// Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles;
+    /// for kqd it is capped at 1 second
     #[arg(long, value_name = "S", default_value_t = 8.0, value_parser = not_negative)]
     warm_seconds: f64,
+    /// Stop repeating Kafka's warm-up load after this many seconds
+    #[arg(long, value_name = "S", default_value_t = 300.0, value_parser = not_negative)]
+    warm_max_seconds: f64,
     /// Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 30)]
     warm_bytes: u64,
@@ -26,7 +30,7 @@ struct RunFlags {
     kqd: Option<PathBuf>,
 }
 
-parse_with!(RunFlags => RunArgs: seconds, warm_seconds, warm_bytes, data_dir, kqd);
+parse_with!(RunFlags => RunArgs: seconds, warm_seconds, warm_max_seconds, warm_bytes, data_dir, kqd);
 
 fn not_negative(text: &str) -> Result<f64, String> {
     let seconds = text.parse::<f64>().map_err(|_| "expected a number of seconds".to_string())?;

@@ -87,7 +87,7 @@ impl BrokerSetup {
         (all_ports, at): (&[NodePorts], usize),
     ) -> Result<BrokerSetup, Failure> {
         let ports = all_ports[at];
-        let dir = bench.work.join(format!("{kind}-{name}-{}", ports.id));
+        let dir = bench.data_dirs().get(at).unwrap_or(&bench.work).join(format!("{kind}-{name}-{}", ports.id));
         recreate_dir(&dir)?;
         let site =
             BrokerSetup { kind, id: ports.id, address: (Ipv4Addr::LOCALHOST, ports.port).into(), cores: None, dir };

@@ -40,8 +40,9 @@ pub fn allocate_ports(count: u16) -> Result<Vec<NodePorts>, Failure> {
 /// The `server.properties` of the broker `seats[at]`.
 pub fn properties(kind: Kind, all_ports: &[NodePorts], at: usize, data: &Path, durability: Durability) -> String {
     let messages = match durability {
-        Durability::PageCache => i64::MAX,
-        Durability::Synced => 1,
+        Durability::PageCache => Some(i64::MAX),
+        Durability::Synced => Some(1),
+        Durability::Defaults => None,
     };
     let NodePorts { id, port, other_port } = all_ports[at];
     let voters: Vec<String> =
@@ -51,7 +52,6 @@ pub fn properties(kind: Kind, all_ports: &[NodePorts], at: usize, data: &Path, d
     let in_sync = replicas.max(2) - 1;
     let mut lines = vec![
         format!("log.dirs={}", data.display()),
-        format!("log.flush.interval.messages={messages}"),
         format!("node.id={id}"),
         format!("default.replication.factor={replicas}"),
         format!("min.insync.replicas={in_sync}"),
@@ -63,6 +63,7 @@ pub fn properties(kind: Kind, all_ports: &[NodePorts], at: usize, data: &Path, d
         // Delete the warm-up data before the next run, so that it is never written back to disk.
         "log.segment.delete.delay.ms=250".into(),
     ];
+    lines.extend(messages.map(|messages| format!("log.flush.interval.messages={messages}")));
     match kind {
         Kind::Kqd if all_ports.len() == 1 => lines.extend([
             format!("listeners=PLAINTEXT://127.0.0.1:{port}"),
@@ -106,6 +107,14 @@ mod tests {
                     assert!(text.lines().all(|line| line.contains('=')), "{text}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn the_defaults_leave_durability_unset() {
+        let ports = allocate_ports(1).unwrap();
+        for kind in [Kind::Kqd, Kind::Kafka] {
+            assert!(!properties(kind, &ports, 0, Path::new("/d"), Durability::Defaults).contains("flush"));
         }
     }
 

@@ -95,12 +95,16 @@ pub enum Measure {
     BareCpuPerRequest,
     /// kqd's throughput in percent of the bare server's.
     ShareOfBare,
+    /// Writes per second that the block devices completed, per broker.
+    DiskWritesPerSec,
+    /// Bytes that the block devices wrote for each byte of values sent, per broker.
+    DiskBytesPerByte,
 }
 
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 46] = [
+pub const MEASURES: [Measure; 48] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -147,6 +151,8 @@ pub const MEASURES: [Measure; 46] = [
     BareRequestsPerSec,
     BareCpuPerRequest,
     ShareOfBare,
+    DiskWritesPerSec,
+    DiskBytesPerByte,
 ];
 
 impl Measure {
@@ -199,6 +205,8 @@ impl Measure {
             BareRequestsPerSec => "bare_requests_per_sec",
             BareCpuPerRequest => "bare_cpu_us_per_request",
             ShareOfBare => "share_of_bare_percent",
+            DiskWritesPerSec => "disk_writes_per_sec",
+            DiskBytesPerByte => "disk_bytes_per_byte",
         }
     }
 
@@ -251,6 +259,8 @@ impl Measure {
             BareRequestsPerSec => ("requests of the bare server", "/s"),
             BareCpuPerRequest => ("CPU per request of the bare server", "µs"),
             ShareOfBare => ("share of the bare server's throughput", "%"),
+            DiskWritesPerSec => ("disk writes", "/s"),
+            DiskBytesPerByte => ("disk bytes per byte", ""),
         }
     }
 

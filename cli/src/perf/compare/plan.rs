@@ -9,6 +9,8 @@ pub enum Durability {
     PageCache,
     /// On disk: `log.flush.interval.messages=1`.
     Synced,
+    /// Each broker's default: on disk for kqd, in the page cache for Kafka.
+    Defaults,
 }
 
 /// The settings of a broker that several rows share.
@@ -24,6 +26,8 @@ pub enum Preset {
     Cleaner,
     /// Page cache, as the source of a mirror.
     MirrorSource,
+    /// [`Durability::Defaults`].
+    Defaults,
 }
 
 /// A workload of pipelined requests for `kq bench produce`.
@@ -120,6 +124,10 @@ pub enum Workload {
     Start(u32),
     /// Startup time after kill -9, with the given number of filled partitions.
     Killed(u32),
+    /// Like [`Workload::Killed`], right after many small synced appends.
+    KilledAfterAppends(u32),
+    /// Keyed records at a fixed rate through librdkafka, over the given number of partitions.
+    Steady(u32),
     /// The given number of members join one group.
     GroupJoin(u32),
     /// Offset commits: group count, total commits per second.
@@ -156,6 +164,7 @@ impl Workload {
                 &[Preset::Synced]
             }
             Workload::SecureProduce(_) | Workload::SecureFetch(..) => &[Preset::Tls],
+            Workload::Produce(_, Durability::Defaults) | Workload::Steady(_) => &[Preset::Defaults],
             Workload::Compaction(_) => &[Preset::Cleaner],
             Workload::Mirror(_) => &[Preset::MirrorSource],
             Workload::Acls(..)
@@ -163,6 +172,7 @@ impl Workload {
             | Workload::Memory
             | Workload::Start(_)
             | Workload::Killed(_)
+            | Workload::KilledAfterAppends(_)
             | Workload::GroupLoad(_)
             | Workload::Cluster(_) => &[],
         }
@@ -176,6 +186,8 @@ pub enum ClusterWorkload {
     Produce(Produce, Durability),
     /// Like [`Workload::Serial`], for the three event loops together.
     Serial(Produce),
+    /// Like [`Workload::Steady`].
+    Steady(u32),
     /// A producer's partition leader is killed in one run and shut down cleanly in another.
     LeaderFailover,
     /// The coordinator of a group with the given number of members is killed.

@@ -2,7 +2,7 @@
 
 use super::measure::Measure::{self, *};
 use super::plan::{Baseline, Durability, MirrorLoad, Produce, SerialLoad, ShareConsumers, Transactions, Workload};
-use super::target::Goal::{self, AtLeast, AtMost, Minimum, Within};
+use super::target::Goal::{self, AtLeast, AtMost, AtMostPlus, Minimum, Within};
 use kq::record::Codec;
 
 /// One benchmark of the comparison.
@@ -79,6 +79,7 @@ pub const VERY_MANY: u32 = 5_000;
 pub const SERIAL_PARTITIONS: u32 = 8;
 /// Handing work to other threads must not cost much more CPU time than doing it inline.
 pub const THREAD_OVERHEAD_TARGET: (Measure, Goal) = (ThreadOverhead, Within(1.4));
+const STEADY_TARGETS: &[(Measure, Goal)] = &[(P50, AtMostPlus(1.0, 2.0)), (P99, AtMostPlus(1.5, 2.0))];
 const ALWAYS: u32 = u32::MAX;
 /// Approximate wire size of a request with one small record.
 const TINY_BYTES: u32 = 210;
@@ -99,8 +100,36 @@ pub const fn serial_row(
     Row { headline: &[CpuPerRequest, StateThread, LoopCpuPerRequest, BusiestThread], ..row(name, about, work, targets) }
 }
 
+/// A row that compares the brokers' defaults under a real client.
+pub(crate) const fn steady_row(
+    name: &'static str,
+    about: &'static str,
+    work: Workload,
+    targets: &'static [(Measure, Goal)],
+) -> Row {
+    Row { headline: &[P99, DiskWritesPerSec, DiskBytesPerByte], ..row(name, about, work, targets) }
+}
+
 /// All rows, in output order.
 pub const ROWS: &[Row] = &[
+    steady_row(
+        "steady-1",
+        "default settings, librdkafka end to end, 3,000 keyed 1 KB records/s, 1 partition",
+        Workload::Steady(1),
+        STEADY_TARGETS,
+    ),
+    steady_row(
+        "steady-100",
+        "default settings, librdkafka end to end, 3,000 keyed 1 KB records/s, 100 partitions",
+        Workload::Steady(100),
+        STEADY_TARGETS,
+    ),
+    steady_row(
+        "steady-1000",
+        "default settings, librdkafka end to end, 3,000 keyed 1 KB records/s, 1,000 partitions",
+        Workload::Steady(MANY),
+        STEADY_TARGETS,
+    ),
     Row {
         baseline: Some((
             Baseline::Echo { request_bytes: TINY_BYTES, answer_bytes: 60, connections: 64, in_flight: 2 },
@@ -170,7 +199,16 @@ pub const ROWS: &[Row] = &[
             "1m-4",
             "1 MB batches, 4 connections × 5 in flight, page cache",
             Workload::Produce(LARGE, Durability::PageCache),
-            &[(ShareOfBare, Minimum(95.0))],
+            &[(ShareOfBare, Minimum(95.0)), (MbPerSec, AtLeast(1.15))],
+        )
+    },
+    Row {
+        headline: &[MbPerSec],
+        ..row(
+            "1m-4-synced",
+            "1 MB batches, 4 connections × 5 in flight, synced",
+            Workload::Produce(LARGE, Durability::Synced),
+            &[(DiskBytesPerByte, Within(1.1))],
         )
     },
     Row {
@@ -350,6 +388,16 @@ pub const ROWS: &[Row] = &[
             &[(StartKilled, Within(1000.0))],
         )
     },
+    // This row compares two releases of kqd, by way of `--kqd`.
+    Row {
+        kafka_rounds_max: 0,
+        ..row(
+            "kill-wal",
+            "kill -9 after 100 MB of synced 4 KB appends to 1,000 partitions, restart to serving (no target)",
+            Workload::KilledAfterAppends(MANY),
+            &[],
+        )
+    },
     Row {
         kafka_rounds_max: 1,
         ..row("topic-list", "`kq topic list`, whole process", Workload::TopicList, &[(WholeProcess, Within(15.0))])
@@ -447,12 +495,12 @@ mod tests {
     use crate::perf::compare::plan::Preset;
 
     #[test]
-    fn row_names_are_unique_and_all_but_one_row_have_goals() {
+    fn row_names_are_unique_and_all_but_two_rows_have_goals() {
         let mut names: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
         names.sort_unstable();
         names.dedup();
         assert_eq!(names.len(), ROWS.len());
-        assert_eq!(ROWS.iter().filter(|row| !row.targets.is_empty()).count(), ROWS.len() - 1);
+        assert_eq!(ROWS.iter().filter(|row| !row.targets.is_empty()).count(), ROWS.len() - 2);
     }
 
     #[test]
@@ -464,7 +512,10 @@ mod tests {
             started.extend(presets.iter().copied().filter(|preset| !running.contains(preset)));
             running = presets.to_vec();
         }
-        assert_eq!(started, [Preset::PageCache, Preset::Synced, Preset::Tls, Preset::Cleaner, Preset::MirrorSource]);
+        assert_eq!(
+            started,
+            [Preset::PageCache, Preset::Synced, Preset::Tls, Preset::Cleaner, Preset::MirrorSource, Preset::Defaults]
+        );
     }
 
     /// A relative target needs a result from Kafka.

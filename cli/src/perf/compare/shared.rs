@@ -116,6 +116,7 @@ impl SharedBroker {
         let (name, durability, more) = match preset {
             Preset::PageCache => ("page-cache", Durability::PageCache, ""),
             Preset::Synced => ("synced", Durability::Synced, ""),
+            Preset::Defaults => ("defaults", Durability::Defaults, ""),
             Preset::Cleaner => ("cleaner", Durability::PageCache, CLEANER_SETTINGS),
             Preset::MirrorSource => ("mirror-source", Durability::PageCache, ""),
             Preset::Tls => {

@@ -11,6 +11,8 @@ pub enum Goal {
     AtLeast(f64),
     /// At most this multiple of Kafka's value.
     AtMost(f64),
+    /// At most a multiple of Kafka's value plus a margin in the metric's unit.
+    AtMostPlus(f64, f64),
     /// An absolute upper limit, independent of Kafka's value.
     Within(f64),
     /// An absolute lower limit.
@@ -23,6 +25,7 @@ impl Goal {
         match self {
             Goal::AtLeast(times) => format!("≥ {times} ×"),
             Goal::AtMost(times) => format!("≤ {times} ×"),
+            Goal::AtMostPlus(times, plus) => format!("≤ {times} × + {}", measure.show(plus)),
             Goal::Within(most) => format!("≤ {}", measure.show(most)),
             Goal::Minimum(least) => format!("≥ {}", measure.show(least)),
         }
@@ -82,6 +85,9 @@ impl Finding {
         let reached = match self.goal {
             Some(Goal::AtLeast(times)) => self.ratio().map(|ratio| ratio >= times),
             Some(Goal::AtMost(times)) => self.ratio().map(|ratio| ratio <= times),
+            Some(Goal::AtMostPlus(times, plus)) => {
+                median(&self.kqd).zip(median(&self.kafka)).map(|(kqd, kafka)| kqd <= times * kafka + plus)
+            }
             Some(Goal::Within(most)) => median(&self.kqd).map(|kqd| kqd <= most),
             Some(Goal::Minimum(least)) => median(&self.kqd).map(|kqd| kqd >= least),
             None => None,
@@ -136,6 +142,8 @@ mod tests {
             (finding(&[5.9], &[2.0], Some(Goal::AtLeast(3.0))), Verdict::Missed),
             (finding(&[0.5], &[2.0], Some(Goal::AtMost(0.25))), Verdict::Reached),
             (finding(&[0.6], &[2.0], Some(Goal::AtMost(0.25))), Verdict::Missed),
+            (finding(&[5.0], &[2.0], Some(Goal::AtMostPlus(1.5, 2.0))), Verdict::Reached),
+            (finding(&[5.1], &[2.0], Some(Goal::AtMostPlus(1.5, 2.0))), Verdict::Missed),
             (finding(&[10.0], &[], Some(Goal::Within(10.0))), Verdict::Reached),
             (finding(&[10.1], &[1.0], Some(Goal::Within(10.0))), Verdict::Missed),
             (finding(&[12.0], &[], Some(Goal::Minimum(12.0))), Verdict::Reached),

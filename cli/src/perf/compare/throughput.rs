@@ -1,11 +1,12 @@
 //! The produce and fetch benchmarks on a shared broker.
 
 use super::bench::Bench;
+use super::device::count_writes;
 use super::disk::{evict_from_page_cache, sync_filesystem, warm_page_cache};
 use super::load::{Length, LoadTarget, MB, consume, consume_once, produce};
 use super::measure::Measure::*;
 use super::plan::Produce;
-use super::readiness::{has_groups, with_new_topic};
+use super::readiness::{client, end_offsets, has_groups, with_new_topic};
 use super::rows::ONE;
 use super::shared::SharedBroker;
 use super::target::Sample;
@@ -47,6 +48,25 @@ pub fn measure_produce(bench: &Bench<'_>, broker: &SharedBroker, plan: &Produce)
     })
 }
 
+/// Like [`measure_produce`], and also measures the bytes that the disk writes for each byte sent.
+///
+/// # Errors
+/// Fails if the broker or the workload fails.
+pub(crate) fn measure_disk_bytes(bench: &Bench<'_>, broker: &SharedBroker, plan: &Produce) -> Result<Sample, Failure> {
+    let needed = prepare_produce(bench, broker, plan, broker.previous.as_ref())?;
+    measure_warm(bench, || {
+        with_new_topic(bench, broker, plan.partitions, |topic| {
+            prepare_page_cache(bench, needed)?;
+            let (mut sample, writes) =
+                count_writes(bench, || produce(bench, broker, topic, plan, Length::Time(bench.seconds)))?;
+            let records: i64 = end_offsets(&mut client(broker.bootstrap())?, topic)?.iter().sum();
+            let bytes = records as f64 * f64::from(plan.record_bytes);
+            sample.extend(writes.map(|writes| (DiskBytesPerByte, writes.bytes / bytes)));
+            Ok(sample)
+        })
+    })
+}
+
 /// Warms the brokers up, unless they have a `previous` result for this workload. Returns the bytes to pre-fault for a
 /// run. Pre-faulting takes seconds, so it is limited to what the run is expected to write, with a margin.
 ///
@@ -73,7 +93,7 @@ pub fn prepare_produce(
 /// # Errors
 /// Fails if the disk is full or the user interrupts.
 pub fn prepare_page_cache(bench: &Bench<'_>, bytes: u64) -> Result<(), Failure> {
-    sync_filesystem(&bench.work);
+    bench.data_dirs().iter().for_each(|dir| sync_filesystem(dir));
     warm_page_cache(&bench.work, bytes.min(bench.warm_bytes), &bench.stop)
 }
 

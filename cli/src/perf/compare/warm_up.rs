@@ -14,8 +14,6 @@ use std::time::{Duration, Instant};
 
 /// Brokers are warm when JIT compilation takes less than this percentage of their CPU time.
 pub const COMPILING_MAX: f64 = 5.0;
-/// Maximum warm-up time. After it the brokers are measured anyway, and the sample shows the remaining compilation.
-const WARM_UP_TIME_MAX: Duration = Duration::from_secs(300);
 /// A JVM that has used this much CPU time has compiled the code that all workloads have in common.
 const WARM_CPU_SECONDS: f64 = 60.0;
 /// Maximum warm-up time for each further workload of such a JVM.
@@ -38,11 +36,13 @@ pub fn warm_up(
     brokers: &dyn LoadTarget,
     mut load: impl FnMut(f64) -> Result<Sample, Failure>,
 ) -> Result<Sample, Failure> {
+    // After this time the brokers are measured anyway, and the sample shows the remaining compilation.
+    let limit = Duration::from_secs_f64(bench.warm_max_seconds);
     let cpu_seconds_each = brokers.cpu_seconds() / f64::from(brokers.broker_count());
     let (seconds, time_max) = if brokers.kind() == Kind::Kafka && cpu_seconds_each >= WARM_CPU_SECONDS {
-        (bench.warm_seconds(Kind::Kafka) / 2.0, FURTHER_WARM_UP_TIME_MAX)
+        (bench.warm_seconds(Kind::Kafka) / 2.0, limit.min(FURTHER_WARM_UP_TIME_MAX))
     } else {
-        (bench.warm_seconds(brokers.kind()), WARM_UP_TIME_MAX)
+        (bench.warm_seconds(brokers.kind()), limit)
     };
     let deadline = Instant::now() + time_max;
     if seconds <= 0.0 {

@@ -11,16 +11,18 @@ use super::measure::Measure;
 use super::measure::Measure::*;
 use super::mirror;
 use super::plan::{Durability, Preset, Produce, Workload};
-use super::readiness::{client, make_topic};
+use super::readiness::{client, end_offsets, make_topic};
 use super::rows::{MEMORY_LOADS, ONE as FILL, Row};
 use super::scaling;
 use super::secure;
 use super::serial;
 use super::share;
 use super::shared::{SharedBroker, SharedBrokers};
+use super::steady;
 use super::target::Sample;
 use super::throughput::{
-    FOUR_IN_64K, measure_cold_read, measure_consumer_tool, measure_fetch, measure_produce, measure_producer_tool,
+    FOUR_IN_64K, measure_cold_read, measure_consumer_tool, measure_disk_bytes, measure_fetch, measure_produce,
+    measure_producer_tool,
 };
 use super::tools::whole_process;
 use super::transactions;
@@ -35,6 +37,8 @@ use std::time::Duration;
 const TOPIC: &str = "compare";
 /// Records written to each partition before a restart.
 const RECORDS_PER_PARTITION: u64 = 100;
+/// Passes of the `kill-wal` row. Each appends 16 KB to every partition and has its own timeout, for slow disks.
+const APPEND_PASSES: u64 = 6;
 /// Delay between startup and the idle memory reading.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Duration of each workload of the `memory` row.
@@ -74,6 +78,9 @@ pub fn sample(
         brokers.take_turn(bench, kind, row.work.presets()[0], work)
     };
     match row.work {
+        Workload::Produce(plan, _) if row.has_target(DiskBytesPerByte) => {
+            turn(&|broker| measure_disk_bytes(bench, broker, &plan).map(Some))
+        }
         Workload::Produce(plan, _) | Workload::SecureProduce(plan) => {
             let mut sample = turn(&|broker| measure_produce(bench, broker, &plan).map(Some))?;
             if kind == Kind::Kqd
@@ -94,6 +101,9 @@ pub fn sample(
         Workload::SecureFetch(bytes, connections) => {
             turn(&|broker| measure_fetch(bench, broker, &FILL, bytes, connections).map(Some))
         }
+        Workload::Steady(partitions) => {
+            turn(&|broker| steady::sample(bench, broker, partitions, broker.previous.is_some()).map(Some))
+        }
         Workload::ColdRead(plan) => turn(&|broker| measure_cold_read(bench, broker, &plan).map(Some)),
         Workload::Compaction(keys) => turn(&|broker| compaction::sample(reporter, bench, broker, keys).map(Some)),
         Workload::ProducerTool(records, bytes, partitions) => {
@@ -111,6 +121,7 @@ pub fn sample(
         Workload::Memory => memory(bench, kind).map(Some),
         Workload::Start(partitions) => measure_startup(bench, row, kind, partitions, kept).map(Some),
         Workload::Killed(partitions) => measure_crash_recovery(bench, row, kind, partitions, kept).map(Some),
+        Workload::KilledAfterAppends(partitions) => measure_replay(bench, kind, partitions).map(Some),
         Workload::GroupLoad(groups) => {
             let site = || BrokerSetup::new(bench, kind, Durability::PageCache, row.name);
             groups::load(bench, (row.name, kind), site, groups, kept)
@@ -227,6 +238,28 @@ fn measure_crash_recovery(
         fill(bench, &broker, partitions)?;
     }
     Ok(Sample::from([(StartKilled, ms(time))]))
+}
+
+/// Kills a new broker right after small synced appends to every partition, and times its restart.
+fn measure_replay(bench: &Bench<'_>, kind: Kind, partitions: u32) -> Result<Sample, Failure> {
+    let site = BrokerSetup::new(bench, kind, Durability::Synced, "replay")?;
+    let broker = site.start(bench, PROBE, 0)?;
+    let mut kafka = client(broker.address)?;
+    make_topic(&mut kafka, TOPIC, partitions)?;
+    end_offsets(&mut kafka, TOPIC)?;
+    let plan = Produce { records_per_batch: 4, connections: 4, in_flight: 64, partitions, ..FILL };
+    let records = u64::from(partitions * plan.records_per_batch) * u64::from(plan.connections);
+    for _ in 0..APPEND_PASSES {
+        produce(bench, &broker, TOPIC, &plan, Length::Records(records))?;
+    }
+    let acknowledged = end_offsets(&mut kafka, TOPIC)?;
+    drop(broker);
+    let broker = site.start(bench, TOPIC, last(partitions))?;
+    let recovered = end_offsets(&mut client(broker.address)?, TOPIC)?;
+    if recovered.iter().zip(&acknowledged).any(|(after, before)| after < before) {
+        return Err(Failure::new("LOAD", format!("{kind} lost acknowledged records after kill -9")));
+    }
+    Ok(Sample::from([(StartKilled, ms(broker.started))]))
 }
 
 fn measure_topic_list(bench: &Bench<'_>, broker: &Broker) -> Result<Sample, Failure> {

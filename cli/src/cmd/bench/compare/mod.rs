@@ -7,6 +7,7 @@ mod table;
 use crate::perf::compare::limits;
 use crate::perf::compare::report;
 use crate::perf::compare::serial;
+use crate::perf::compare::steady;
 use crate::perf::compare::svg;
 use crate::perf::compare::trio;
 use crate::perf::compare::work;
@@ -18,7 +19,7 @@ use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Kind;
 use crate::perf::compare::child::check_interrupt;
 use crate::perf::compare::measure::Measure;
-use crate::perf::compare::plan::Workload;
+use crate::perf::compare::plan::{ClusterWorkload, Workload};
 use crate::perf::compare::report::Outcome;
 use crate::perf::compare::rows::{ROWS, Row, execution_order};
 use crate::perf::compare::target::{Sample, findings};
@@ -29,8 +30,16 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         return ui.text(report::SCHEMA);
     }
     let rows = selected_rows(args)?;
+    if !args.broker_dirs.is_empty() && (args.brokers == 1 || args.broker_dirs.len() != usize::from(args.brokers)) {
+        return Err(Failure::usage("--broker-dir needs --brokers 3 and one directory for each broker")
+            .hint("give it three times, or use --data-dir for a single disk"));
+    }
     let mut bench = Bench::new(&args.site, args.kafka_jars.as_deref())?;
     bench.bare_server.clone_from(&args.bare_server);
+    bench.place_brokers(&args.broker_dirs)?;
+    if let Some(python) = &args.python {
+        bench.python.clone_from(python);
+    }
     if args.only != Some(Kind::Kqd) {
         bench.jars()?;
     }
@@ -57,7 +66,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     }
     match ui.format() {
         Format::Json | Format::Yaml => {
-            ui.document(report::document(&outcomes, args.site.seconds, args.rounds, &notes))?;
+            ui.document(report::document(&outcomes, bench.seconds, args.rounds, &notes))?;
         }
         format => {
             let all = matches!(format, Format::Wide | Format::Tsv);
@@ -106,6 +115,13 @@ fn run_row(
     running.shared.begin_row(row.work.presets());
     let (mut kqd, mut kafka): (Vec<Sample>, Vec<Sample>) = (Vec::new(), Vec::new());
     let mut notes: Vec<String> = Vec::new();
+    if matches!(row.work, Workload::Steady(_) | Workload::Cluster(ClusterWorkload::Steady(_))) {
+        if let Err(failure) = steady::require_client(bench) {
+            notes.push(format!("failed: {failure}"));
+            return (Outcome { row, findings: Vec::new(), limit: None, notes }, Some(failure));
+        }
+        notes.push(format!("each run lasts {} s", bench.steady_seconds));
+    }
     let mut failed = None;
     let mut kept = ReusedSetups::new();
     let kinds = [Kind::Kqd, Kind::Kafka].into_iter().filter(|kind| args.only.is_none_or(|only| only == *kind));

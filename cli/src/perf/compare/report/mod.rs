@@ -67,6 +67,7 @@ rows                    array, one object per row
     kqd, kafka          number or null: medians
     ratio               number or null: kqd's median divided by Kafka's
     target              object or null: value, kind (at_least, at_most: times Kafka's; within, minimum: absolute)
+      plus              number, only with the kind at_most_plus: the limit is value times Kafka's, plus this
     verdict             string: reached, missed, or - if there is no target to check
     kqd_runs, kafka_runs  array of numbers: one per run
   limit                 object or null: the hardware baseline for the same bytes: about, measure, value
@@ -79,6 +80,7 @@ fn goal_json(goal: Goal) -> Value {
     let (kind, value) = match goal {
         Goal::AtLeast(value) => ("at_least", value),
         Goal::AtMost(value) => ("at_most", value),
+        Goal::AtMostPlus(value, plus) => return json!({ "kind": "at_most_plus", "value": value, "plus": plus }),
         Goal::Within(value) => ("within", value),
         Goal::Minimum(value) => ("minimum", value),
     };

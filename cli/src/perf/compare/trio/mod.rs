@@ -16,6 +16,7 @@ use super::measure::Measure::*;
 use super::plan::{ClusterWorkload, Durability, Produce};
 use super::readiness::{make_topic, with_new_topic};
 use super::serial;
+use super::steady;
 use super::target::Sample;
 use super::throughput::{prepare_page_cache, prepare_produce};
 use super::warm_up::measure_warm;
@@ -37,8 +38,8 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// A Kafka cluster that has run a produce workload.
 pub struct WarmCluster {
     cluster: LocalCluster,
-    /// The latest workload and its result.
-    plan: Produce,
+    /// The latest workload (`None` for the steady load) and its result.
+    plan: Option<Produce>,
     sample: Sample,
 }
 
@@ -55,7 +56,13 @@ pub fn sample(
     notes: &mut Vec<String>,
 ) -> Result<Sample, Failure> {
     let cached = || LocalCluster::start(bench, kind, Durability::PageCache, None);
-    if !matches!(work, ClusterWorkload::Produce(..) | ClusterWorkload::Serial(_) | ClusterWorkload::LeaderFailover) {
+    if !matches!(
+        work,
+        ClusterWorkload::Produce(..)
+            | ClusterWorkload::Serial(_)
+            | ClusterWorkload::Steady(_)
+            | ClusterWorkload::LeaderFailover
+    ) {
         *jvms = None;
     }
     match work {
@@ -69,11 +76,22 @@ pub fn sample(
         // Kafka always runs with its default durability.
         ClusterWorkload::Produce(plan, _) | ClusterWorkload::Serial(plan) => {
             let (cluster, previous) = match jvms.take() {
-                Some(warm) => (warm.cluster, (warm.plan == plan).then_some(warm.sample)),
+                Some(warm) => (warm.cluster, (warm.plan == Some(plan)).then_some(warm.sample)),
                 None => (cached()?, None),
             };
             let sample = measure_produce(bench, &cluster, &plan, previous.as_ref())?;
-            *jvms = Some(WarmCluster { cluster, plan, sample: sample.clone() });
+            *jvms = Some(WarmCluster { cluster, plan: Some(plan), sample: sample.clone() });
+            Ok(sample)
+        }
+        ClusterWorkload::Steady(partitions) => {
+            let (cluster, is_warm) = match jvms.take_if(|_| kind == Kind::Kafka) {
+                Some(warm) => (warm.cluster, warm.plan.is_none()),
+                None => (LocalCluster::start(bench, kind, Durability::Defaults, None)?, false),
+            };
+            let sample = steady::sample(bench, &cluster, partitions, is_warm)?;
+            if kind == Kind::Kafka {
+                *jvms = Some(WarmCluster { cluster, plan: None, sample: sample.clone() });
+            }
             Ok(sample)
         }
         ClusterWorkload::LeaderFailover => {

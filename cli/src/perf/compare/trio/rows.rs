@@ -3,9 +3,9 @@
 use crate::perf::compare::measure::Measure::*;
 use crate::perf::compare::plan::{ClusterWorkload, Durability, Produce, Workload};
 use crate::perf::compare::rows::{
-    LARGE, MANY, PACED, Row, SERIAL_PARTITIONS, SIXTEEN, THREAD_OVERHEAD_TARGET, TINY, row, serial_row,
+    LARGE, MANY, PACED, Row, SERIAL_PARTITIONS, SIXTEEN, THREAD_OVERHEAD_TARGET, TINY, row, serial_row, steady_row,
 };
-use crate::perf::compare::target::Goal::{AtLeast, AtMost, Minimum, Within};
+use crate::perf::compare::target::Goal::{AtLeast, AtMost, AtMostPlus, Minimum, Within};
 
 /// Partition count of the `kill` row.
 const VERY_MANY: u32 = 3_000;
@@ -51,6 +51,12 @@ pub const ROWS: &[Row] = &[
         "3 replicas: 1,000 requests/s of 1 KB over 16 connections, page cache",
         Workload::Cluster(ClusterWorkload::Produce(Produce { rate: Some(1_000), ..PACED }, Durability::PageCache)),
         &[(P99, AtMost(0.4))],
+    ),
+    steady_row(
+        "steady-100",
+        "3 replicas: default settings, librdkafka end to end, 3,000 keyed 1 KB records/s, 100 partitions",
+        Workload::Cluster(ClusterWorkload::Steady(100)),
+        &[(P50, AtMostPlus(1.0, 4.0))],
     ),
     Row {
         kafka_rounds_max: 1,
