@@ -188,14 +188,13 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         false if node >= 0 => Err(ErrorCode::ClusterAuthorizationFailed),
         _ => session::start(broker, &cx, caller.as_ref(), &request),
     };
-    let (session, mut parts) = match started {
+    let (session, parts) = match started {
         Ok(started) => started,
         Err(code) => {
             let response = FetchResponse { error_code: code.code(), ..Default::default() };
             return cx.to.reply(&response, out);
         }
     };
-    parts.sort_by_key(|(_, part)| part.turn);
     let bytes_max = broker.state.settings.fetch_max_bytes.min(broker.security.quotas.fetch_bytes_max(cx.to));
     let fetch = DelayedFetch {
         to: cx.to,
@@ -249,8 +248,11 @@ impl PartitionPlan {
 
 /// Checks every partition, then reads the available records or delays the fetch.
 fn attempt(broker: &mut Broker, fetch: DelayedFetch, out: &mut Vec<Effect<'_>>) {
-    let mut plans: Vec<PartitionPlan> =
-        fetch.parts.iter().map(|(key, part)| check(broker, &fetch, key, part)).collect();
+    let mut plans: Vec<PartitionPlan> = Vec::with_capacity(fetch.parts.len());
+    for parts in fetch.parts.chunk_by(|(a, _), (b, _)| is_of_topic(a, b.topic_id, &b.topic)) {
+        let topic = topic_of(broker, &fetch, &parts[0].0);
+        plans.extend(parts.iter().map(|(key, part)| check(broker, &fetch, topic, key.partition, part)));
+    }
     let unconfirmed: Vec<LogId> = plans.iter().filter(|c| c.needs_leader_check).filter_map(|c| c.log).collect();
     if !unconfirmed.is_empty() && fetch.confirmed_leaders.is_none() {
         return LeadershipChecks::confirm_partitions(cx!(broker, out), &broker.replicas, &unconfirmed, Box::new(fetch));
@@ -316,16 +318,22 @@ impl Delayed<QueryResult> for LocatingFetch {
     }
 }
 
-fn check(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey, part: &SessionPart) -> PartitionPlan {
+fn check(
+    broker: &Broker,
+    fetch: &DelayedFetch,
+    topic: Result<Uuid, ErrorCode>,
+    partition: i32,
+    part: &SessionPart,
+) -> PartitionPlan {
     let mut data = PartitionData {
-        partition_index: key.partition,
+        partition_index: partition,
         high_watermark: -1,
         // Kafka returns an empty list of aborted transactions only for read_committed, and null otherwise.
         aborted_transactions: (fetch.committed_only == CommittedOnly::Yes).then(Vec::new),
         records: Some(Records::Bytes(Vec::new().into())),
         ..Default::default()
     };
-    let log = log_of(broker, fetch, key);
+    let log = topic.and_then(|topic| broker.cache().log_of(topic, partition));
     let replica = match log.and_then(|log| replica_for(broker, fetch, log, part)) {
         Ok(replica) => replica,
         Err(code) => {
@@ -394,8 +402,8 @@ fn check(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey, part: &Session
     PartitionPlan { data, read, remote, log: Some(replica.log()), generation, needs_leader_check: false }
 }
 
-/// The log of a partition that the consumer may read. A denied name gets the same error whether it exists or not.
-fn log_of(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey) -> Result<LogId, ErrorCode> {
+/// The id of a topic that the consumer may read. A denied name gets the same error whether it exists or not.
+fn topic_of(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey) -> Result<Uuid, ErrorCode> {
     let topic = match fetch.to.version {
         13.. => Some(broker.state.image.topic_by_id(key.topic_id).ok_or(ErrorCode::UnknownTopicId)?),
         _ => broker.state.image.topic(&key.topic),
@@ -407,7 +415,12 @@ fn log_of(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey) -> Result<Log
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
     }
-    broker.cache().log_of(topic.ok_or(ErrorCode::UnknownTopicOrPartition)?.id, key.partition)
+    Ok(topic.ok_or(ErrorCode::UnknownTopicOrPartition)?.id)
+}
+
+/// Names are empty from v13 on, and checking for that saves a call to `memcmp` for each partition.
+fn is_of_topic(key: &SessionKey, id: Uuid, name: &str) -> bool {
+    key.topic_id == id && ((key.topic.is_empty() && name.is_empty()) || key.topic == name)
 }
 
 /// The replica that serves the fetch: the leader or, for consumers that support it, a local follower.
@@ -462,7 +475,8 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<Partiti
     if plans.iter().any(has_more) {
         return attempt(broker, fetch, out);
     }
-    let mut logs: Vec<LogId> = plans.iter().filter_map(|c| c.log).collect();
+    let mut logs: Vec<LogId> = Vec::with_capacity(plans.len());
+    logs.extend(plans.iter().filter_map(|c| c.log));
     logs.sort();
     logs.dedup();
     let deadline = fetch.deadline;
@@ -493,7 +507,9 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
             broker.fetch.sessions.set_owner(response.session_id, caller.principal.clone());
         }
     }
-    for ((key, _), plan) in fetch.parts.into_iter().zip(plans) {
+    let mut parts = fetch.parts.into_iter();
+    for plan in plans {
+        let Some((key, _)) = parts.next() else { break };
         let mut data = plan.data;
         if let Some(Records::Range(range)) = &data.records {
             broker.replicas.count_consumed(range.log, u64::from(range.len));
@@ -525,8 +541,10 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
                 }
             }
         }
-        if changed || !matches!(fetch.session, SessionMode::Continue(_)) {
-            add(&mut response, key, data);
+        if !matches!(fetch.session, SessionMode::Continue(_)) {
+            add(&mut response, key, data, parts.as_slice());
+        } else if changed {
+            add(&mut response, key, data, &[]);
         }
     }
     if fetch.to.version >= LEADER_HINTS_MIN_VERSION {
@@ -556,14 +574,22 @@ fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
     NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
 }
 
-fn add(response: &mut FetchResponse<'static>, key: SessionKey, data: PartitionData<'static>) {
+/// Adds a partition. A new topic gets room for its partitions among those that are added `next`.
+fn add<'a>(
+    response: &mut FetchResponse<'a>,
+    key: SessionKey,
+    data: PartitionData<'a>,
+    next: &[(SessionKey, SessionPart)],
+) {
     match response.responses.last_mut() {
-        Some(last) if last.topic == key.topic.as_str() && last.topic_id == key.topic_id => last.partitions.push(data),
-        _ => response.responses.push(FetchableTopicResponse {
-            topic: key.topic.into(),
-            topic_id: key.topic_id,
-            partitions: vec![data],
-        }),
+        Some(last) if is_of_topic(&key, last.topic_id, &last.topic) => last.partitions.push(data),
+        _ => {
+            let topic_id = key.topic_id;
+            let more = next.iter().take_while(|(other, _)| is_of_topic(other, topic_id, &key.topic)).count();
+            let mut partitions = Vec::with_capacity(1 + more);
+            partitions.push(data);
+            response.responses.push(FetchableTopicResponse { topic: key.topic.into(), topic_id, partitions });
+        }
     }
 }
 

@@ -176,6 +176,7 @@ impl<D: Disk> Log<D> {
         let (mut is_index_due, mut is_transactional, mut has_aborts) = (false, false, false);
         for (head, bytes) in batches {
             assert_eq!(head.base_offset, self.end, "the log has changed during a write");
+            self.remember_batch(&head);
             is_index_due |= self.active_mut().track_batch(&head, interval);
             self.end = head.last_offset + 1;
             self.sizes_bytes += u64::from(head.size);

@@ -107,6 +107,7 @@ mod prefetch;
 mod producer_snapshot;
 mod read;
 mod read_positions;
+mod recent_batches;
 mod recover;
 mod retain;
 mod retained_batches;

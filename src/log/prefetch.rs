@@ -111,12 +111,14 @@ impl<D: Disk> Log<D> {
         }
         let (base, size) = (segment.base, u64::from(segment.size));
         let known = self.read_positions.peek(base, read.offset).map(u64::from);
-        let reads_index = known.is_none_or(|position| size.saturating_sub(position) > WALKED_BYTES_MAX)
+        let recent = self.read_positions.recent.position(segment, read.offset).map(u64::from);
+        let reads_index = recent.is_none()
+            && known.is_none_or(|position| size.saturating_sub(position) > WALKED_BYTES_MAX)
             && !segment.offsets.is_buffered(|entry| base + i64::from(read_offset_entry(entry).0) <= read.offset);
         if reads_index && !self.is_index_cached(now, i) {
             return None;
         }
-        let position = self.start_position(i, read.offset).ok()?;
+        let position = recent.or_else(|| self.start_position(i, read.offset).ok())?;
         let needed = size.min(position + u64::from(read.max_bytes) + ahead_bytes / 2);
         let probed = self.read_positions.cached.end(now, (base, LOG), position).unwrap_or(position);
         if probed < needed {

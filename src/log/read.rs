@@ -42,6 +42,16 @@ impl<D: Disk> Log<D> {
             return Ok(None);
         }
         let (mut i, mut offset, mut skipped) = (self.segment_floor(read.offset), read.offset, 0);
+        if let Some(run) = self.read_positions.recent.run(&self.segments[i], offset, upto, read.max_bytes) {
+            if run.len > read.max_bytes && !read.at_least_one {
+                return Ok(None);
+            }
+            let (segment, position) = (self.segments[i].base, u64::from(run.position));
+            // The reader needs its position if it falls behind the recent batches.
+            self.read_positions.take(segment, offset);
+            self.read_positions.insert(segment, run.next, run.position + run.len);
+            return Ok(Some(FileRange { log: read.log, segment, position, len: run.len, more: run.next < upto }));
+        }
         while i < self.segments.len() && self.segments[i].base < upto {
             let (found, stopped) = self.look_for_batch(i, offset)?;
             if let Some((position, head)) = found {
@@ -70,6 +80,12 @@ impl<D: Disk> Log<D> {
             i += 1;
         }
         Ok(None)
+    }
+
+    /// Records the position of a batch that is about to be added to the active segment.
+    pub(super) fn remember_batch(&mut self, head: &BatchSummary) {
+        let (base, size) = (self.active_segment().base, self.active_segment().size);
+        self.read_positions.recent.push(base, size, head);
     }
 
     /// Reads the batches of `read` into memory. The result is empty if none is in range.

@@ -1,6 +1,7 @@
 //! Caches the positions at which recent reads ended, so that sequential readers skip the index lookup.
 
 use super::cached_ranges::CachedRanges;
+use super::recent_batches::RecentBatches;
 use crate::types::Offset;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -35,6 +36,7 @@ pub(super) struct ReadPositionCache {
     /// The same, shared with the copies in snapshots of the log.
     latest_version: Arc<AtomicU32>,
     pub(super) cached: CachedRanges,
+    pub(super) recent: RecentBatches,
 }
 
 impl ReadPositionCache {

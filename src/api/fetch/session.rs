@@ -6,6 +6,7 @@ use crate::broker::{Broker, Caller, SessionKey, SessionPart, next_epoch};
 use crate::error::ErrorCode;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::types::Uuid;
+use std::collections::BTreeMap;
 
 /// A session that grows beyond this many partitions is closed.
 const SESSION_PARTS_MAX: usize = 200_000;
@@ -13,7 +14,7 @@ const SESSION_PARTS_MAX: usize = 200_000;
 type Started = (SessionMode, Vec<(SessionKey, SessionPart)>);
 
 /// The partitions to fetch: those in the request, or those in its session after applying the request's changes
-/// (KIP-227).
+/// (KIP-227). They are in the order in which they are read.
 pub(super) fn start(
     broker: &mut Broker,
     cx: &Context<'_>,
@@ -25,8 +26,7 @@ pub(super) fn start(
         caller.is_some_and(|caller| broker.fetch.sessions.is_foreign(request.session_id, &caller.principal));
     let possible = request.topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_BYTES_MAX);
     let requested = possible.flat_map(|topic| {
-        let (name, id) = (topic.topic.clone().into_owned(), topic.topic_id);
-        topic.partitions.iter().map(move |wanted| (key(&name, id, wanted.partition), part(wanted)))
+        topic.partitions.iter().map(move |wanted| (key(&topic.topic, topic.topic_id, wanted.partition), part(wanted)))
     });
     if request.session_epoch <= 0 {
         if request.session_id != 0 && !is_foreign {
@@ -35,11 +35,16 @@ pub(super) fn start(
         let wanted: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
         let opens = request.session_epoch == 0 && cx.to.version >= 7 && wanted <= SESSION_PARTS_MAX;
         let session = if opens { SessionMode::Open } else { SessionMode::None };
-        let parts = requested.enumerate().map(|(order, (key, part))| (key, SessionPart { turn: order as u64, ..part }));
-        let mut parts: Vec<_> = parts.collect();
+        let numbered =
+            requested.enumerate().map(|(order, (key, part))| (key, SessionPart { turn: order as u64, ..part }));
+        let mut parts = Vec::with_capacity(wanted.min(SESSION_PARTS_MAX));
+        parts.extend(numbered);
         // Deduplicate, or a repeated partition would be checked once per occurrence on every append.
-        parts.sort_by(|(a, _), (b, _)| a.cmp(b));
-        parts.dedup_by(|(later, _), (first, _)| later == first);
+        if wanted > 1 && has_duplicates(request, wanted) {
+            parts.sort_by(|(a, _), (b, _)| a.cmp(b));
+            parts.dedup_by(|(later, _), (first, _)| later == first);
+            parts.sort_by_key(|(_, part)| part.turn);
+        }
         return Ok((session, parts));
     }
     if is_foreign {
@@ -74,8 +79,29 @@ pub(super) fn start(
         broker.fetch.sessions.close(request.session_id);
         return Err(ErrorCode::FetchSessionIdNotFound);
     }
-    let parts = session.parts.iter().map(|(key, part)| (key.clone(), *part)).collect();
+    let mut parts: Vec<_> = session.parts.iter().map(|(key, part)| (key.clone(), *part)).collect();
+    parts.sort_by_key(|(_, part)| part.turn);
     Ok((SessionMode::Continue(request.session_id), parts))
+}
+
+/// Whether one of the request's `count` partitions is repeated. Sorting numbers is much cheaper than sorting keys.
+fn has_duplicates(request: &FetchRequest<'_>, count: usize) -> bool {
+    if let [topic] = request.topics.as_slice()
+        && topic.partitions.is_sorted_by(|a, b| a.partition < b.partition)
+    {
+        return false;
+    }
+    let mut topics = BTreeMap::new();
+    let mut numbers: Vec<u64> = Vec::with_capacity(count);
+    for (index, topic) in request.topics.iter().enumerate() {
+        let name: &str = &topic.topic;
+        let first = *topics.entry((topic.topic_id, name)).or_insert(index as u64);
+        numbers.extend(topic.partitions.iter().map(|wanted| (first << 32) | u64::from(wanted.partition as u32)));
+    }
+    // librdkafka rotates a sorted list, which the stable sort merges in one pass.
+    numbers.sort();
+    numbers.dedup();
+    numbers.len() < count
 }
 
 fn key(topic: &str, topic_id: Uuid, partition: i32) -> SessionKey {

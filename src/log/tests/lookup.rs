@@ -144,3 +144,24 @@ fn a_large_read_caches_the_next_read_position() {
         assert_eq!(model.log.read_positions.peek(0, offset + 20), Some((offset as u32 + 20) * size));
     }
 }
+
+#[test]
+fn recent_batches_give_the_same_ranges_as_the_file() {
+    let mut model = Model::new(LogConfig::default());
+    for _ in 0..20 {
+        model.append(&[batch_of(&[(1, None, Some("a")), (1, None, Some("b"))])]).unwrap();
+    }
+    let size = model.batches[0].1.len() as u32;
+    let position = |offset| model.log.read_positions.recent.position(&model.log.segments[0], offset);
+    assert_eq!([7, 8, 39, 40].map(position), [None, Some(4 * size), Some(19 * size), None], "a small log keeps 16");
+    let mut scanned = model.log.read_snapshot(0);
+    scanned.read_positions.clear();
+    for (offset, upto) in (0..41).flat_map(|offset| (offset..42).map(move |upto| (offset, upto))) {
+        for max_bytes in [0, size - 1, size, 3 * size - 1, 3 * size, u32::MAX] {
+            for at_least_one in [false, true] {
+                let read = Read { log: LogId(0), offset, upto, max_bytes, at_least_one, skip_empty: true };
+                assert_eq!(model.log.locate(&read).unwrap(), scanned.locate(&read).unwrap());
+            }
+        }
+    }
+}
