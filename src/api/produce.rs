@@ -4,6 +4,7 @@
 //! (KAFKA-18659). v10 adds leader hints (KIP-951), v12 the second transaction protocol (KIP-890), and v13
 //! topic ids (KIP-516).
 
+mod single;
 mod summarize;
 mod validate;
 mod verify;
@@ -23,6 +24,7 @@ use crate::record::batch::{self};
 use crate::step::Effect;
 use crate::types::{LogId, Offset, Uuid};
 use crate::wire::{Bytes, Records, Str};
+use single::TopicName;
 use validate::Checks;
 
 pub enum Produce {}
@@ -161,8 +163,8 @@ fn append_and_respond<'a>(
     let (now, to, acks) = (broker.state.now, sender.to, request.acks);
     let (mixed_producers, has_transactional_id) =
         (verify::mixed_producers(&request), request.transactional_id.is_some());
-    // A request with one batch waits as a `DelayedBatch`, which needs none of these vectors.
-    let is_single = acks != 0 && matches!(&request.topic_data[..], [topic] if topic.partition_data.len() == 1);
+    // A request with one batch needs none of these vectors, unless it fails.
+    let is_single = matches!(&request.topic_data[..], [topic] if topic.partition_data.len() == 1);
     let capacity = |length: usize| if is_single { 0 } else { length };
     let mut response =
         ProduceResponse { responses: Vec::with_capacity(capacity(request.topic_data.len())), ..Default::default() };
@@ -220,8 +222,11 @@ fn append_and_respond<'a>(
                 }
             };
             let partition = match result {
-                Ok((info, wait)) if is_single => {
-                    let (name, topic_id, index) = (topic.name.into_owned(), topic.topic_id, data.index);
+                Ok((info, _)) if is_single && acks == 0 && info.base_offset.is_some() => {
+                    return finish_without_ack(to, &response, out);
+                }
+                Ok((info, wait)) if is_single && acks != 0 => {
+                    let (name, topic_id, index) = (TopicName::new(&topic.name), topic.topic_id, data.index);
                     let delayed = Box::new(DelayedBatch { sender, acks, name, topic_id, index, info, wait });
                     return delay(broker, acks, request.timeout_ms, &[(wait.log, wait.until)], delayed, out);
                 }
@@ -327,7 +332,7 @@ impl Delayed<Vec<PartitionStatus>> for DelayedProduce {
 struct DelayedBatch {
     sender: Sender,
     acks: i16,
-    name: String,
+    name: TopicName,
     topic_id: Uuid,
     index: i32,
     info: AppendInfo,
@@ -337,7 +342,13 @@ struct DelayedBatch {
 impl Delayed<Vec<PartitionStatus>> for DelayedBatch {
     fn complete(self: Box<Self>, broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
         let DelayedBatch { sender, acks, name, topic_id, index, info, wait } = *self;
-        let partition_responses = vec![PartitionProduceResponse { index, ..accepted(info) }];
+        let (to, name, partition) = (sender.to, name.as_str(), PartitionProduceResponse { index, ..accepted(info) });
+        if parts == [PartitionStatus::Done] && partition.error_code == 0 {
+            broker.purgatory.recycle_parts(parts);
+            let chunks = single::encode(to, name, topic_id, &partition);
+            return out.push(Effect::Reply { conn: to.conn, slot: to.slot, chunks, throttle_ms: 0 });
+        }
+        let partition_responses = vec![partition];
         let responses = vec![TopicProduceResponse { name: name.into(), topic_id, partition_responses }];
         let response = ProduceResponse { responses, ..Default::default() };
         respond_after_wait(broker, sender, acks, response, &[wait], parts, out);

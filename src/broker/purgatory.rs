@@ -162,6 +162,8 @@ pub struct Purgatory {
     queue: VecDeque<Queued>,
     /// Number of requests in the queue that are still waiting.
     queued: usize,
+    /// Vectors of one status, which completed requests leave for later ones.
+    spare_parts: Vec<Vec<PartitionStatus>>,
 }
 
 struct Queued {
@@ -179,6 +181,22 @@ impl Purgatory {
 
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// The statuses of a new request that waits for `count` partitions.
+    pub(crate) fn open_parts(&mut self, count: usize) -> Vec<PartitionStatus> {
+        match self.spare_parts.pop_if(|parts| parts.len() == count) {
+            Some(parts) => parts,
+            None => vec![PartitionStatus::Open; count],
+        }
+    }
+
+    /// Keeps the statuses of a completed request with one partition, which saves a later request an allocation.
+    pub(crate) fn recycle_parts(&mut self, mut parts: Vec<PartitionStatus>) {
+        if parts.len() == 1 && self.spare_parts.len() < QUEUED_REQUESTS_MAX {
+            parts[0] = PartitionStatus::Open;
+            self.spare_parts.push(parts);
+        }
     }
 
     /// Adds a delayed request.
@@ -302,6 +320,15 @@ mod tests {
     fn put(purgatory: &mut Purgatory, deadline: Millis) -> Token {
         let operation = respond::<Vec<PartitionStatus>>(|_, _, _| {});
         purgatory.put(Waiting::Partitions { parts: vec![PartitionStatus::Open], open: 1, operation }, Some(deadline))
+    }
+
+    #[test]
+    fn recycled_parts_are_open() {
+        let mut purgatory = Purgatory::default();
+        purgatory.recycle_parts(vec![PartitionStatus::Done]);
+        assert_eq!(purgatory.open_parts(2), [PartitionStatus::Open; 2]);
+        assert_eq!(purgatory.open_parts(1), [PartitionStatus::Open]);
+        assert!(purgatory.spare_parts.is_empty());
     }
 
     #[test]

@@ -39,7 +39,7 @@ impl ReplicaManager {
         deadline: Millis,
         operation: Callback<Vec<PartitionStatus>>,
     ) {
-        let (parts, open) = (vec![PartitionStatus::Open; waits.len()], waits.len());
+        let (parts, open) = (cx.purgatory.open_parts(waits.len()), waits.len());
         let token = cx.purgatory.put(Waiting::Partitions { parts, open, operation }, Some(deadline));
         for (index, (log, wait)) in waits.enumerate() {
             let Some(hosted) = self.hosted_mut(log) else { continue };
