@@ -1,6 +1,7 @@
 //! Microbenchmarks of the request path: codec, batch validation, `Node::step` and index lookup.
 //!
-//! Run `cargo bench --bench micro`, or `cargo bench --bench micro -- codec` for a subset.
+//! Run `cargo bench --bench micro`, or `cargo bench --bench micro -- codec` for a subset. With
+//! `--steps produce|fetch COUNT`, it only handles that many requests, for `instructions.py`.
 
 #![allow(clippy::disallowed_methods, reason = "divan reads the clock")]
 
@@ -15,7 +16,10 @@ mod node;
 use kq::record::{Builder, Codec};
 
 fn main() {
-    divan::main();
+    match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
+        [flag, request, count] if flag == "--steps" => node::run_steps(request, count.parse().expect("a step count")),
+        _ => divan::main(),
+    }
 }
 
 /// Builds a batch of `records` records with `bytes` bytes each.

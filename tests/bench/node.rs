@@ -1,14 +1,15 @@
-//! `Engine::step` for one Produce request, from frame to reply, including the append.
+//! `Engine::step` for one Produce or Fetch request, from frame to reply, including the results from storage.
 
 use crate::build_batch;
 use crate::test_node::{node_config, parse_settings};
 use divan::{Bencher, black_box};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest};
+use kq::api::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kq::engine::{Effect, Engine, Input};
-use kq::event::{Appended, Opened, Peer};
+use kq::event::{Appended, Opened, Peer, QueryResult, StorageQuery};
 use kq::record::batch::BatchHeader;
-use kq::types::{ConnId, LogId, Millis, Offset, Uuid};
+use kq::types::{ConnId, FileRange, LogId, Millis, Offset, Uuid};
 use kq::wire::header::RequestHeader;
 use kq::wire::{Message, Records, Writer};
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use std::collections::BTreeMap;
 const NOW: Millis = 1;
 const CONN: ConnId = ConnId(1);
 const PRODUCE_VERSION: i16 = 12;
+const FETCH_VERSION: i16 = 12;
 
 /// A node whose storage effects complete immediately.
 struct Bench {
@@ -37,8 +39,8 @@ fn frame<'m, M: Message<'m>>(message: &M, version: i16) -> Vec<u8> {
 
 impl Bench {
     /// Creates a node with one topic.
-    fn new(partitions: i32) -> Bench {
-        let text = format!("node.id=1\nlog.flush.interval.messages={}\n", i64::MAX);
+    fn new(partitions: i32, settings: &str) -> Bench {
+        let text = format!("node.id=1\n{settings}");
         let node = Engine::new(node_config(&parse_settings(&text), Uuid([1; 16]), [1, 2]));
         let peer = Peer { listener: 0, host: "127.0.0.1".to_owned() };
         let mut bench = Bench { node, peer, slot: 0, ends: BTreeMap::new(), replies: 0 };
@@ -88,6 +90,12 @@ impl Bench {
                     let end = self.ends[&log];
                     self.step(Input::Synced { log, generation, result: Ok(end) });
                 }
+                Effect::Ask { token, question: StorageQuery::Locate { reads, .. } } => {
+                    let range = |log| FileRange { log, segment: 0, position: 0, len: 170, more: false };
+                    let answer = QueryResult::Located(reads.iter().map(|read| Ok(Some(range(read.log)))).collect());
+                    self.step(Input::Answer { token, answer });
+                }
+                Effect::RequestFailed { api, code, .. } => panic!("{api} failed with {code:?}"),
                 Effect::Reply { .. } => self.replies += 1,
                 _ => {}
             }
@@ -95,17 +103,40 @@ impl Bench {
     }
 }
 
+fn produce_frame(index: i32) -> Vec<u8> {
+    let data = PartitionProduceData { index, records: Some(Records::Bytes(build_batch(1, 100).into())) };
+    let topic = TopicProduceData { name: "orders".into(), partition_data: vec![data], ..Default::default() };
+    let request = ProduceRequest { acks: -1, timeout_ms: 1_000, topic_data: vec![topic], ..Default::default() };
+    frame(&request, PRODUCE_VERSION)
+}
+
+/// Reads the first partition from its start, without a session.
+fn fetch_frame() -> Vec<u8> {
+    let partition = FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() };
+    let topic = FetchTopic { topic: "orders".into(), partitions: vec![partition], ..Default::default() };
+    frame(&FetchRequest { max_wait_ms: 500, min_bytes: 1, topics: vec![topic], ..Default::default() }, FETCH_VERSION)
+}
+
+/// Handles `count` requests for one partition with the default settings, so each Produce request waits for a sync.
+pub fn run_steps(request: &str, count: u64) {
+    let bytes = match request {
+        "produce" => produce_frame(0),
+        "fetch" => fetch_frame(),
+        _ => panic!("the request must be produce or fetch"),
+    };
+    let mut bench = Bench::new(1, "");
+    bench.frame(&produce_frame(0));
+    let before = bench.replies;
+    for _ in 0..count {
+        bench.frame(black_box(&bytes));
+    }
+    assert_eq!(bench.replies, before + count, "every request gets a reply");
+}
+
 #[divan::bench(args = [1, 1_000, 5_000], sample_size = 200)]
 fn produce_to_one_of(bencher: Bencher<'_, '_>, partitions: i32) {
-    let mut bench = Bench::new(partitions);
-    let batch = build_batch(1, 100);
-    let request = |index| {
-        let data = PartitionProduceData { index, records: Some(Records::Bytes(batch.as_slice().into())) };
-        let topic = TopicProduceData { name: "orders".into(), partition_data: vec![data], ..Default::default() };
-        let request = ProduceRequest { acks: -1, timeout_ms: 1_000, topic_data: vec![topic], ..Default::default() };
-        frame(&request, PRODUCE_VERSION)
-    };
-    let frames: Vec<Vec<u8>> = (0..partitions).map(request).collect();
+    let mut bench = Bench::new(partitions, &format!("log.flush.interval.messages={}\n", i64::MAX));
+    let frames: Vec<Vec<u8>> = (0..partitions).map(produce_frame).collect();
     let mut turn = 0;
     bencher.bench_local(|| {
         turn = (turn + 1) % frames.len();
