@@ -5,7 +5,7 @@
 use crate::world::Verbosity;
 use crate::{
     CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, LOST_PAGE_CACHE, MIRRORS, SHARES, STREAMS, TIERED,
-    TIERED_SCENARIOS, TRANSACTIONS, attempt, number,
+    TIERED_SCENARIOS, TRANSACTIONS, WRITE_AHEAD, attempt, number,
 };
 use kq::engine::{Flaw, Planted};
 use std::io::{self, Write};
@@ -157,4 +157,14 @@ fn flaw_local_deleted_before_upload() {
 #[test]
 fn flaw_bucket_ignored_by_unclean_leader() {
     assert_detected(Flaw::BucketIgnoredByUncleanLeader, TIERED_SCENARIOS, 0);
+}
+
+#[test]
+fn flaw_write_ahead_freed_before_sync() {
+    assert_detected(Flaw::WriteAheadFreedBeforeSync, WRITE_AHEAD, 0);
+}
+
+#[test]
+fn flaw_truncated_records_replayed() {
+    assert_detected(Flaw::TruncatedRecordsReplayed, WRITE_AHEAD, 0);
 }

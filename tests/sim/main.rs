@@ -6,7 +6,7 @@
 //! clusters use ZooKeeper. A seed reproduces a failure:
 //! `KQ_SEED=17 cargo test --profile ci --test sim`, or `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`,
 //! `KQ_TXN_SEED=17`, `KQ_SHARE_SEED=17`, `KQ_STREAMS_SEED=17`, `KQ_MIRROR_SEED=17`, `KQ_FAILBACK_SEED=17`,
-//! `KQ_TIERED_SEED=17`.
+//! `KQ_TIERED_SEED=17`. The write-ahead log has a simulation of storage alone: `KQ_WRITE_AHEAD_SEED=17`.
 //!
 //! `KQ_SIM_SEEDS` sets the number of seeds, `KQ_CLUSTER_SEEDS` overrides it for clusters, and `KQ_FIRST_SEED` sets the
 //! first seed. Share groups run half as many, streams groups and lost quorums a fifth, mirrors and failbacks a 25th.
@@ -32,6 +32,7 @@ mod producer;
 mod quorum;
 mod storage;
 mod world;
+mod write_ahead;
 
 /// A run makes many small allocations and takes 25% longer with the system allocator.
 #[global_allocator]
@@ -55,6 +56,7 @@ fn seeds((name, _): Kind) -> u64 {
         "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" => all / 5,
         "KQ_LOST_PAGE_CACHE_SEED" | "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => (all / 25).max(4),
         "KQ_RECREATED_TOPIC_SEED" | "KQ_TIERED_SCENARIO_SEED" => all / 10,
+        "KQ_WRITE_AHEAD_SEED" => (all / 50).max(4),
         _ => all,
     }
 }
@@ -92,7 +94,9 @@ const LOST_QUORUM: Kind = ("KQ_LOST_QUORUM_SEED", cluster::lost_quorum::run);
 const TIERED: Kind = ("KQ_TIERED_SEED", cluster::tiering::run);
 /// Unclean elections, outages of the store, and restores.
 const TIERED_SCENARIOS: Kind = ("KQ_TIERED_SCENARIO_SEED", cluster::tiering::scenarios::run);
-const KINDS: [Kind; 17] = [
+/// Storage with a write-ahead log, and a power cut at every step.
+const WRITE_AHEAD: Kind = ("KQ_WRITE_AHEAD_SEED", write_ahead::run);
+const KINDS: [Kind; 18] = [
     DATA,
     GROUPS,
     QUORUM,
@@ -110,6 +114,7 @@ const KINDS: [Kind; 17] = [
     LOST_QUORUM,
     TIERED,
     TIERED_SCENARIOS,
+    WRITE_AHEAD,
 ];
 
 /// Runs one seed. On failure, panics with the command that reproduces it.
@@ -392,6 +397,11 @@ fn a_recreated_topic_gets_a_leader() {
     scenario_seeds(RECREATED_TOPIC);
 }
 
+#[test]
+fn the_write_ahead_log_survives_a_power_cut_at_every_step() {
+    scenario_seeds(WRITE_AHEAD);
+}
+
 fn tiered_seeds(kind: Kind, quarters: [u64; 2]) {
     for first in quarters {
         let Some(all) = quarter(kind, first) else { return };
@@ -477,10 +487,11 @@ fn one_seed() {
 #[test]
 fn the_same_seed_gives_the_same_run() {
     for kind in KINDS {
-        // Runs with a mirror or a remote store are long.
+        // Runs with a mirror, a remote store or a power cut at every step are long.
         let seeds = match kind.0 {
             "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => 2,
             name if name.starts_with("KQ_TIERED") => 5,
+            "KQ_WRITE_AHEAD_SEED" => 1,
             _ => 20,
         };
         for seed in 0..seeds {
