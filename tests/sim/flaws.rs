@@ -166,5 +166,5 @@ fn flaw_write_ahead_freed_before_sync() {
 
 #[test]
 fn flaw_truncated_records_replayed() {
-    assert_detected(Flaw::TruncatedRecordsReplayed, WRITE_AHEAD, 0);
+    assert_detected(Flaw::TruncatedRecordsReplayed, WRITE_AHEAD, 1);
 }

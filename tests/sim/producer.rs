@@ -218,6 +218,8 @@ impl Client for Producer {
             if !self.asked_for_id && cx.busy {
                 self.asked_for_id = true;
                 cx.send(INIT_VERSION, &InitProducerIdRequest { transactional_id: None, ..Default::default() });
+            } else if !self.asked_for_id {
+                cx.wake_in = Some(10);
             }
             return;
         }

@@ -112,7 +112,9 @@ impl KeyMap {
         let used = self.entries.len();
         let needed = used + ENTRY_HEADER_BYTES + key.len();
         if needed > self.entries.capacity() {
-            self.entries.reserve_exact(capacity_for(needed) - used);
+            // mimalloc copies a buffer that grows, so a large one gets room for the limit at once.
+            let wanted = if needed > SMALL_BYTES_MAX { needed.max(self.bytes_max) } else { needed };
+            self.entries.reserve_exact(capacity_for(wanted) - used);
         }
         let address = u32::try_from(used).expect("one batch adds less than 2 GiB");
         self.entries.extend_from_slice(&offset.to_be_bytes());

@@ -31,7 +31,8 @@ fn config() -> Arc<LogConfig> {
 
 /// The end offset of the log on a disk after a power cut.
 fn durable_end(disk: &MemoryDisk) -> Offset {
-    Log::open(disk.power_cut_all_lost(), &name(), config(), Opening::default(), NOW).unwrap().0.end()
+    let dir = LogDir::load("/data".into(), disk.power_cut_all_lost(), None).unwrap();
+    Log::open(dir.disk, &name(), config(), Opening::default(), NOW).unwrap().0.end()
 }
 
 impl Harness {
