@@ -1128,14 +1128,14 @@ _kq() {
             return 0
             ;;
         kq__subcmd__bench__subcmd__compare)
-            opts="-o -v -q -h --row --brokers --only --rounds --seconds --warm-seconds --warm-bytes --data-dir --kqd --kafka-jars --bare-server --svg --markdown --output --quiet --color --help"
+            opts="-o -v -q -h --row --brokers --only --rounds --seconds --warm-seconds --warm-max-seconds --warm-bytes --data-dir --kqd --broker-dir --python --kafka-jars --bare-server --svg --markdown --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --row)
-                    COMPREPLY=($(compgen -W "tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 fetch-64k fetch-1m serial-tiny serial-16k serial-1m serial-fetch-64k serial-fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill topic-list mirror-backlog mirror-lag mirror-idle group-join group-commits group-load consumer-tool txn share 1m-2 leader coordinator create idle" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "steady-1 steady-100 steady-1000 tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 1m-4-synced fetch-64k fetch-1m serial-tiny serial-16k serial-1m serial-fetch-64k serial-fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill kill-wal topic-list mirror-backlog mirror-lag mirror-idle group-join group-commits group-load consumer-tool txn share 1m-2 leader coordinator create idle" -- "${cur}"))
                     return 0
                     ;;
                 --brokers)
@@ -1158,6 +1158,10 @@ _kq() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --warm-max-seconds)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --warm-bytes)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -1167,6 +1171,14 @@ _kq() {
                     return 0
                     ;;
                 --kqd)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --broker-dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --python)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1304,7 +1316,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__bench__subcmd__curves)
-            opts="-o -v -q -h --curve --most --record-size --records-per-batch --rounds --seconds --warm-seconds --warm-bytes --data-dir --kqd --output --quiet --color --help"
+            opts="-o -v -q -h --curve --most --record-size --records-per-batch --rounds --seconds --warm-seconds --warm-max-seconds --warm-bytes --data-dir --kqd --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1335,6 +1347,10 @@ _kq() {
                     return 0
                     ;;
                 --warm-seconds)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --warm-max-seconds)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -38,7 +38,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("metrics.sample.window.ms", Kind::Long, Some("30000"), Rule::AtLeast(1), "Length of each metric sample.").ignored(METRICS),
     Setting::new("mirror.oauthbearer.allowed.urls", Kind::String, Some(""), Rule::Any, "OAuth token URLs that a mirror may be given, comma-separated, or * for all. The active controller checks them (kq only)."),
     Setting::new("num.io.threads", Kind::Int, Some("8"), Rule::AtLeast(1), "Maximum number of threads that read log data from disk.").cluster_wide(),
-    Setting::new("num.network.threads", Kind::Int, Some("3"), Rule::AtLeast(1), "Maximum number of threads that read and write connections, and of threads for TLS handshakes.").cluster_wide(),
+    Setting::new("num.network.threads", Kind::Int, Some("3"), Rule::AtLeast(1), "Maximum number of threads that read and write connections, and of threads for TLS handshakes. If it is not set, a machine with 8 cores or more uses half of them.").cluster_wide(),
     Setting::new("num.partitions", Kind::Int, Some("1"), Rule::AtLeast(1), "Partition count of topics that are created without one."),
     Setting::new("num.recovery.threads.per.data.dir", Kind::Int, Some("2"), Rule::AtLeast(1), "Number of threads per log directory that open logs and recover them after a crash.").cluster_wide(),
     Setting::new("queued.max.request.bytes", Kind::Long, Some("1073741824"), Rule::Any, "Memory budget for requests that are being received, deferred or written. When it is used up, further large requests are not read until memory is released; -1 for no limit (Kafka's default: -1)."),
