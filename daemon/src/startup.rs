@@ -78,7 +78,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let id = |stored, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
         cluster_id(&settings, &signals, require_cluster_id(stored, required_id)?, new_id)
     };
-    let dirs = match disk::open_all(&settings, id, || random.id()) {
+    let dirs = match disk::open_all(&settings, options.accept_lost_logs, id, || random.id()) {
         // Nothing has been changed yet, so this is a clean stop.
         Err(why) if is_signalled(&signals) => {
             eprintln!("kqd: {why}");

@@ -26,8 +26,7 @@ pub struct LogDir<D: Disk> {
     pub(super) cordoned: bool,
     /// The last shutdown was clean.
     pub(super) was_clean: bool,
-    /// The write-ahead log was damaged at startup, so each log that was found may lack synced data.
-    pub(super) has_lost_appends: bool,
+    pub(super) replayed: wal::Replayed,
     pub(super) wal: Background<D::File>,
     /// As of startup.
     pub(super) recovery_points: Offsets,
@@ -90,8 +89,19 @@ impl<D: Disk> LogDir<D> {
     /// # Errors
     /// Any disk error.
     pub fn load(path: PathBuf, disk: D, new_meta: Option<MetaProperties>) -> DiskResult<Self> {
+        Self::load_with(path, disk, new_meta, true)
+    }
+
+    /// Without `accepts_damage`, a write-ahead log that has lost entries is an error of the kind `Damaged`.
+    #[doc(hidden)]
+    pub fn load_with(
+        path: PathBuf,
+        disk: D,
+        new_meta: Option<MetaProperties>,
+        accepts_damage: bool,
+    ) -> DiskResult<Self> {
         drop_untrusted_cache(&disk)?;
-        let has_lost_appends = wal::replay(&disk)?;
+        let replayed = wal::replay(&disk, accepts_damage)?;
         let mut recovery_points = read_offsets(&disk, RECOVERY_POINTS)?;
         let (deleted, names): (Vec<String>, Vec<String>) =
             disk.list("")?.into_iter().partition(|name| is_deleted_dir(name));
@@ -109,7 +119,7 @@ impl<D: Disk> LogDir<D> {
             path,
             online: true,
             cordoned: false,
-            has_lost_appends,
+            replayed,
             wal: Background::new(),
             recovery_points,
             log_starts: read_offsets(&disk, LOG_STARTS)?,

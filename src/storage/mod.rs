@@ -201,7 +201,11 @@ impl<D: Disk> StorageManager<D> {
         for dir in 0..manager.dirs.len() {
             // An empty round marks the directory as in use. Startup continues meanwhile: reading needs no mark.
             manager.start_flush(dir);
-            if manager.dirs[dir].has_lost_appends {
+            if let logs @ 1.. = manager.dirs[dir].replayed.logs {
+                let path = manager.dirs[dir].path.display();
+                manager.report(Level::Info, format!("replayed the write-ahead log in {path} for {logs} partitions"));
+            }
+            if manager.dirs[dir].replayed.is_damaged {
                 let message = format!(
                     "the write-ahead log in {} is damaged, so any partition there may have lost its last records; those \
                      with other replicas copy them from there (hint: check the disk, and never delete write-ahead.* files)",

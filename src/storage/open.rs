@@ -229,7 +229,7 @@ impl<D: Disk> StorageManager<D> {
 
     fn install(&mut self, log: LogId, generation: u32, dir: usize, mut open: Log<D>, mut opened: Opened) {
         let (state, key) = (&mut self.dirs[dir], checkpoint_key(open.name()));
-        opened.damaged |= state.has_lost_appends && opened.unclean && log != META_LOG;
+        opened.damaged |= state.replayed.is_damaged && opened.unclean && log != META_LOG;
         let mut had_high_watermark = false;
         if open.end() == 0 && !opened.damaged {
             // The checkpoints may have entries of an earlier topic of this name.

@@ -53,7 +53,7 @@ impl<D: Disk> StorageManager<D> {
         let closed = self.entries.iter().flatten().filter(|entry| entry.log.is_none());
         let wanted: BTreeSet<String> = closed.map(|entry| aside_dir_name(&entry.name)).collect();
         for index in 0..self.dirs.len() {
-            if self.dirs[index].has_lost_appends {
+            if self.dirs[index].replayed.is_damaged {
                 // If this fails, the next start reports the damage again.
                 let _ = self.dirs[index].disk.remove(super::wal::DAMAGED_FILE);
             }

@@ -108,17 +108,22 @@ def test_a_clean_stop_leaves_no_trace(own_broker, topic):
     assert load.read() == load.acked
 
 
-def test_deleted_files_are_reported(own_broker, topic):
+@pytest.mark.parametrize("damage", ["deleted", "zeroed"])
+def test_a_single_broker_refuses_damaged_files_until_they_are_restored(own_broker, topic, damage):
     b = own_broker()
-    Load(b, topic).warm_up()
+    load = Load(b, topic).warm_up()
     b.kill()
-    for path in files(b):
-        path.unlink()
+    path = b.data / "write-ahead.0"
+    saved = path.read_bytes()
+    path.unlink()
+    if damage == "zeroed":
+        path.write_bytes(bytes(len(saved)))
     b.launch()
-    deadline = time.monotonic() + 30
-    while not errors(b):
-        assert time.monotonic() < deadline, b.tail()
-        time.sleep(0.05)
+    assert b.process.wait(30) == 1
+    assert "--accept-lost-logs" in b.tail()
+    path.write_bytes(saved)
+    b.start()
+    assert load.read() == load.acked
 
 
 def test_a_limit_of_0_replays_it_and_turns_it_off(own_broker, topic):

@@ -9,7 +9,7 @@ use kq::config::BrokerSettings;
 use kq::log::checkpoint::{
     CLEANED, HIGH_WATERMARKS, LOG_STARTS, META_PROPERTIES, MetaProperties, RECOVERY_POINTS, read_offsets,
 };
-use kq::log::{Disk, parse_dir_name};
+use kq::log::{Disk, DiskError, DiskErrorKind, parse_dir_name};
 use kq::meta::METADATA_TOPIC;
 use kq::storage::LogDir;
 use kq::types::{NodeId, Uuid};
@@ -91,6 +91,7 @@ type NewId<'a> = &'a mut dyn FnMut() -> Result<Uuid, String>;
 /// `cluster_id` is given the cluster that the directories already belong to, if any, and returns the one to use.
 pub fn open_all(
     settings: &BrokerSettings,
+    accepts_lost_logs: bool,
     cluster_id: impl FnOnce(StoredCluster, NewId<'_>) -> Result<Uuid, String>,
     mut new_id: impl FnMut() -> Result<Uuid, String>,
 ) -> Result<LogDirs, String> {
@@ -147,12 +148,26 @@ pub fn open_all(
             let stored = meta.get_or_insert(new_meta.clone());
             all.placeholders.0.push((dir.disk.clone(), stored.clone()));
         }
-        let loaded = LogDir::load(dir.path, dir.disk, meta.is_none().then_some(new_meta));
-        all.loaded.push(loaded.map_err(|error| error.what)?);
+        // In a cluster, other replicas have what a damaged write-ahead log has lost.
+        let accepts_damage = accepts_lost_logs || settings.cluster.is_cluster();
+        let loaded = LogDir::load_with(dir.path.clone(), dir.disk, meta.is_none().then_some(new_meta), accepts_damage);
+        all.loaded.push(loaded.map_err(|error| load_failure(&dir.path, error))?);
         all.ids.push(directory_id);
         all.locks.push(dir.lock);
     }
     Ok(all)
+}
+
+fn load_failure(path: &Path, error: DiskError) -> String {
+    let hint = match error.kind {
+        DiskErrorKind::Damaged => {
+            "nothing was changed; restore the write-ahead.* files, or start kqd once with --accept-lost-logs to give up \
+             the partitions' last records"
+        }
+        DiskErrorKind::Full => "free as much space as the write-ahead.* files take, but never delete those",
+        _ => return error.what,
+    };
+    format!("{}: {error} (hint: {hint})", path.display())
 }
 
 /// Opens one directory, which is created if it is missing. It stays locked while the descriptor is open.

@@ -1,7 +1,7 @@
 //! The write-ahead log's work off the flusher: syncing segments, and creating files. It runs in small jobs with pauses,
 //! because a burst would use up the writes that a cloud volume allows, and stall the rounds.
 
-use super::format::file_name;
+use super::format::{file_name, unused_block};
 use super::writer::{Request, RoundReport, sync_tails};
 use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
 use crate::storage::StorageManager;
@@ -19,8 +19,6 @@ const JOB_FILES: usize = 16;
 const HURRY: usize = 16;
 /// The write-ahead log grows only while the file system has this many times its size free.
 const FREE_SPACE_FACTOR: u64 = 16;
-/// The page cache's units follow the size of a write, and some file systems write back a whole unit for any change.
-const FILL_BYTES: usize = super::BLOCK_BYTES;
 
 pub(in crate::storage) enum Step<F> {
     Sync(Arc<UnsyncedTail<F>>),
@@ -28,7 +26,7 @@ pub(in crate::storage) enum Step<F> {
     Free(i64),
 }
 
-/// A file that is being filled with zeros, so that a sync of an entry changes no file system metadata.
+/// A file that is being filled, so that a sync of an entry changes no file system metadata.
 pub(in crate::storage) struct NewFile<F> {
     index: u32,
     bytes: u64,
@@ -54,7 +52,9 @@ impl<F: DiskFile> NewFile<F> {
             None => disk.create(&file_name(self.index))?,
         };
         let end = self.bytes.min(self.filled + JOB_BYTES);
-        (self.filled..end).step_by(FILL_BYTES).try_for_each(|at| file.write_at(&[&[0; FILL_BYTES]], at))?;
+        // The page cache's units follow the size of a write, and some file systems write a whole unit for any change.
+        let block = unused_block();
+        (self.filled..end).step_by(block.len()).try_for_each(|at| file.write_at(&[&block], at))?;
         file.sync()?;
         self.filled = end;
         if end < self.bytes {

@@ -12,9 +12,10 @@ use crate::wire::Reader;
 
 pub(super) const CONTROL_FILE: &str = "write-ahead.control";
 pub(super) const BLOCK_BYTES: usize = 4096;
-const HEADER_BYTES: usize = 26;
+const HEADER_BYTES: usize = 28;
 const BLOCK_PAYLOAD_BYTES: usize = BLOCK_BYTES - HEADER_BYTES;
-const VERSION: u16 = 0;
+/// Its last character is the version.
+const MAGIC: &[u8] = b"kqw0";
 const APPEND: u8 = 1;
 const CANCEL: u8 = 2;
 
@@ -33,7 +34,7 @@ pub(super) fn encode_entry(number: i64, payload: &[u8], out: &mut Vec<u8>) {
     for (index, part) in payload.chunks(BLOCK_PAYLOAD_BYTES).enumerate() {
         let start = out.len();
         out.extend([0; 4]);
-        out.extend(VERSION.to_be_bytes());
+        out.extend(MAGIC);
         out.extend(number.to_be_bytes());
         out.extend([entry_crc, payload.len() as u32, index as u32].map(u32::to_be_bytes).as_flattened());
         out.extend(part);
@@ -41,6 +42,18 @@ pub(super) fn encode_entry(number: i64, payload: &[u8], out: &mut Vec<u8>) {
         let crc = crc32c(&out[start + 4..]);
         out[start..start + 4].copy_from_slice(&crc.to_be_bytes());
     }
+}
+
+/// What a new file is filled with. Unlike zeros, it differs from what a failing disk returns.
+pub(super) fn unused_block() -> Vec<u8> {
+    let mut block = Vec::new();
+    encode_entry(-1, &[0], &mut block);
+    block
+}
+
+/// A torn write leaves a block's old header or its new one, so a block without any is damaged.
+pub(super) fn has_header(block: &[u8]) -> bool {
+    block.get(4..8) == Some(MAGIC)
 }
 
 pub(super) struct Block<'a> {
@@ -54,7 +67,7 @@ pub(super) struct Block<'a> {
 impl Block<'_> {
     pub fn decode(bytes: &[u8]) -> Option<Block<'_>> {
         let mut r = Reader::new(bytes);
-        if r.u32().ok()? != crc32c(&bytes[4..]) || r.u16().ok()? != VERSION {
+        if r.u32().ok()? != crc32c(&bytes[4..]) || r.take(MAGIC.len()).ok()? != MAGIC {
             return None;
         }
         let (number, entry, index) = (r.i64().ok()?, (r.u32().ok()?, r.u32().ok()? as usize), r.u32().ok()? as usize);

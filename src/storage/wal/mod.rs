@@ -13,7 +13,7 @@ mod replay;
 mod writer;
 
 pub(super) use background::{Background, BackgroundJob, BackgroundResult};
-pub(super) use replay::{DAMAGED_FILE, replay};
+pub(super) use replay::{DAMAGED_FILE, Replayed, replay};
 pub(super) use writer::{Request, RoundReport, WriteAheadLog};
 
 use format::BLOCK_BYTES;

@@ -3,9 +3,11 @@
 //! An entry is written only once the previous one is durable. An incomplete last entry was therefore never
 //! acknowledged, and any other is lost data.
 
-use super::format::{BLOCK_BYTES, Block, CONTROL_FILE, Control, Record, decode_records, file_name};
-use crate::log::checkpoint::{WRITE_AHEAD_PREFIX, has_write_ahead_mark, remove_write_ahead_mark};
-use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, open_if_active, read_optional, remove_optional};
+use super::format::{BLOCK_BYTES, Block, CONTROL_FILE, Control, Record, decode_records, file_name, has_header};
+use crate::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX, has_write_ahead_mark, remove_write_ahead_mark};
+use crate::log::{
+    Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, open_if_active, read_optional, remove_optional,
+};
 use crate::record::crc::crc32c;
 use crate::types::{Offset, TopicId};
 use std::collections::BTreeMap;
@@ -33,11 +35,18 @@ struct Entries {
     last: i64,
 }
 
-/// Returns whether entries were lost, in this start or in one that could not report it.
-pub(in crate::storage) fn replay<D: Disk>(disk: &D) -> DiskResult<bool> {
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::storage) struct Replayed {
+    pub logs: usize,
+    /// Entries were lost, in this start or in one that could not report it. Any log may lack synced data.
+    pub is_damaged: bool,
+}
+
+/// Without `accepts_damage`, lost entries are an error of the kind `Damaged`, and nothing is changed.
+pub(in crate::storage) fn replay<D: Disk>(disk: &D, accepts_damage: bool) -> DiskResult<Replayed> {
     let (names, is_marked) = (file_names(disk)?, has_write_ahead_mark(disk)?);
     if names.is_empty() && !is_marked {
-        return Ok(false);
+        return Ok(Replayed::default());
     }
     let stored = read_optional(disk, CONTROL_FILE, READ_BYTES)?;
     let (control, mut is_damaged) = match stored.as_deref().and_then(Control::decode) {
@@ -55,7 +64,7 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D) -> DiskResult<bool> {
     let (mut logs, mut next) = (BTreeMap::new(), control.first);
     let mut lose = |logs: &mut BTreeMap<&str, Appends<'_>>| {
         is_damaged = true;
-        logs.values_mut().for_each(|appends| appends.doubtful = appends.batches.len());
+        doubt(logs);
     };
     for (number, records) in entries.complete.iter().filter_map(|(n, payload)| Some((*n, decode_records(payload)?))) {
         if number > next {
@@ -67,25 +76,41 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D) -> DiskResult<bool> {
     if lacks_file || entries.last > next {
         lose(&mut logs);
     }
-    if is_damaged {
+    if !is_marked && disk.open(META_PROPERTIES).is_ok() {
+        // The mark was removed by hand, so an earlier release may have written other records since.
+        doubt(&mut logs);
+    }
+    if is_damaged && !accepts_damage {
+        let what = "the write-ahead log is damaged or incomplete, and holds acknowledged records".to_owned();
+        return Err(DiskError { kind: DiskErrorKind::Damaged, what });
+    } else if is_damaged {
         disk.create(DAMAGED_FILE)?;
         disk.sync_dir("")?;
     }
+    let replayed =
+        Replayed { logs: logs.len(), is_damaged: is_damaged || names.iter().any(|name| name == DAMAGED_FILE) };
     write_segments(disk, logs.into_iter().collect())?;
     remove_files(disk)?;
-    Ok(is_damaged || names.iter().any(|name| name == DAMAGED_FILE))
+    Ok(replayed)
+}
+
+fn doubt(logs: &mut BTreeMap<&str, Appends<'_>>) {
+    logs.values_mut().for_each(|appends| appends.doubtful = appends.batches.len());
 }
 
 impl Entries {
-    /// Adds a file's entries from number `first` on. Returns false if the file has been cut off.
+    /// Adds a file's entries from number `first` on. Returns false if the file has been cut off or overwritten.
     fn read<F: DiskFile>(&mut self, file: &F, first: i64) -> DiskResult<bool> {
         let (mut buffer, mut payload, length) = (vec![0; READ_BYTES], Vec::new(), file.len()?);
+        let mut is_whole = length > 0 && length.is_multiple_of(BLOCK_BYTES as u64);
         for position in (0..length).step_by(READ_BYTES) {
             let read = file.read_at(&mut buffer, position)?;
-            for block in buffer[..read].chunks(BLOCK_BYTES).filter_map(Block::decode) {
+            for bytes in buffer[..read].chunks(BLOCK_BYTES) {
+                is_whole &= has_header(bytes);
+                let Some(block) = Block::decode(bytes) else { continue };
                 if block.number < first {
-                    // The rest is left from an earlier use of the file.
-                    return Ok(true);
+                    // The rest is unused, or left from an earlier use of the file.
+                    return Ok(is_whole);
                 }
                 self.last = self.last.max(block.number);
                 if block.index == 0 {
@@ -97,7 +122,7 @@ impl Entries {
                 }
             }
         }
-        Ok(length > 0 && length.is_multiple_of(BLOCK_BYTES as u64))
+        Ok(is_whole)
     }
 }
 
