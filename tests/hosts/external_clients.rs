@@ -19,8 +19,8 @@ const RATE: &str = "200";
 /// VerifiableProducer disables retries by default. These settings restore the Java client's defaults.
 const JAVA_DEFAULTS: &str = "retries=2147483647\nenable.idempotence=true\n";
 
-/// JVM flags for a fast start and low CPU use.
-pub const JAVA: [&str; 3] = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+/// JVM flags for a fast start and low CPU use. Runs have PID namespaces, so their performance data files would collide.
+pub const JAVA: [&str; 4] = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
 
 /// The client library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
