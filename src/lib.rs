@@ -12,6 +12,7 @@
 //!  4  broker                                      wiring
 //!  3  replica  group  txn  share  meta  storage   state machines; siblings never import each other
 //!  2  step  event                                 Input and Effect, and the values that they carry
+//!  2  health                                      the evidence that a node works
 //!  2  remote                                      the bucket's format, and the work on it
 //!  2  log  security  change_log                   storage over Disk; ACLs, SASL, quotas; summaries
 //!  1  wire  record  config                        formats
@@ -31,6 +32,8 @@ pub mod engine;
 pub mod error;
 pub mod event;
 pub mod group;
+#[doc(hidden)]
+pub mod health;
 pub mod log;
 pub mod log_message;
 pub mod meta;

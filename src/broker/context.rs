@@ -59,6 +59,10 @@ pub struct NodeState {
     pub(crate) allowed: RefCell<AllowedCache>,
     /// State changes that are yet to be logged.
     pub(crate) changes: RefCell<ChangeLog>,
+    /// By the index of the log directory. Empty if the driver does not watch them.
+    pub(crate) dir_health: BTreeMap<usize, crate::health::DirHealth>,
+    /// See [`Input::LogSizes`](crate::step::Input::LogSizes).
+    pub(crate) log_sizes: Vec<(LogId, u64)>,
     /// When each broker was last fenced without a controlled shutdown.
     pub(super) failed_at: BTreeMap<NodeId, Millis>,
 }
@@ -202,6 +206,8 @@ pub(crate) enum Event {
     /// A report for a remote controller, with its deadline.
     BackupReport(Box<(Millis, super::backup::Report)>, Callback<Option<crate::meta::Reply>>),
 
+    /// [`NodeState::dir_health`] has news of this directory.
+    DirHealth(usize),
     /// All logs found at startup are open.
     LogsLoaded,
     /// The log is open or has a new role, so this node may now lead it.

@@ -156,6 +156,11 @@ impl Broker {
             Input::Carried { log, generation, dir } => replicas.on_future_log_caught_up(cx, log, generation, dir),
             Input::AbortsRemoved { log, generation, markers } => replicas.aborts_removed(log, generation, &markers),
             Input::DirFailed { dir } => replicas.dir_failed(cx, dir),
+            Input::DirHealth { dir, health } => {
+                self.state.dir_health.insert(dir, *health);
+                self.events.push_back(super::Event::DirHealth(dir));
+            }
+            Input::LogSizes(sizes) => self.state.log_sizes = sizes,
             Input::Answer { token, answer } => {
                 if let Some(Waiting::Storage(operation)) = cx.purgatory.take(token) {
                     operation.complete(self, answer, out);

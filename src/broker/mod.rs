@@ -214,6 +214,8 @@ impl Broker {
                 audit: RefCell::default(),
                 allowed: RefCell::default(),
                 changes: RefCell::default(),
+                dir_health: Default::default(),
+                log_sizes: Vec::new(),
                 failed_at: Default::default(),
                 internal: crate::config::internal::InternalSettings::of(&settings),
                 parsed_groups: RefCell::default(),

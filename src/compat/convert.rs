@@ -107,6 +107,7 @@ conversions! {
         // The released node returns these from methods of their own.
         step::Effect::Restart { seed: Some(_), .. }
         | step::Effect::Remote(_)
+        | step::Effect::Scrub(_)
         | step::Effect::Source(_)
         | step::Effect::Telemetry(_)
         | step::Effect::Admit { .. } => return None,

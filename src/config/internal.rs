@@ -8,6 +8,7 @@ use super::security::TokenSettings;
 use super::setting::{list, parse_bool};
 use super::streams::StreamsSettings;
 use super::{BrokerSettings, ShareGroupSettings, TopicSettings};
+use crate::types::Millis;
 use std::collections::BTreeMap;
 
 /// The broker settings that are not fields of [`BrokerSettings`].
@@ -29,8 +30,46 @@ pub(crate) struct InternalSettings {
     pub registry_topic: String,
     /// `None` if delegation tokens are disabled.
     pub tokens: Option<TokenSettings>,
+    pub healing: HealingSettings,
     /// Defaults for groups without overrides.
     pub group: InternalGroupSettings,
+}
+
+/// The settings with which a cluster notices faults and repairs them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct HealingSettings {
+    /// `log.dir.reserve.bytes`.
+    pub reserve_bytes: i64,
+    /// `log.dir.stall.timeout.ms`.
+    pub stall_timeout_ms: Millis,
+    /// `log.scrub.bytes.per.second`.
+    pub scrub_bytes_per_second: u64,
+    /// `log.scrub.interval.ms`.
+    pub scrub_interval_ms: Millis,
+    /// `self.healing.bytes.per.second`.
+    pub copy_bytes_per_second: u64,
+    /// `self.healing.delay.ms`.
+    pub delay_ms: Millis,
+    /// `self.healing.disk.percent`.
+    pub disk_percent: u64,
+    /// `self.healing.enable`.
+    pub is_enabled: bool,
+}
+
+impl HealingSettings {
+    pub fn of(broker: &BrokerSettings) -> HealingSettings {
+        let text = |name: &str| broker.value(name).unwrap_or_default().trim();
+        HealingSettings {
+            reserve_bytes: text("log.dir.reserve.bytes").parse().unwrap_or_default(),
+            stall_timeout_ms: text("log.dir.stall.timeout.ms").parse().unwrap_or_default(),
+            scrub_bytes_per_second: text("log.scrub.bytes.per.second").parse().unwrap_or_default(),
+            scrub_interval_ms: text("log.scrub.interval.ms").parse().unwrap_or_default(),
+            copy_bytes_per_second: text("self.healing.bytes.per.second").parse().unwrap_or_default(),
+            delay_ms: text("self.healing.delay.ms").parse().unwrap_or_default(),
+            disk_percent: text("self.healing.disk.percent").parse().unwrap_or_default(),
+            is_enabled: parse_bool(text("self.healing.enable")) == Some(true),
+        }
+    }
 }
 
 /// The settings of one topic that are not fields of [`TopicSettings`].
@@ -58,6 +97,7 @@ impl InternalSettings {
             serves_registry: broker.schema_registry().is_some(),
             registry_topic: text("schema.registry.topic").to_owned(),
             tokens: TokenSettings::of(broker),
+            healing: HealingSettings::of(broker),
             group: InternalGroupSettings::in_force(broker, &BTreeMap::new()),
         }
     }

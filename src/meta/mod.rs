@@ -11,6 +11,7 @@ pub(crate) mod delegation_token;
 pub mod directory;
 pub mod feature;
 mod first_use;
+pub(crate) mod healing;
 mod image;
 mod initial_features;
 mod kind;

@@ -70,9 +70,14 @@ pub enum Effect<'a> {
         generation: u32,
     },
     /// Delete a log and its files.
-    Delete { log: LogId },
+    Delete {
+        log: LogId,
+    },
     /// Change a log's settings, effective immediately.
-    Configure { log: LogId, config: Arc<crate::log::LogConfig> },
+    Configure {
+        log: LogId,
+        config: Arc<crate::log::LogConfig>,
+    },
     /// Append one batch. Completed by `Input::Appended`.
     Append {
         log: LogId,
@@ -85,7 +90,10 @@ pub enum Effect<'a> {
         batch: Cow<'a, [u8]>,
     },
     /// Flush all appended data to disk, batched with other pending flushes. Completed by `Input::Synced`.
-    Sync { log: LogId, generation: u32 },
+    Sync {
+        log: LogId,
+        generation: u32,
+    },
     /// Durably advance the log start offset to `start` (DeleteRecords). Completed by `Input::Trimmed`.
     Trim {
         log: LogId,
@@ -120,7 +128,9 @@ pub enum Effect<'a> {
         epochs: Vec<(Epoch, Offset)>,
     },
     /// Replace the high watermark checkpoint with these entries. Has no completion.
-    SaveHighWatermarks { offsets: Vec<(LogId, Offset)> },
+    SaveHighWatermarks {
+        offsets: Vec<(LogId, Offset)>,
+    },
     /// Durably remove all records at or above `to`. Completed by `Input::Opened` with the remaining state.
     Truncate {
         log: LogId,
@@ -166,23 +176,36 @@ pub enum Effect<'a> {
     },
     /// Run a job on the remote store at once. Storage first adds a snapshot of its log. Completed by `Input::Remote`.
     Remote(Box<RemoteJob>),
+    Scrub(Box<super::ScrubCommand>),
     /// Act on a connection to a mirror's source. Completed by `Input::Source`.
     Source(SourceRequest),
     /// Forward a client's metrics to the collector.
     Telemetry(TelemetryPush),
     /// Let a new connection proceed, or repeat `Input::Accepted` after the delay.
-    Admit { conn: ConnId, delay_ms: Option<Millis> },
+    Admit {
+        conn: ConnId,
+        delay_ms: Option<Millis>,
+    },
     /// A response has an error code `count` times. The step counts and removes these, so no driver sees one.
-    RequestFailed { api: &'static str, code: ErrorCode, count: u64 },
+    RequestFailed {
+        api: &'static str,
+        code: ErrorCode,
+        count: u64,
+    },
     /// Write a log message to `server.log`.
-    Note { level: Level, message: String },
+    Note {
+        level: Level,
+        message: String,
+    },
     /// Dynamic broker configuration has changed. The daemon must apply the settings that it uses.
     Settings {
         /// All broker settings.
         settings: Arc<crate::config::BrokerSettings>,
     },
     /// A fatal error: log the reason and exit.
-    Fatal { reason: String },
+    Fatal {
+        reason: String,
+    },
     /// All requests received before `Input::Stop` are answered. The daemon may close the logs and exit.
     Stopped,
 }

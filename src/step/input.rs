@@ -16,9 +16,16 @@ pub enum Input<'a> {
     /// The wall-clock time. The time of the steps follows a forward jump of the wall clock only slowly.
     WallClock(Millis),
     /// A new connection counts against the connection rate quotas (KIP-612). Answered by `Effect::Admit`.
-    Accepted { conn: ConnId, listener: usize, ip: IpAddr },
+    Accepted {
+        conn: ConnId,
+        listener: usize,
+        ip: IpAddr,
+    },
     /// Has no effects.
-    Connection { conn: ConnId, fact: ConnectionFact<'a> },
+    Connection {
+        conn: ConnId,
+        fact: ConnectionFact<'a>,
+    },
     /// A complete request frame, without the four-byte length prefix.
     Frame {
         conn: ConnId,
@@ -32,7 +39,9 @@ pub enum Input<'a> {
         summary: Option<ValidationSummary>,
     },
     /// The connection has closed. Nothing more may be sent on it.
-    Disconnected { conn: ConnId },
+    Disconnected {
+        conn: ConnId,
+    },
     /// Completes `Effect::Open`, `Effect::Truncate`, `Effect::Restart` or `Effect::Settle`.
     Opened {
         log: LogId,
@@ -110,10 +119,21 @@ pub enum Input<'a> {
         /// Its index among `log.dirs`.
         dir: usize,
     },
+    /// A log directory was probed, or its state has changed.
+    DirHealth {
+        dir: usize,
+        health: Box<crate::health::DirHealth>,
+    },
+    /// The size of each open log on its disk.
+    LogSizes(Vec<(LogId, u64)>),
+    Scrub(Box<super::ScrubEvent>),
     /// Completes `Effect::Remote`.
     Remote(RemoteResult),
     /// An event of a connection to a mirror's source.
-    Source { id: SourceId, event: SourceEvent<'a> },
+    Source {
+        id: SourceId,
+        event: SourceEvent<'a>,
+    },
     /// The configuration file was read again. Only a node that is ready takes this input.
     Reload(Arc<BrokerSettings>),
     /// An entry for the audit log.

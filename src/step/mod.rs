@@ -6,10 +6,12 @@
 mod effect;
 mod input;
 mod remote_job;
+mod scrub;
 mod source;
 
 pub use effect::{Effect, TelemetryPush};
 pub use input::{ConnectionFact, FailedLogin, Input, VerifiedFetch};
 pub(crate) use remote_job::{Pool, Snapshot};
 pub use remote_job::{RemoteJob, RemoteResult};
+pub use scrub::{RepairError, ScrubCommand, ScrubEvent, ScrubProgress};
 pub use source::{ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};

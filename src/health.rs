@@ -1,0 +1,41 @@
+//! The evidence of a node's health. Health checks, probes, metrics and the controller all use the same.
+
+use crate::log::DiskSpace;
+use crate::types::{Millis, NodeId, Offset};
+use std::ops::Range;
+
+/// What storage has last observed of a log directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DirHealth {
+    pub path: String,
+    /// When it last completed a synced write.
+    pub synced_at: Option<Millis>,
+    /// The start of a write or sync that has taken longer than `log.dir.stall.timeout.ms`, and has not ended.
+    pub stalled_since: Option<Millis>,
+    /// The median duration of the recent probe writes, without their wait in a queue.
+    pub probe_ms: Millis,
+    /// `None` is unknown.
+    pub space: Option<DiskSpace>,
+    /// Equal for this node's directories on one file system.
+    pub file_system: u64,
+    /// Only the reserve is left, so producers and replication must not use more space.
+    pub is_full: bool,
+    /// It holds the metadata log.
+    pub has_metadata: bool,
+}
+
+/// Offsets of a replica that cannot be read.
+pub type DamagedRange = Range<Offset>;
+
+/// Something that an operator should know.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    pub node: NodeId,
+    /// A stable name for programs, such as `disk_stalled`.
+    pub kind: &'static str,
+    /// The cluster still counts as healthy.
+    pub is_warning: bool,
+    pub cause: String,
+    /// The next command.
+    pub hint: String,
+}

@@ -1,0 +1,57 @@
+//! What the controller knows for self-healing: marks in the metadata, and the brokers' reports in its memory.
+
+use super::codec::fields::row;
+use crate::log::DiskSpace;
+use crate::types::{Millis, NodeId, Partition, TopicId, Uuid};
+use std::collections::BTreeMap;
+
+row! {
+    /// A demoted broker leads a partition only if no other replica can.
+    struct Demotion, enum DemotionField {
+        is_manual: bool => Manual("manual"),
+        /// Why the controller has demoted it.
+        cause: Option<String> => Cause("cause"),
+    }
+}
+
+row! {
+    struct HealingState, enum HealingField {
+        is_paused: bool => Paused("paused"),
+        /// Brokers that are down on purpose, each with the time at which that mark expires.
+        maintenance: BTreeMap<NodeId, Millis> => Maintenance("maintenance:"),
+    }
+}
+
+row! {
+    /// The reassignments of one topic that self-healing has started.
+    struct HealingMoves, enum HealingMoveField {
+        moves: BTreeMap<Partition, String> => Move("move:"),
+    }
+}
+
+/// A broker's latest report.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HealthReport {
+    pub dirs: Vec<DirReport>,
+    /// The leaders that have answered no fetch for a long time, and those that answer.
+    pub unreachable: Vec<NodeId>,
+    pub reachable: Vec<NodeId>,
+    /// The local bytes of the largest replicas.
+    pub sizes: BTreeMap<(TopicId, Partition), u64>,
+    /// No other replica is larger. `None` if the sizes are unknown.
+    pub other_bytes_max: Option<u64>,
+}
+
+/// See [`DirHealth`](crate::health::DirHealth).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DirReport {
+    pub id: Uuid,
+    pub path: String,
+    pub is_stalled: bool,
+    pub is_full: bool,
+    pub is_cordoned: bool,
+    pub has_metadata: bool,
+    pub probe_ms: Millis,
+    pub space: Option<DiskSpace>,
+    pub file_system: u64,
+}
