@@ -55,7 +55,7 @@ fn seeds((name, _): Kind) -> u64 {
         "KQ_SHARE_SEED" => all / 2,
         "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" => all / 5,
         "KQ_LOST_PAGE_CACHE_SEED" | "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => (all / 25).max(4),
-        "KQ_RECREATED_TOPIC_SEED" | "KQ_TIERED_SCENARIO_SEED" => all / 10,
+        "KQ_HEALING_SEED" | "KQ_RECREATED_TOPIC_SEED" | "KQ_TIERED_SCENARIO_SEED" => all / 10,
         "KQ_WRITE_AHEAD_SEED" => (all / 50).max(4),
         _ => all,
     }
@@ -88,6 +88,8 @@ const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::scenarios::late_answe
 const LOST_PAGE_CACHE: Kind = ("KQ_LOST_PAGE_CACHE_SEED", cluster::scenarios::lost_page_cache);
 const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::scenarios::meeting_changes);
 const RECREATED_TOPIC: Kind = ("KQ_RECREATED_TOPIC_SEED", cluster::scenarios::recreated_topic);
+/// Half-dead brokers, damage and lost hosts, which the cluster must get past by itself.
+const HEALING: Kind = ("KQ_HEALING_SEED", cluster::healing::run);
 /// The loss of a majority of the quorum, and its recovery.
 const LOST_QUORUM: Kind = ("KQ_LOST_QUORUM_SEED", cluster::lost_quorum::run);
 /// Clusters, transactions and share groups with a faulty remote store.
@@ -96,7 +98,7 @@ const TIERED: Kind = ("KQ_TIERED_SEED", cluster::tiering::run);
 const TIERED_SCENARIOS: Kind = ("KQ_TIERED_SCENARIO_SEED", cluster::tiering::scenarios::run);
 /// Storage with a write-ahead log, and a power cut at every step.
 const WRITE_AHEAD: Kind = ("KQ_WRITE_AHEAD_SEED", write_ahead::run);
-const KINDS: [Kind; 18] = [
+const KINDS: [Kind; 19] = [
     DATA,
     GROUPS,
     QUORUM,
@@ -111,6 +113,7 @@ const KINDS: [Kind; 18] = [
     LOST_PAGE_CACHE,
     MEETING_CHANGES,
     RECREATED_TOPIC,
+    HEALING,
     LOST_QUORUM,
     TIERED,
     TIERED_SCENARIOS,
@@ -390,6 +393,13 @@ fn a_lost_quorum_is_recovered_with_all_records() {
 #[test]
 fn a_replica_that_lost_its_page_cache_does_not_lead() {
     scenario_seeds(LOST_PAGE_CACHE);
+}
+
+#[test]
+fn a_cluster_heals_while_the_fault_lasts() {
+    for all in (0..4).filter_map(|first| quarter(HEALING, first)) {
+        assert!(all.acks > 0, "the simulation made no progress");
+    }
 }
 
 #[test]

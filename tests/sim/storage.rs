@@ -36,6 +36,7 @@ pub struct Shape {
     rng: Rng,
     uses_writers: bool,
     write_ahead_bytes: u64,
+    heals: bool,
     /// No log gets a small `retention.bytes`.
     pub keeps_records: bool,
 }
@@ -45,7 +46,18 @@ impl Shape {
     pub fn new(seed: u64, rng: &mut Rng) -> Shape {
         let uses_writers = !INLINE_SEEDS.contains(&seed) && !Rng::new(!seed).one_in(4);
         let kib = if INLINE_SEEDS.contains(&seed) { 0 } else { [0, 32, 128, 256, 512][(seed % 5) as usize] };
-        Shape { rng: Rng::new(rng.bits()), write_ahead_bytes: kib << 10, uses_writers, keeps_records: false }
+        Shape {
+            rng: Rng::new(rng.bits()),
+            write_ahead_bytes: kib << 10,
+            uses_writers,
+            keeps_records: false,
+            heals: false,
+        }
+    }
+
+    /// Directories are watched and scrubbed, as in kqd.
+    pub fn heal(&mut self) {
+        (self.heals, self.uses_writers) = (true, true);
     }
 }
 
@@ -55,6 +67,19 @@ pub enum StorageEvent {
     Write(Box<Job<MemoryDisk>>),
     Complete(Box<JobResult<MemoryDisk>>),
     Tick,
+}
+
+impl StorageEvent {
+    /// The directory that this job writes to.
+    pub fn dir(&self) -> Option<usize> {
+        match self {
+            StorageEvent::Run(
+                Worker::Flusher(dir) | Worker::Roller(dir) | Worker::Recovery(dir) | Worker::Mover(dir),
+            ) => Some(*dir),
+            StorageEvent::Write(job) => job.as_write().map(|write| write.dir),
+            _ => None,
+        }
+    }
 }
 
 /// A batch that was appended to a log.
@@ -111,6 +136,10 @@ impl Storage {
         let mut manager = StorageManager::new(dirs.collect::<DiskResult<_>>()?, Vec::new(), Vec::new(), settings);
         manager.set_checkpoint_delay(checkpoint_ms);
         manager.limit_write_ahead_log(shape.write_ahead_bytes);
+        if shape.heals {
+            manager.watch_dirs();
+            manager.use_scrubber(shape.rng.clone().bits());
+        }
         if shape.uses_writers {
             manager.use_writers();
         }

@@ -16,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const STAMPED_BYTES: usize = 16;
 
 pub struct InvariantChecker {
+    /// The brokers with replicas, if every partition had three in sync in the last observation.
+    replicated_on: Option<Vec<NodeId>>,
     /// Compacted topics, which each node cleans independently.
     compacted: Vec<String>,
     leaders: BTreeMap<(PartitionId, Epoch), NodeId>,
@@ -76,6 +78,9 @@ impl InvariantChecker {
 
     /// Records and checks the observer's Metadata response.
     pub fn record_observation(&mut self, view: &MetadataView) -> Result<(), String> {
+        let is_replicated = view.partitions.iter().all(|partition| partition.isr.len() == 3);
+        let replicas = view.partitions.iter().flat_map(|partition| partition.replicas.iter().copied());
+        self.replicated_on = is_replicated.then(|| replicas.collect());
         let broken = view.partitions.iter().find(|state| !state.is_fully_replicated());
         self.broken = broken.map_or_else(String::new, |state| {
             let PartitionView { topic, partition, leader, epoch, replicas, isr, .. } = state;
@@ -93,6 +98,10 @@ impl InvariantChecker {
 
     pub fn last(&self) -> Option<Observation> {
         self.last
+    }
+
+    pub fn is_replicated_without(&self, broker: NodeId) -> bool {
+        self.replicated_on.as_ref().is_some_and(|brokers| !brokers.contains(&broker))
     }
 
     /// Describes a leaderless or under-replicated partition in the last observation.

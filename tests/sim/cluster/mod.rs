@@ -9,6 +9,7 @@ mod ensemble;
 mod fault_profile;
 mod faults;
 mod final_checks;
+pub mod healing;
 mod host;
 mod invariants;
 pub mod lost_quorum;
@@ -115,6 +116,7 @@ pub struct Cluster {
     /// The remote store, if the nodes have one.
     store: Option<SimStore>,
     cuts: BTreeMap<u64, Cut>,
+    sick_disk: Option<healing::SickDisk>,
     profile: FaultProfile,
     /// A fault is injected at one in this many critical points. 0 disables this.
     critical_fault_one_in: i64,
@@ -282,6 +284,7 @@ impl Cluster {
             zookeeper: None,
             store: None,
             cuts: BTreeMap::new(),
+            sick_disk: None,
             profile: FaultProfile::of(0),
             next_critical_fault_at: 0,
             keeps_disks: false,
@@ -400,8 +403,13 @@ impl Cluster {
         true
     }
 
-    /// Returns the time until which the event's node is paused.
+    /// Returns the time until which the event's node is paused, or its disk is busy.
     fn sleeps_until(&self, event: &Event) -> Option<Millis> {
+        if let (Event::Storage { host, event, .. }, Some(sick)) = (event, self.sick_disk)
+            && (*host, event.dir()) == (sick.host, Some(sick.dir))
+        {
+            return Some(sick.resumes_at(self.now));
+        }
         let host = match event {
             Event::Arrive { conn, way, .. } | Event::Release { conn, way } => self.conns.get(conn)?.host_at(*way)?,
             Event::Storage { host, .. }

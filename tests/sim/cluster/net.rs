@@ -103,6 +103,8 @@ pub struct Links {
     slow_ms: Vec<Vec<Millis>>,
     /// (leader, follower) pairs whose fetch responses are held back.
     late: BTreeSet<(usize, usize)>,
+    /// A host, and its port on which all packets are dropped.
+    pub cut_port: Option<(usize, u16)>,
 }
 
 impl Links {
@@ -111,6 +113,7 @@ impl Links {
             blocked: vec![vec![0; locations]; locations],
             slow_ms: vec![vec![0; locations]; locations],
             late: BTreeSet::new(),
+            cut_port: None,
         }
     }
 
@@ -203,6 +206,10 @@ impl Cluster {
         }
     }
 
+    fn is_blocked(&self, conn: &Conn, way: Direction) -> bool {
+        self.links.is_blocked(self.link(conn, way)) || self.links.cut_port == Some((conn.server, conn.port))
+    }
+
     /// Sends a packet.
     pub(super) fn post(&mut self, id: u64, way: Direction, packet: Packet) {
         let Some(conn) = self.conns.get(&id) else { return };
@@ -226,8 +233,7 @@ impl Cluster {
         if conn.over == Some(way) && !matches!(packet, Packet::Fin) {
             return;
         }
-        let (forward, back) = (self.link(conn, way), self.link(conn, opposite(way)));
-        let (forward, back) = (self.links.is_blocked(forward), self.links.is_blocked(back));
+        let (forward, back) = (self.is_blocked(conn, way), self.is_blocked(conn, opposite(way)));
         let late = way == Direction::ToClient && matches!(packet, Packet::Frame(_)) && self.is_late(conn);
         // The handshake needs both directions.
         let waits = forward || (back && matches!(packet, Packet::Syn));
@@ -295,7 +301,7 @@ impl Cluster {
     pub(super) fn resume_pipes(&mut self) {
         let mut free = Vec::new();
         for (id, conn) in &self.conns {
-            let blocked = |way| self.links.is_blocked(self.link(conn, way));
+            let blocked = |way| self.is_blocked(conn, way);
             let (there, back) = (blocked(Direction::ToServer), blocked(Direction::ToClient));
             if conn.stuck_since.is_some() && !there && !back {
                 free.push((*id, Some(Direction::ToServer), Some(Direction::ToClient)));
