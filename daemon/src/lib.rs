@@ -98,10 +98,11 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             }
         })
     };
+    logging::flush();
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            eprintln!("kqd: {why}");
+            logging::print_failure(&why);
             ExitCode::FAILURE
         }
     }

@@ -86,7 +86,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         }
         opened => opened.inspect_err(|why| log_failed_start(options, &settings, why))?,
     };
-    logging::install(open_logger(options, &settings)?);
+    logging::install(open_logger(options, &settings)?).map_err(|e| format!("cannot start a thread: {e}"))?;
     let mut warnings = loaded.warnings;
     let remote_results = mailbox.sender(Completion::or_fatal(Completion::Remote));
     let outcome = RemoteWorkers::start(&settings, remote_results).and_then(|remote| {
@@ -138,7 +138,9 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let workers = StorageWorkers::start(loaded.len(), &settings, &storage_results, (cores / 2).clamp(2, WRITERS_MAX))?;
     let unusable = unusable.into_iter().map(|(path, _)| path).collect();
     let mut storage = StorageManager::new(loaded, unusable, real_paths, &settings);
-    if cores >= THREAD_CORES_MIN {
+    storage.watch_dirs();
+    // A write that hangs on the event loop would stop the other directories.
+    if cores >= THREAD_CORES_MIN || settings.log_dirs.len() > 1 {
         storage.use_writers();
     }
     let network_events = mailbox.sender(Completion::or_fatal(Completion::Network));
@@ -161,6 +163,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         if options.container {
             log_container_start(&executor.settings, cores);
         }
+        logging::flush();
         on_ready(&addresses);
     });
     drop(servers);

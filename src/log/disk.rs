@@ -84,6 +84,18 @@ pub trait Disk: Clone + Send + 'static {
         Ok(None)
     }
 
+    /// A number that is equal for the directories on one file system, if the disk knows it.
+    #[doc(hidden)]
+    fn file_system(&self) -> Option<u64> {
+        None
+    }
+
+    /// A number that changes while a round of group commit advances. Does not block.
+    #[doc(hidden)]
+    fn flush_progress(&self) -> u64 {
+        0
+    }
+
     /// A monotonic microsecond counter for timing syncs. It is constant on a disk whose operations take no time.
     fn elapsed_us(&self) -> u64 {
         0

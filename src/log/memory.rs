@@ -2,7 +2,9 @@
 //! power failure keeps, loses, tears or reorders the rest. It can also freeze at the n-th sync or change, fill up, and
 //! fail writes and syncs. It is deterministic, because the caller supplies the randomness.
 
-use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+mod unsynced;
+
+use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -40,6 +42,8 @@ struct State {
     fail_change: Option<(u64, DiskErrorKind)>,
     capacity_bytes: Option<u64>,
     used_bytes: u64,
+    sync_us: u64,
+    elapsed_us: u64,
 }
 
 enum Node {
@@ -155,6 +159,12 @@ impl MemoryDisk {
         self.lock().capacity_bytes = bytes;
     }
 
+    /// Makes each sync advance [`Disk::elapsed_us`] by `us`.
+    #[doc(hidden)]
+    pub fn set_sync_us(&self, us: u64) {
+        self.lock().sync_us = us;
+    }
+
     /// Whether a freeze has taken effect.
     pub fn is_frozen(&self) -> bool {
         self.lock().frozen
@@ -236,6 +246,7 @@ impl State {
     /// Counts a sync. Returns `Ok(false)` if it must fail and lose its data.
     fn sync(&mut self, path: &str) -> DiskResult<bool> {
         self.syncs += 1;
+        self.elapsed_us += self.sync_us;
         self.frozen |= self.freeze_at_sync.is_some_and(|n| self.syncs >= n);
         self.change("sync", path)?;
         Ok(self.fail_sync != Some(self.syncs))
@@ -315,104 +326,6 @@ impl State {
         reached.sort_unstable();
         self.nodes.retain(|node, _| reached.binary_search(node).is_ok());
         self.used_bytes = self.size_of(ROOT);
-    }
-}
-
-impl Directory {
-    fn evict(&mut self) {
-        if std::mem::take(&mut self.sync_failed) {
-            self.names = self.durable.clone();
-            for change in &self.pending {
-                change.apply(&mut self.names);
-            }
-        }
-    }
-
-    fn power_cut(&mut self, chance: &mut dyn FnMut() -> u64) {
-        let pending = std::mem::take(&mut self.pending);
-        // Journaling file systems keep a prefix of the changes, but that is not guaranteed in general.
-        let journal = chance().is_multiple_of(2);
-        let kept = chance() % (pending.len() as u64 + 1);
-        for (i, change) in pending.into_iter().enumerate() {
-            if if journal { (i as u64) < kept } else { !chance().is_multiple_of(2) } {
-                change.apply(&mut self.durable);
-            }
-        }
-        self.names = self.durable.clone();
-    }
-}
-
-impl NameChange {
-    fn apply(&self, names: &mut BTreeMap<String, u64>) {
-        match self {
-            NameChange::Put(name, node) => {
-                names.insert(name.clone(), *node);
-            }
-            NameChange::Remove(name) => {
-                names.remove(name);
-            }
-            NameChange::Rename(from, to) => {
-                if let Some(node) = names.remove(from) {
-                    names.insert(to.clone(), node);
-                }
-            }
-        }
-    }
-}
-
-impl File {
-    fn evict(&mut self) {
-        if std::mem::take(&mut self.sync_failed) {
-            self.content = self.durable.clone();
-            for change in &self.pending {
-                change.apply(&mut self.content);
-            }
-        }
-    }
-
-    fn power_cut(&mut self, chance: &mut dyn FnMut() -> u64) {
-        for change in std::mem::take(&mut self.pending) {
-            match (chance() % 6, change) {
-                (0 | 1, ContentChange::Write(at, bytes)) => {
-                    // The write is lost, but the file may already have grown, filled with zeros or garbage.
-                    let filler = match chance() % 4 {
-                        1 => 0,
-                        2 => chance() as u8,
-                        _ => continue,
-                    };
-                    let end = at as usize + bytes.len();
-                    if self.durable.len() < end {
-                        self.durable.resize(end, filler);
-                    }
-                }
-                (2 | 3, ContentChange::Write(at, bytes)) => self.tear(at as usize, &bytes, chance),
-                (4 | 5, change) => change.apply(&mut self.durable),
-                (_, ContentChange::SetLen(_)) => {}
-                (_, change) => change.apply(&mut self.durable),
-            }
-        }
-        self.content = self.durable.clone();
-    }
-
-    /// Persists a random subset of a write's sectors.
-    fn tear(&mut self, at: usize, bytes: &[u8], chance: &mut dyn FnMut() -> u64) {
-        let mut from = 0;
-        while from < bytes.len() {
-            let to = (from + SECTOR_BYTES - (at + from) % SECTOR_BYTES).min(bytes.len());
-            if !chance().is_multiple_of(2) {
-                write_into(&mut self.durable, at + from, &bytes[from..to]);
-            }
-            from = to;
-        }
-    }
-}
-
-impl ContentChange {
-    fn apply(&self, content: &mut Vec<u8>) {
-        match self {
-            ContentChange::Write(at, bytes) => write_into(content, *at as usize, bytes),
-            ContentChange::SetLen(len) => content.resize(*len as usize, 0),
-        }
     }
 }
 
@@ -507,6 +420,17 @@ impl Disk for MemoryDisk {
 
     fn remove_dir(&self, path: &str) -> DiskResult<()> {
         self.remove(path)
+    }
+
+    fn space(&self) -> DiskResult<Option<DiskSpace>> {
+        let state = self.lock();
+        let space =
+            |total_bytes: u64| DiskSpace { total_bytes, usable_bytes: total_bytes.saturating_sub(state.used_bytes) };
+        Ok(state.capacity_bytes.map(space))
+    }
+
+    fn elapsed_us(&self) -> u64 {
+        self.lock().elapsed_us
     }
 
     fn sync_dir(&self, path: &str) -> DiskResult<()> {

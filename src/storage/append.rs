@@ -44,6 +44,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn write_appends(&mut self, now: Millis, pass: &mut Pass<'_>) {
+        self.holds.now = now;
         // The sort is stable, so the batches of one log stay in order.
         pass.appends.sort_by_key(|append| append.log);
         for batches in pass.appends.chunk_by_mut(|a, b| a.log == b.log && a.generation == b.generation) {

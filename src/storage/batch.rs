@@ -1,6 +1,7 @@
 //! The batches of a pass, and how one outlives it: by a reference to its buffer if the driver shares that, and
 //! otherwise as a copy.
 
+use super::detach::DetachedBatch;
 use crate::log::AppendBatch;
 use crate::types::{Epoch, LogId, Offset};
 use std::borrow::Cow;
@@ -21,6 +22,7 @@ pub(super) struct PendingAppend<'a> {
 pub(super) enum BatchBytes<'a> {
     Plain(Cow<'a, [u8]>),
     Shared(SharedBytes, Range<usize>),
+    Detached(DetachedBatch),
 }
 
 impl PendingAppend<'_> {
@@ -28,15 +30,16 @@ impl PendingAppend<'_> {
         let bytes: &[u8] = match &self.batch {
             BatchBytes::Plain(bytes) => bytes,
             BatchBytes::Shared(buffer, range) => &bytes_of(buffer)[range.clone()],
+            BatchBytes::Detached(batch) => &batch.bytes,
         };
         AppendBatch { base_offset: self.base_offset, epoch: self.epoch, bytes }
     }
 
-    /// The memory that the driver does not know of.
+    /// The memory that the driver has to limit and does not know of.
     pub fn unshared_bytes(&self) -> usize {
         match &self.batch {
             BatchBytes::Plain(bytes) => bytes.len(),
-            BatchBytes::Shared(..) => 0,
+            BatchBytes::Shared(..) | BatchBytes::Detached(_) => 0,
         }
     }
 
@@ -48,6 +51,7 @@ impl PendingAppend<'_> {
             }
             BatchBytes::Plain(Cow::Owned(bytes)) => BatchBytes::Plain(Cow::Owned(bytes)),
             BatchBytes::Shared(buffer, range) => BatchBytes::Shared(buffer, range),
+            BatchBytes::Detached(batch) => BatchBytes::Detached(batch),
         };
         let PendingAppend { log, generation, base_offset, epoch, .. } = *self;
         PendingAppend { log, generation, base_offset, epoch, batch }

@@ -38,7 +38,9 @@ impl<D: Disk> StorageManager<D> {
             flusher: Arc::clone(&state.flusher),
             wal_limits: self.wal_limits,
             tasks: std::mem::take(&mut state.tasks),
+            jobs: 1,
         };
+        self.watch.flush_started(self.holds.now, dir);
         self.spawn(Worker::Flusher(dir), Work::Flush(job));
     }
 
@@ -70,8 +72,12 @@ impl<D: Disk> StorageManager<D> {
         state.tasks.extend(opens.into_iter().map(Task::Open));
     }
 
-    pub(super) fn flushed(&mut self, now: Millis, result: FlushResult<D>) {
+    pub(super) fn flushed(&mut self, now: Millis, mut result: FlushResult<D>) {
         let dir = result.dir;
+        self.watch_round(now, &mut result);
+        if result.is_watch_only && !self.dirs[dir].online {
+            return;
+        }
         let sync_error = result.failure.as_ref().map(storage_error);
         let checkpoint_error = result.failure.clone().or_else(|| result.checkpoint_failure.clone());
         for error in &result.deferred_errors {

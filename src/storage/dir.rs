@@ -22,6 +22,7 @@ pub struct LogDir<D: Disk> {
     pub(super) disk: D,
     /// An IO error takes the directory offline until restart.
     pub(super) online: bool,
+    pub(super) health: crate::health::DirHealth,
     /// New logs go elsewhere if possible.
     pub(super) cordoned: bool,
     /// The last shutdown was clean.
@@ -118,6 +119,7 @@ impl<D: Disk> LogDir<D> {
         Ok(LogDir {
             path,
             online: true,
+            health: Default::default(),
             cordoned: false,
             replayed,
             wal: Background::new(),

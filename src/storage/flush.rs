@@ -9,11 +9,12 @@
 use super::dir::{InUseMark, sync_each_log};
 use super::ignore_missing;
 use super::job::SharedJob;
+use super::probe::Probe;
 use super::recover::OpenJob;
 use super::truncate::TruncatedLog;
 use super::wal::{Limits, Request, RoundReport, WriteAheadLog};
 use super::write::WriteJob;
-use crate::log::checkpoint::{LOG_STARTS, Offsets, write_offsets};
+use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, write_offsets};
 use crate::log::{
     DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
     UnsyncedTail,
@@ -77,6 +78,10 @@ pub(super) enum Task<D: Disk> {
     },
     /// Hand a log that is about to be created back once they are.
     Open(Box<OpenJob<D>>),
+    /// End the round with a [`Probe`].
+    Probe,
+    /// The I/O of [`LogDir::take_offline`](super::LogDir::take_offline).
+    DistrustCache,
 }
 
 /// The state that a directory's flusher keeps between rounds.
@@ -109,11 +114,17 @@ pub(super) struct FlushJob<D: Disk> {
     pub flusher: Arc<Mutex<Flusher<D>>>,
     pub wal_limits: Limits,
     pub tasks: Vec<Task<D>>,
+    /// The number of jobs that are merged in this one.
+    pub jobs: u64,
 }
 
 pub(super) struct FlushResult<D: Disk> {
     pub dir: usize,
     pub elapsed_us: u64,
+    pub jobs: u64,
+    pub probe: Option<Probe>,
+    /// The round had no work for a log.
+    pub is_watch_only: bool,
     /// The offset up to which each log is on disk.
     pub synced: Vec<LogOffset>,
     pub advanced_starts: Vec<LogOffset>,
@@ -135,6 +146,7 @@ pub(super) struct FlushResult<D: Disk> {
 impl<D: Disk> FlushJob<D> {
     pub fn merge(&mut self, later: FlushJob<D>) {
         self.tasks.extend(later.tasks);
+        self.jobs += later.jobs;
         self.wal_limits = later.wal_limits;
     }
 
@@ -145,6 +157,10 @@ impl<D: Disk> FlushJob<D> {
         let mut result = FlushResult {
             dir: self.dir,
             elapsed_us: 0,
+            jobs: self.jobs,
+            probe: None,
+            is_watch_only: !self.tasks.is_empty()
+                && self.tasks.iter().all(|task| matches!(task, Task::Probe | Task::DistrustCache)),
             synced: Vec::new(),
             advanced_starts: Vec::new(),
             released: Vec::new(),
@@ -165,6 +181,7 @@ impl<D: Disk> FlushJob<D> {
         if result.failure.is_none() {
             result.failure = self.in_use.ensure(disk).err();
         }
+        let mut has_probe = false;
         for task in self.tasks {
             match task {
                 Task::Sync { log, generation, dirty, tail } => {
@@ -205,6 +222,8 @@ impl<D: Disk> FlushJob<D> {
                 Task::Truncate(log) => truncations.push(log),
                 Task::Promote { log, id } => result.promotions.push((log, id)),
                 Task::Open(job) => result.opens.push(*job),
+                Task::Probe => has_probe = true,
+                Task::DistrustCache => _ = disk.remove(CACHE_TRUSTED),
             }
         }
         if result.failure.is_none() {
@@ -230,6 +249,7 @@ impl<D: Disk> FlushJob<D> {
         let checkpoint_error = result.checkpoint_failure.clone().filter(|error| error.kind == DiskErrorKind::Io);
         flusher.failure = result.failure.clone().or(checkpoint_error);
         result.elapsed_us = disk.elapsed_us() - started;
+        result.probe = (has_probe && flusher.failure.is_none()).then(|| Probe::run(disk));
         result
     }
 }
@@ -385,6 +405,7 @@ mod tests {
             flusher: dir.flusher.clone(),
             wal_limits: Limits::default(),
             tasks,
+            jobs: 1,
         }
         .run()
     }

@@ -8,8 +8,10 @@
 use super::StorageManager;
 use super::batch::{Buffers, PendingAppend};
 use super::compaction::CleanRequest;
+use super::detach::DetachedMemory;
 use super::flush::Task;
 use super::job::SharedJob;
+use super::watch::{Head, Queue};
 use super::write::WriteJob;
 use crate::log::{Compacted, Disk, DiskError, DiskResult};
 use crate::planted::Flaw;
@@ -28,10 +30,13 @@ pub(super) struct Holds<D: Disk> {
     unshared_bytes: usize,
     /// The time of the latest pass, for the work that is left at shutdown.
     pub last_pass: Millis,
+    /// The time of the current call, at which its jobs start.
+    pub now: Millis,
 }
 
 struct Hold<D: Disk> {
     id: u64,
+    since: Millis,
     generation: u32,
     job: Awaited<D>,
     held: VecDeque<Held>,
@@ -88,7 +93,7 @@ impl Held {
 
 impl<D: Disk> Default for Holds<D> {
     fn default() -> Self {
-        Holds { by_log: BTreeMap::new(), last_id: 0, unshared_bytes: 0, last_pass: 0 }
+        Holds { by_log: BTreeMap::new(), last_id: 0, unshared_bytes: 0, last_pass: 0, now: 0 }
     }
 }
 
@@ -115,7 +120,7 @@ impl<D: Disk> Holds<D> {
     /// Starts to hold a log's operations. Returns the id that the job has to report.
     pub fn begin(&mut self, log: LogId, generation: u32, job: Awaited<D>) -> u64 {
         let id = self.next_id();
-        let earlier = self.by_log.insert(log, Hold { id, generation, job, held: VecDeque::new() });
+        let earlier = self.by_log.insert(log, Hold { id, since: self.now, generation, job, held: VecDeque::new() });
         assert!(earlier.is_none(), "a log has one job at a time");
         id
     }
@@ -125,6 +130,32 @@ impl<D: Disk> Holds<D> {
         let kept: Vec<PendingAppend<'static>> = batches.iter_mut().map(|append| append.keep(buffers)).collect();
         self.unshared_bytes += kept.iter().map(PendingAppend::unshared_bytes).sum::<usize>();
         Held::Appends(kept)
+    }
+
+    /// The writes and rolls that are queued or running.
+    pub fn jobs(&self) -> impl Iterator<Item = (LogId, Queue, Head)> {
+        self.by_log.iter().filter_map(|(log, hold)| {
+            let queue = match hold.job {
+                Awaited::Write(_) => Queue::Writes,
+                Awaited::Roll => Queue::Rolls,
+                _ => return None,
+            };
+            Some((*log, queue, Head { id: hold.id, since: hold.since }))
+        })
+    }
+
+    /// [Detaches](super::detach) the batches of stalled logs, except those of a write that is running.
+    pub fn detach(&mut self, memory: &DetachedMemory, is_stalled: impl Fn(LogId) -> bool) {
+        for (_, hold) in self.by_log.iter_mut().filter(|(log, _)| is_stalled(**log)) {
+            if let Awaited::Write(write) = &hold.job {
+                write.if_queued(|job| job.detach(memory));
+            }
+            for operation in &mut hold.held {
+                if let Held::Appends(batches) = operation {
+                    self.unshared_bytes -= memory.take(batches);
+                }
+            }
+        }
     }
 
     pub fn forget(&mut self, batches: &[PendingAppend<'_>]) {
@@ -260,6 +291,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Job `id` has run. The event loop may have finished it already.
     pub(super) fn job_done(&mut self, now: Millis, log: LogId, id: u64) {
+        self.watch.job_done(now, id);
         if self.holds.by_log.get(&log).is_some_and(|hold| hold.id == id) {
             self.finish_job(now, log);
         }

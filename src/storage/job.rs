@@ -105,6 +105,15 @@ impl<J: Blocking> SharedJob<J> {
         self.lock().job = None;
     }
 
+    /// Changes the work unless it has begun. Does not block.
+    pub fn if_queued(&self, change: impl FnOnce(&mut J)) {
+        if let Ok(mut state) = self.0.try_lock()
+            && let Some(job) = &mut state.job
+        {
+            change(job);
+        }
+    }
+
     pub fn into_result(self) -> J::Output {
         self.run();
         let result = self.lock().result.take();
@@ -187,6 +196,15 @@ impl<D: Disk> Job<D> {
         }
     }
 
+    /// The directory of a [`Worker::Reader`] job that reads only one. Threads for each keep a hung disk from taking all.
+    pub fn read_dir(&self) -> Option<usize> {
+        match &self.work {
+            Work::Read(job) => job.dir,
+            Work::Lookup(lookup) => lookup.dir(),
+            _ => None,
+        }
+    }
+
     /// Adds a later job of the same [`Worker::Flusher`], so that one round of syncs serves both.
     ///
     /// # Panics
@@ -247,7 +265,7 @@ impl<D: Disk> JobResult<D> {
     /// For a round of group commit: the directory index and the duration in microseconds.
     pub fn flush_duration(&self) -> Option<(usize, u64)> {
         match &self.0 {
-            Outcome::Flushed(result) => Some((result.dir, result.elapsed_us)),
+            Outcome::Flushed(result) if !result.is_watch_only => Some((result.dir, result.elapsed_us)),
             _ => None,
         }
     }

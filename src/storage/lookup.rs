@@ -53,6 +53,18 @@ impl<D: Disk> Lookup<D> {
         }
     }
 
+    /// The directory that the lookup reads, if that is only one.
+    pub fn dir(&self) -> Option<usize> {
+        match self {
+            Lookup::Locate { cold, .. } => {
+                let dir = cold.first()?.1.dir;
+                cold.iter().all(|(_, snapshot)| snapshot.dir == dir).then_some(dir)
+            }
+            Lookup::Content { snapshot, .. } | Lookup::Cleanup { snapshot, .. } => Some(snapshot.dir),
+            _ => None,
+        }
+    }
+
     /// Errors of a prefetch or an index load are dropped: the operation that follows meets and reports them.
     pub fn run(mut self: Box<Self>) -> Outcome<D> {
         match &mut *self {

@@ -16,6 +16,7 @@ mod checkpoint;
 mod cleaner;
 mod compaction;
 mod delete;
+mod detach;
 mod dir;
 mod flush;
 mod hold;
@@ -24,6 +25,7 @@ mod lookup;
 mod monitoring;
 mod moves;
 mod open;
+mod probe;
 mod promotion;
 mod query;
 mod recover;
@@ -35,6 +37,7 @@ mod sweep;
 mod tests;
 mod truncate;
 mod wal;
+mod watch;
 mod write;
 
 pub use crate::compat::storage::{LogManager, Output};
@@ -105,6 +108,7 @@ pub struct StorageManager<D: Disk> {
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
     holds: hold::Holds<D>,
+    watch: watch::Watch,
     /// Appends and index writes are jobs.
     uses_writers: bool,
     wal_limits: wal::Limits,
@@ -168,6 +172,7 @@ impl<D: Disk> StorageManager<D> {
         settings: &BrokerSettings,
     ) -> Self {
         let mut manager = StorageManager {
+            watch: watch::Watch::new(dirs.len()),
             dirs,
             unusable_dirs,
             real_paths,
@@ -222,6 +227,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Applies the broker settings, at startup and after each change.
     pub fn configure(&mut self, settings: &BrokerSettings) {
+        self.watch.configure(settings);
         self.cleaner.configure(settings);
         for dir in &mut self.dirs {
             let mut entries = settings.log_dirs.iter().zip(&self.real_paths);
@@ -329,6 +335,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Takes the result of a job.
     pub fn complete(&mut self, now: Millis, result: JobResult<D>) {
+        self.holds.now = now;
         match result.0 {
             Outcome::Opened(result) => self.opened(*result),
             Outcome::Foreign { dir, request } => self.found_foreign(now, dir, request),
@@ -365,6 +372,7 @@ impl<D: Disk> StorageManager<D> {
         [self.timers.checkpoint_at, self.timers.sweep_at, self.timers.retry_at, self.changes.deadline()]
             .into_iter()
             .flatten()
+            .chain(self.watch.check_at)
             .chain(self.cleaner.deadline())
             .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
             .min()
@@ -372,6 +380,8 @@ impl<D: Disk> StorageManager<D> {
 
     /// Writes checkpoints and removes deleted segments, as far as that is due.
     pub fn tick(&mut self, now: Millis) {
+        self.holds.now = now;
+        self.check_dirs(now);
         if self.timers.checkpoint_at.take_if(|at| *at <= now).is_some() {
             self.checkpoint_recovery_points();
         }
@@ -462,7 +472,7 @@ impl<D: Disk> StorageManager<D> {
     fn disk_failed(&mut self, dir: usize, error: &DiskError) {
         self.report(Level::Error, error.what.clone());
         if error.kind == DiskErrorKind::Io && self.dirs[dir].online {
-            self.dirs[dir].take_offline();
+            self.take_dir_offline(dir);
             let path = self.dirs[dir].path.display();
             let message =
                 format!("log directory {path} is offline until restart (hint: check the disk, then restart kqd)");

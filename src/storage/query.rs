@@ -32,6 +32,7 @@ pub(super) struct LocateQuery {
 }
 
 pub(super) struct ReadJob<D: Disk> {
+    pub dir: Option<usize>,
     token: u64,
     dir_name: String,
     file: D::File,
@@ -96,8 +97,11 @@ impl<D: Disk> StorageManager<D> {
             StorageQuery::Inspect(inspection) => self.spawn(Worker::Validator, Work::Validate { token, inspection }),
             StorageQuery::Dirs => {
                 let unusable = self.unusable_dirs.iter().map(|path| offline_usage(path));
-                let dirs = (0..self.dirs.len()).map(|dir| self.usage(dir)).chain(unusable).collect();
-                let disks = self.dirs.iter().map(|dir| dir.disk.clone()).collect();
+                let mut dirs: Vec<_> = (0..self.dirs.len()).map(|dir| self.usage(dir)).chain(unusable).collect();
+                if self.fill_probed_space(&mut dirs) {
+                    return self.answer(token, QueryResult::Dirs(dirs));
+                }
+                let disks = self.disks();
                 self.start_lookup(Lookup::Space { token, dirs, disks });
             }
         }
@@ -210,7 +214,7 @@ impl<D: Disk> StorageManager<D> {
         let file =
             self.file_of(&range).map_err(StorageError::new).inspect_err(|error| self.report_failed_read(error))?;
         let dir_name = self.entry(read.log).map(|entry| entry.name.dir_name()).unwrap_or_default();
-        Ok(Some(ReadJob { token, dir_name, file, range }))
+        Ok(Some(ReadJob { dir: self.entry(read.log).map(|entry| entry.dir), token, dir_name, file, range }))
     }
 
     /// Logs the failure of a [`StorageQuery::Content`], of which a client gets only the error code.

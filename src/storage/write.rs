@@ -5,6 +5,7 @@
 //! commits the write. A log's index writes go ahead of everything else, so a log without a job has none left.
 
 use super::batch::PendingAppend;
+use super::detach::DetachedMemory;
 use super::hold::{Awaited, Held};
 use super::job::{Blocking, SharedJob, Work, Worker, WriteInfo};
 use super::{Entry, StorageManager};
@@ -24,6 +25,14 @@ pub(super) struct WriteJob<D: Disk> {
 pub(super) struct WriteResult<D: Disk> {
     side: Option<SideResult<D::File>>,
     appended: Option<DiskResult<WrittenBatches>>,
+}
+
+impl<D: Disk> WriteJob<D> {
+    pub fn detach(&mut self, memory: &DetachedMemory) {
+        if let Some((_, batches)) = &mut self.appends {
+            memory.take(batches);
+        }
+    }
 }
 
 impl<D: Disk> Blocking for WriteJob<D> {

@@ -140,6 +140,8 @@ impl Broker {
 
     /// The contents of `server.log`.
     pub fn server_log(&self) -> String {
+        // A thread of its own writes the file, so a line may follow the response that it belongs to.
+        std::thread::sleep(std::time::Duration::from_millis(50));
         read_server_log(&self.dir)
     }
 

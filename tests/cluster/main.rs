@@ -21,6 +21,7 @@ mod foreign_data;
 mod group_configs;
 mod groups;
 mod hostile;
+mod hung_disk;
 mod internal_apis;
 mod limits;
 mod long_strings;

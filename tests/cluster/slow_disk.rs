@@ -14,11 +14,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The system calls that strace delays.
-struct Delay {
-    calls: &'static str,
-    duration: &'static str,
+pub struct Delay {
+    pub calls: &'static str,
+    pub duration: &'static str,
     /// The broker's cores, if the test depends on them.
-    cores: Option<u32>,
+    pub cores: Option<u32>,
 }
 
 const SLOW_FILE_OPERATIONS: Delay = Delay {
@@ -40,7 +40,7 @@ const TOPIC_RESOURCE: i8 = 2;
 const ATTEMPTS: usize = 5;
 
 /// Starts a broker with the log directories `data` and `more`.
-fn start(dir: &Path, delay: &Delay, settings: &[&str]) -> Broker {
+pub fn start(dir: &Path, delay: &Delay, settings: &[&str]) -> Broker {
     std::fs::create_dir_all(dir).unwrap();
     let log_dirs = format!("log.dirs={},{}", dir.join("data").display(), dir.join("more").display());
     let kqd = command(dir, &[&[log_dirs.as_str()], settings].concat());
@@ -76,7 +76,7 @@ fn start_cluster(name: &str, delay: &Delay) -> ([Broker; 3], [PathBuf; 3]) {
 
 /// Creates the topics `fast`, in `more`, and `slow`, beside the metadata log in `data`. Returns a client of each
 /// leader.
-fn create_topics(nodes: &[Broker], dirs: &[PathBuf], slow_configs: &[(&str, &str)]) -> (Client, Client) {
+pub fn create_topics(nodes: &[Broker], dirs: &[PathBuf], slow_configs: &[(&str, &str)]) -> (Client, Client) {
     let mut admin = nodes[0].client();
     assert_eq!(admin.create("fast", 1, &[]), 0);
     let fast = leader_of(nodes, "fast");
@@ -98,7 +98,7 @@ fn start_blocked(name: &str, settings: &[&str]) -> (Broker, PathBuf) {
 }
 
 /// Renames the log directory `data`, and leaves a link in its place. Calls are delayed while its name is `stalled`.
-fn rename_data(dir: &Path, name: &str) {
+pub fn rename_data(dir: &Path, name: &str) {
     let link = dir.join("link");
     std::os::unix::fs::symlink(name, &link).unwrap();
     std::fs::rename(dir.join("data").canonicalize().unwrap(), dir.join(name)).unwrap();
@@ -111,7 +111,7 @@ fn read_trace(dir: &Path) -> String {
 }
 
 /// The numbers of delayed writes that have begun, and that have returned.
-fn delayed_writes(dir: &Path) -> (usize, usize) {
+pub fn delayed_writes(dir: &Path) -> (usize, usize) {
     let trace = read_trace(dir);
     (trace.matches("/stalled/").count(), trace.matches("(DELAYED)").count())
 }

@@ -154,6 +154,8 @@ impl Samples {
         family.add(&[("level", "error")], counts.errors as f64);
         page.counter("kqd_log_messages_suppressed_total", "Log messages that a rate limit lowered to DEBUG.")
             .add(&[], counts.suppressed as f64);
+        page.counter("kqd_log_messages_dropped_total", "Lines lost because server.log or stderr was blocked.")
+            .add(&[], counts.dropped as f64);
         crate::telemetry::add_metrics(&mut page);
         add_process_metrics(&mut page);
         let online = self.snapshot.dirs.into_iter().filter(|(_, is_online)| *is_online).map(|(path, _)| path);

@@ -7,6 +7,7 @@
 //! not delay the users of open files.
 
 use super::file_cache::FileCache;
+use super::progress::Progress;
 use super::real::disk_error;
 use super::writeback::Writeback;
 use crate::runtime::thread_pool::ThreadPool;
@@ -39,6 +40,7 @@ pub(super) struct Directory {
     pub cache: Arc<FileCache>,
     /// Closes removed files in the background, because freeing the blocks of a large file is slow.
     pub reaper: ThreadPool,
+    pub progress: Progress,
     writeback: Writeback,
     handles: Mutex<Handles>,
 }
@@ -74,11 +76,13 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Directory {
     pub fn new(path: PathBuf, fd: OwnedFd, cache: Arc<FileCache>, trusts_syncfs: bool) -> Directory {
         let (reaper, writeback) = (ThreadPool::new("kqd-reap", 1), Writeback::new(trusts_syncfs));
-        Directory { path, fd, cache, reaper, writeback, handles: Mutex::default() }
+        let progress = Progress::new(fstat(&fd).ok().map(|stat| stat.st_dev));
+        Directory { path, fd, cache, reaper, progress, writeback, handles: Mutex::default() }
     }
 
     /// Opens a descriptor that the cache does not count.
     pub fn open(&self, path: &str, flags: OFlags, operation: &str) -> DiskResult<OwnedFd> {
+        self.progress.count();
         let open = || openat(&self.fd, path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644));
         self.cache.with_descriptor(open).map_err(|e| disk_error(e, operation, &self.path.join(path)))
     }
@@ -101,11 +105,12 @@ impl Directory {
 
     pub fn sync_file_system(&self) -> bool {
         let sync = || syncfs(&self.fd).map_err(|e| disk_error(e, "sync the file system of", &self.path));
-        self.writeback.sync_file_system(sync)
+        self.progress.during_syncfs(|| self.writeback.sync_file_system(sync))
     }
 
     /// Runs an operation that unlinks the file or directory at `path`, and keeps the handles of those files readable.
     pub fn unlinking(&self, path: &str, unlink: impl FnOnce() -> Result<(), Errno>) -> Result<(), Errno> {
+        self.progress.count();
         let handles = self.handles_at(path);
         let _in_use: Vec<Arc<File>> = handles.iter().filter_map(|handle| handle.descriptor().ok()).collect();
         unlink()?;
@@ -169,6 +174,7 @@ impl Handle {
 
     /// The descriptor, if the file is open.
     pub fn if_open(&self) -> Option<Arc<File>> {
+        self.dir.progress.count();
         lock(&self.file).clone()
     }
 

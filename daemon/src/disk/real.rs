@@ -3,6 +3,7 @@
 use super::file_cache::FileCache;
 use super::handle::{Directory, Handle};
 use super::page_cache;
+use super::progress::Progress;
 use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use kq::meta::METADATA_TOPIC;
 use kq::types::Millis;
@@ -68,6 +69,10 @@ impl RealDisk {
         let trusts_syncfs = is_syncfs_reliable(magic, &rustix::system::uname().release().to_string_lossy());
         let dir = Arc::new(Directory::new(root.to_owned(), dir, cache, trusts_syncfs));
         Ok(RealDisk { dir, opened: Instant::now() })
+    }
+
+    pub(super) fn progress(&self) -> &Progress {
+        &self.dir.progress
     }
 
     fn open_with(&self, path: &str, flags: OFlags, operation: &str) -> DiskResult<RealFile> {
@@ -166,6 +171,14 @@ impl Disk for RealDisk {
         let stat = rustix::fs::statvfs(&self.dir.path).map_err(|e| disk_error(e, "stat", &self.dir.path))?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
         Ok(Some(DiskSpace { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) }))
+    }
+
+    fn file_system(&self) -> Option<u64> {
+        self.progress().device
+    }
+
+    fn flush_progress(&self) -> u64 {
+        self.progress().value()
     }
 
     fn elapsed_us(&self) -> u64 {

@@ -42,6 +42,7 @@ struct DirWorkers {
     recovery: ThreadPool,
     mover: ThreadPool,
     time_lookups: ThreadPool,
+    readers: ThreadPool,
 }
 
 impl Write for Job<RealDisk> {
@@ -71,6 +72,7 @@ impl StorageWorkers {
             let mailbox = mailbox.clone();
             // Group commit: each round takes everything that was queued during the previous one.
             let flush = move || {
+                super::progress::mark_flusher_thread();
                 while let Ok(first) = jobs.recv() {
                     mailbox.post(Box::new(jobs.try_iter().fold(first, Job::merge).run()));
                 }
@@ -84,6 +86,7 @@ impl StorageWorkers {
                 recovery: ThreadPool::new(&format!("kqd-open-{dir}"), recovery_threads),
                 mover: ThreadPool::new(&format!("kqd-move-{dir}"), 1),
                 time_lookups: ThreadPool::new(&format!("kqd-time-{dir}"), 1),
+                readers: ThreadPool::new("kqd-read", 1),
             })
         };
         let workers = StorageWorkers {
@@ -100,13 +103,15 @@ impl StorageWorkers {
     }
 
     pub fn configure(&self, settings: &BrokerSettings) {
-        self.readers.set_thread_limit(usize::try_from(settings.num_io_threads).unwrap_or(1));
+        for readers in self.dirs.iter().map(|dir| &dir.readers).chain([&self.readers]) {
+            readers.set_thread_limit(usize::try_from(settings.num_io_threads).unwrap_or(1));
+        }
         self.cleaner.set_thread_limit(usize::try_from(settings.log_cleaner_threads).unwrap_or(1));
     }
 
-    /// The threads for blocking reads.
-    pub fn readers(&self) -> &ThreadPool {
-        &self.readers
+    /// The threads for blocking reads in one directory, or in several. A hung disk cannot take those of another.
+    pub fn readers(&self, dir: Option<usize>) -> &ThreadPool {
+        dir.and_then(|dir| self.dirs.get(dir)).map_or(&self.readers, |dir| &dir.readers)
     }
 
     /// Starts jobs. Each directory gets its writes together, and its flush jobs as one.
@@ -139,7 +144,7 @@ impl StorageWorkers {
             Worker::Recovery(dir) => &self.dirs[dir].recovery,
             Worker::Mover(dir) => &self.dirs[dir].mover,
             Worker::Cleaner => &self.cleaner,
-            Worker::Reader => &self.readers,
+            Worker::Reader => self.readers(job.read_dir()),
             Worker::TimeLookup(dir) => &self.dirs[dir].time_lookups,
             Worker::Validator => &self.validators,
         };

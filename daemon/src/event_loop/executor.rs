@@ -258,6 +258,7 @@ impl EffectExecutor {
     /// Waits for the storage jobs and closes the logs.
     pub fn close_logs(mut self) -> Result<(), String> {
         self.start_storage_jobs();
+        let _watchdog = self.watch_closing();
         self.workers.finish()?;
         self.storage.close()
     }
@@ -300,7 +301,8 @@ impl EffectExecutor {
     pub fn warm(&mut self, conn: ConnId, file: RealFile, position: u64, length: u64) {
         self.metrics.cold_reads += 1;
         let mailbox = self.mailbox.clone();
-        self.workers.readers().run(move || {
+        let dir = self.storage.dir_states().position(|(path, _)| file.path().starts_with(path));
+        self.workers.readers(dir).run(move || {
             file.prefetch(position, length);
             // Reading the range reports an I/O error, which sendfile would confuse with a failed socket.
             let mut buffer = vec![0; 256 * 1024];

@@ -11,6 +11,7 @@ mod peers;
 mod requests;
 mod scrapes;
 mod slow_steps;
+mod stalled_stop;
 
 pub use completion::Completion;
 pub use executor::EffectExecutor;
@@ -209,6 +210,7 @@ impl EventLoop {
         if self.signals_seen > 1 {
             return Ok(Some(LoopExit::Killed));
         }
+        self.check_stalled_stop()?;
         // A broker that is still opening its logs has no requests to finish.
         let stopped = self.executor.stopped || (self.signals_seen > 0 && !self.executor.ready);
         Ok(stopped.then_some(LoopExit::Stopped))

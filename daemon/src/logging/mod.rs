@@ -5,6 +5,7 @@
 
 mod line;
 mod panic;
+mod queue;
 
 pub(crate) use kq_connect::logging::{LogLimit, emit};
 
@@ -12,23 +13,36 @@ use crate::runtime::clock::wall_us;
 use kq::event::Level;
 use kq_connect::logging::{AUDIT, suppressed_messages};
 use line::{Line, level_name};
+use queue::Queue;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 use tracing::field::{Field, Visit};
 use tracing::subscriber::Interest;
 use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
-static LOGGER: Mutex<Option<Logger>> = Mutex::new(None);
+/// How long a flush waits for each output.
+const FILE_FLUSH: Duration = Duration::from_secs(2);
+const STDERR_FLUSH: Duration = Duration::from_millis(500);
+
+static OUTPUTS: Mutex<Outputs> = Mutex::new(Outputs { file: None, stderr: None });
 /// The lowest level that is logged, as the discriminant of [`Level`].
 static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
 static WARNINGS: AtomicU64 = AtomicU64::new(0);
 static ERRORS: AtomicU64 = AtomicU64::new(0);
+
+/// Each output has its own queue, so that a hung disk can still be reported on stderr.
+#[derive(Clone)]
+struct Outputs {
+    file: Option<Arc<Queue>>,
+    stderr: Option<Arc<Queue>>,
+}
 
 /// Numbers of messages since startup.
 pub(crate) struct MessageCounts {
@@ -36,11 +50,18 @@ pub(crate) struct MessageCounts {
     pub errors: u64,
     /// Messages that a [`LogLimit`] has lowered to DEBUG.
     pub suppressed: u64,
+    /// Lines that did not fit the queue of an output.
+    pub dropped: u64,
 }
 
 pub(crate) fn message_counts() -> MessageCounts {
     let [warnings, errors] = [&WARNINGS, &ERRORS].map(|count| count.load(Ordering::Relaxed));
-    MessageCounts { warnings, errors, suppressed: suppressed_messages() }
+    MessageCounts {
+        warnings,
+        errors,
+        suppressed: suppressed_messages(),
+        dropped: queue::DROPPED.load(Ordering::Relaxed),
+    }
 }
 
 fn count(level: Level) {
@@ -53,12 +74,57 @@ fn count(level: Level) {
 }
 
 /// Sends the events and panics of this process to `logger`.
-pub(crate) fn install(logger: Logger) {
+pub(crate) fn install(mut logger: Logger) -> io::Result<()> {
     LEVEL.store(logger.level.unwrap_or(Level::Info) as u8, Ordering::Relaxed);
-    *LOGGER.lock().unwrap_or_else(PoisonError::into_inner) = Some(logger.with_debug());
+    let (is_json, mut outputs) = (logger.is_json, Outputs { file: None, stderr: None });
+    if logger.stderr {
+        outputs.stderr = Some(Queue::start("kqd-stderr", move |line| write_stderr(line, is_json))?);
+    }
+    if logger.file.is_some() {
+        outputs.file = Some(Queue::start("kqd-log", move |line| logger.append(line))?);
+    }
+    *OUTPUTS.lock().unwrap_or_else(PoisonError::into_inner) = outputs;
     // A program that embeds kqd may have its own subscriber, which then gets the events.
     let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(ServerLog));
     panic::install_hook();
+    Ok(())
+}
+
+/// Waits a limited time for the queued messages. Returns false if stderr is blocked.
+pub(crate) fn flush() -> bool {
+    let Outputs { file, stderr } = outputs();
+    if let Some(file) = file {
+        file.flush(FILE_FLUSH);
+    }
+    stderr.is_none_or(|stderr| stderr.flush(STDERR_FLUSH))
+}
+
+/// Prints the reason for an exit, which a blocked stderr must not prevent.
+pub(crate) fn print_failure(why: &str) {
+    match Queue::start("kqd-exit", |line| drop(writeln!(io::stderr(), "kqd: {}", line.message))) {
+        Ok(queue) => {
+            queue.push(Level::Error, why);
+            queue.flush(FILE_FLUSH);
+        }
+        Err(_) => eprintln!("kqd: {why}"),
+    }
+}
+
+fn outputs() -> Outputs {
+    OUTPUTS.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+fn enqueue(level: Level, message: &str) {
+    count(level);
+    let Outputs { file, stderr } = outputs();
+    file.into_iter().chain(stderr).for_each(|queue| queue.push(level, message));
+}
+
+/// Waits for room before it takes the lock of stderr, which other threads may need.
+fn write_stderr(line: Line<'_>, is_json: bool) {
+    let stderr = io::stderr();
+    let _ = rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&stderr, PollFlags::OUT)], None));
+    let _ = stderr.lock().write_all(line.format_within(is_json, STDERR_BYTES_MAX).as_bytes());
 }
 
 /// Sets the lowest level that is logged. A change is logged at any level, because it explains missing messages.
@@ -67,9 +133,7 @@ pub(crate) fn set_level(level: Level) {
         return;
     }
     LEVEL.store(level as u8, Ordering::Relaxed);
-    if let Some(logger) = LOGGER.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
-        logger.info(&format!("log level changed to {}", level_name(level)));
-    }
+    enqueue(Level::Info, &format!("log level changed to {}", level_name(level)));
 }
 
 struct ServerLog;
@@ -103,10 +167,8 @@ impl<S: Subscriber> Layer<S> for ServerLog {
         let metadata = event.metadata();
         let mut text = EventText(if is_own(metadata) { String::new() } else { format!("{}: ", metadata.target()) });
         event.record(&mut text);
-        let mut logger = LOGGER.lock().unwrap_or_else(PoisonError::into_inner);
-        if let (Some(logger), Some(level)) = (logger.as_mut(), level_of(metadata)) {
-            count(level);
-            logger.write(level, &text.0);
+        if let Some(level) = level_of(metadata) {
+            enqueue(level, &text.0);
         }
     }
 }

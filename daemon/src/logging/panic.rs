@@ -1,29 +1,28 @@
 //! Writes panics of any thread to `server.log`. A service's stderr is often discarded.
 
-use super::LOGGER;
-use super::line::Line;
-use crate::runtime::clock::wall_us;
 use kq::event::Level;
 use std::backtrace::Backtrace;
 use std::panic::PanicHookInfo;
+use std::sync::Once;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Once, TryLockError};
 use std::thread;
-use std::time::Duration;
 
 /// Number of panics that are logged with a backtrace. Capturing one is slow, and a caught panic may repeat.
 const BACKTRACES_MAX: usize = 10;
-/// How long the hook waits for the logger. The panicking thread may hold the lock itself.
-const LOCK_WAIT_MS: u32 = 500;
 
-/// Adds the hook. The previous one still runs, and prints the panic to stderr.
+/// Adds the hook. The previous one still runs, and prints the panic to stderr unless that is blocked.
 pub(super) fn install_hook() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
         let previous = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
-            write(&describe(info));
-            previous(info);
+            super::count(Level::Error);
+            if let Some(file) = super::outputs().file {
+                file.push(Level::Error, &describe(info));
+            }
+            if super::flush() {
+                previous(info);
+            }
         }));
     });
 }
@@ -44,24 +43,6 @@ fn describe(info: &PanicHookInfo<'_>) -> String {
     message
 }
 
-fn write(message: &str) {
-    for _ in 0..LOCK_WAIT_MS {
-        let mut guard = match LOGGER.try_lock() {
-            Ok(guard) => guard,
-            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            Err(TryLockError::WouldBlock) => {
-                thread::sleep(Duration::from_millis(1));
-                continue;
-            }
-        };
-        if let Some(logger) = guard.as_mut() {
-            super::count(Level::Error);
-            logger.append(Line { time_ms: wall_us() / 1000, level: Level::Error, message });
-        }
-        return;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use crate::logging::{Logger, install};
@@ -71,7 +52,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (path, mut logger) = (dir.path().join("server.log"), Logger::new());
         logger.open(&path, u64::MAX, 0).unwrap();
-        install(logger);
+        install(logger).unwrap();
         let thread = std::thread::Builder::new().name("kqd-test".into());
         assert!(thread.spawn(|| std::panic::panic_any("expected\nin this test")).unwrap().join().is_err());
         let log = std::fs::read_to_string(&path).unwrap();

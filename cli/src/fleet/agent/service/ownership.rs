@@ -2,7 +2,7 @@
 
 use super::Deployment;
 use kq::config::REMOTE_CACHE_DIR;
-use kq::log::checkpoint::{CACHE_TRUSTED, CLEAN_SHUTDOWN, META_PROPERTIES, WRITE_AHEAD_PREFIX};
+use kq::log::checkpoint::{CLEAN_SHUTDOWN, META_PROPERTIES, WRITE_AHEAD_PREFIX};
 use kq::log::{METADATA_FILE, is_deleted_dir, parse_dir_name};
 use std::fs;
 use std::io;
@@ -17,8 +17,9 @@ pub fn is_data(path: &Path) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(&name);
     let of_partition = parse_dir_name(name).is_some() && path.join(METADATA_FILE).is_file();
     let file = name.ends_with("-checkpoint")
+        || name.starts_with(".kq_")
         || name.starts_with(WRITE_AHEAD_PREFIX)
-        || [META_PROPERTIES, CLEAN_SHUTDOWN, CACHE_TRUSTED, ".lock"].contains(&name);
+        || [META_PROPERTIES, CLEAN_SHUTDOWN, ".lock"].contains(&name);
     of_partition || is_deleted_dir(name) || file || name == REMOTE_CACHE_DIR || name.starts_with(METADATA_BACKUP)
 }
 

@@ -1,0 +1,32 @@
+//! The probe: a small synced write by the flusher, which shows that an idle log directory still works.
+
+use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
+
+const PROBE_FILE: &str = ".kq_probe";
+
+pub(super) struct Probe {
+    /// The duration of the write and its sync.
+    pub elapsed_us: DiskResult<u64>,
+    pub space: DiskResult<Option<DiskSpace>>,
+    pub file_system: Option<u64>,
+}
+
+impl Probe {
+    /// Blocks.
+    pub fn run<D: Disk>(disk: &D) -> Probe {
+        Probe { elapsed_us: write(disk), space: disk.space(), file_system: disk.file_system() }
+    }
+}
+
+/// Overwrites the file, which needs no free space. It is never read, so its name need not be durable.
+fn write<D: Disk>(disk: &D) -> DiskResult<u64> {
+    let file = match disk.open(PROBE_FILE) {
+        Err(error) if error.kind == DiskErrorKind::NotFound => disk.create(PROBE_FILE)?,
+        opened => opened?,
+    };
+    let started = disk.elapsed_us();
+    // Some file systems skip a write that changes nothing.
+    file.write_at(&[started.to_be_bytes().as_slice()], 0)?;
+    file.sync()?;
+    Ok(disk.elapsed_us() - started)
+}
