@@ -106,6 +106,7 @@ conversions! {
         }
         // The released node returns these from methods of their own.
         step::Effect::Restart { seed: Some(_), .. }
+        | step::Effect::RelieveDir { .. }
         | step::Effect::Remote(_)
         | step::Effect::Scrub(_)
         | step::Effect::Source(_)

@@ -57,6 +57,16 @@ pub(crate) struct HealingSettings {
 }
 
 impl HealingSettings {
+    /// The reserve of a file system of this size.
+    pub fn reserve_of(&self, total_bytes: u64) -> u64 {
+        u64::try_from(self.reserve_bytes).unwrap_or((total_bytes / 50).clamp(4 << 20, 2 << 30))
+    }
+
+    /// Whether half of the reserve is used. Followers leave the rest to internal topics.
+    pub fn is_reserve_low(&self, total_bytes: u64, usable_bytes: u64) -> bool {
+        usable_bytes < self.reserve_of(total_bytes) / 2
+    }
+
     pub fn of(broker: &BrokerSettings) -> HealingSettings {
         let text = |name: &str| broker.value(name).unwrap_or_default().trim();
         HealingSettings {

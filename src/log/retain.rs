@@ -133,10 +133,10 @@ impl<D: Disk> Log<D> {
         self.pending_deletes.first().map(|d| d.since.saturating_add(self.config.file_delete_delay_ms))
     }
 
-    /// Whether the active segment is below the log start offset in a log without a cleanup policy, such as the local
-    /// part of a tiered one. Nothing else would ever remove that segment.
+    /// Whether the active segment is below the log start offset. It would otherwise keep its space until it expires,
+    /// or forever in a log without a cleanup policy, such as the local part of a tiered one.
     fn is_fully_trimmed(&self) -> bool {
-        !self.config.delete && !self.config.compact && self.active_segment().size > 0 && self.end <= self.start
+        (self.config.delete || !self.config.compact) && self.active_segment().size > 0 && self.end <= self.start
     }
 
     /// Number of leading segments older than `retention.ms`.

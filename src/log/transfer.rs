@@ -57,6 +57,15 @@ impl<D: Disk> Transfer<D> {
     /// # Errors
     /// Any disk error.
     pub fn catch_up(&mut self) -> DiskResult<u64> {
+        self.copy_files(None)
+    }
+
+    /// Like [`Transfer::catch_up`], but copies at most `bytes_max`, and syncs them.
+    pub(crate) fn step(&mut self, bytes_max: u64) -> DiskResult<u64> {
+        self.copy_files(Some(bytes_max))
+    }
+
+    fn copy_files(&mut self, step_bytes: Option<u64>) -> DiskResult<u64> {
         let mut bytes = 0;
         let names = self.from.list(&self.dir)?;
         // A roll cuts a segment's file to its size before it creates the next one.
@@ -68,7 +77,14 @@ impl<D: Disk> Transfer<D> {
                 }
                 _ => u64::MAX,
             };
-            bytes += self.copy(name, end_max)?;
+            let copied = self.copy(name, end_max, step_bytes.unwrap_or(u64::MAX) - bytes)?;
+            if step_bytes.is_some() && copied > 0 {
+                self.to.open(&format!("{}/{name}", self.future))?.sync()?;
+            }
+            bytes += copied;
+            if step_bytes == Some(bytes) {
+                break;
+            }
         }
         Ok(bytes)
     }
@@ -91,7 +107,7 @@ impl<D: Disk> Transfer<D> {
         let names = self.from.list(&self.dir)?;
         for name in names.iter().filter(|name| is_replaced(name)) {
             self.copied.remove(name);
-            self.copy(name, u64::MAX)?;
+            self.copy(name, u64::MAX, u64::MAX)?;
         }
         for name in self.to.list(&self.future)? {
             let path = format!("{}/{name}", self.future);
@@ -119,8 +135,8 @@ impl<D: Disk> Transfer<D> {
         remove_folder(&self.to, &self.future)
     }
 
-    /// Copies the new part of a file, up to the position `end_max`.
-    fn copy(&mut self, name: &str, end_max: u64) -> DiskResult<u64> {
+    /// Copies at most `bytes_max` of the new part of a file, up to the position `end_max`.
+    fn copy(&mut self, name: &str, end_max: u64, bytes_max: u64) -> DiskResult<u64> {
         let source = match self.from.open(&format!("{}/{name}", self.dir)) {
             Ok(source) => source,
             Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(0),
@@ -132,6 +148,7 @@ impl<D: Disk> Transfer<D> {
         let end = source.len()?.min(end_max);
         // A file that shrank was preallocated and has since been written in place, so copy it again.
         let from = copied_bytes.filter(|copied_bytes| *copied_bytes <= end).unwrap_or(0);
+        let end = end.min(from.saturating_add(bytes_max));
         let mut at = from;
         let mut chunk = vec![0; CHUNK_BYTES.min(usize::try_from(end.saturating_sub(at)).unwrap_or(CHUNK_BYTES))];
         while at < end {

@@ -61,6 +61,10 @@ pub enum Effect<'a> {
         /// The index of the destination directory.
         dir: usize,
     },
+    /// Start a move as `Carry` does, if this directory's disk is nearly full and another has space.
+    RelieveDir {
+        dir: usize,
+    },
     /// Copy the rest and promote the future log. On failure the log stays in its directory. Completed by
     /// `Input::Opened`, unless the move is cancelled or the log is reopened first. With its current generation, the
     /// log remains usable: its other effects are only delayed.

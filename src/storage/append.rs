@@ -49,6 +49,7 @@ impl<D: Disk> StorageManager<D> {
         pass.appends.sort_by_key(|append| append.log);
         for batches in pass.appends.chunk_by_mut(|a, b| a.log == b.log && a.generation == b.generation) {
             let log = batches[0].log;
+            self.count_appended(batches);
             self.append_or_hold(now, batches, &mut pass.buffers);
             if !self.uses_writers && self.holds.is_over_limit() {
                 self.wait_for_jobs(now, log);
@@ -118,6 +119,7 @@ impl<D: Disk> StorageManager<D> {
         if error.kind != DiskErrorKind::Full {
             self.disk_failed(dir, error);
         }
+        self.sample_space_after(dir, error);
         storage_error(error)
     }
 

@@ -4,6 +4,7 @@ use super::delete::Removal;
 use super::flush::{Flusher, LogOffset, Task};
 use super::ignore_missing;
 use super::recover::OpenJob;
+use super::reserve::{Reserve, release_file};
 use super::wal::{self, Background};
 use crate::event::StorageError;
 use crate::log::checkpoint::{
@@ -40,6 +41,7 @@ pub struct LogDir<D: Disk> {
     /// Partition directories found at startup that the node has not opened yet.
     pub(super) unopened: BTreeSet<String>,
     pub(super) log_count: usize,
+    pub(super) reserve: Reserve,
     /// Partitions whose entries in the checkpoint files describe an earlier topic of the same name. The files are
     /// rewritten before such a log is created, or a crash would let it inherit the entries.
     pub(super) stale: BTreeSet<(String, Partition)>,
@@ -102,7 +104,12 @@ impl<D: Disk> LogDir<D> {
         accepts_damage: bool,
     ) -> DiskResult<Self> {
         drop_untrusted_cache(&disk)?;
-        let replayed = wal::replay(&disk, accepts_damage)?;
+        let replayed = match wal::replay(&disk, accepts_damage) {
+            Err(error) if error.kind == DiskErrorKind::Full && release_file(&disk).is_ok() => {
+                wal::replay(&disk, accepts_damage)?
+            }
+            replayed => replayed?,
+        };
         let mut recovery_points = read_offsets(&disk, RECOVERY_POINTS)?;
         let (deleted, names): (Vec<String>, Vec<String>) =
             disk.list("")?.into_iter().partition(|name| is_deleted_dir(name));
@@ -128,6 +135,7 @@ impl<D: Disk> LogDir<D> {
             cleaner_offsets: read_offsets(&disk, CLEANED)?,
             high_watermarks: read_offsets(&disk, HIGH_WATERMARKS)?,
             log_count: unopened.len(),
+            reserve: Reserve::default(),
             unopened,
             stale,
             opens_after_checkpoint: Vec::new(),

@@ -9,6 +9,7 @@ use super::open::OpenRequest;
 use super::promotion::PromoteJob;
 use super::query::{self, ReadJob};
 use super::recover::{OpenJob, OpenResult};
+use super::reserve::{SpaceJob, SpaceSample};
 use super::strays::StrayScan;
 use super::truncate::TruncatedLog;
 use super::wal::{BackgroundJob, BackgroundResult};
@@ -133,6 +134,7 @@ pub(super) enum Work<D: Disk> {
     Open(Box<OpenJob<D>>),
     Reload(Box<TruncatedLog<D>>),
     Copy(Box<CopyJob<D>>),
+    Space(SpaceJob<D>),
     Promote { log: LogId, id: u64, job: SharedJob<PromoteJob<D>> },
     AbandonCopy(Box<Transfer<D>>),
     Compact(Box<CompactJob<D>>),
@@ -167,6 +169,8 @@ pub(super) enum Outcome<D: Disk> {
         id: u64,
     },
     Copied(Box<FutureLog<D>>),
+    CopyPaused(Box<CopyJob<D>>),
+    Space(SpaceSample),
     Compacted(Box<CompactResult<D>>),
     Discarded {
         dir: usize,
@@ -234,7 +238,8 @@ impl<D: Disk> Job<D> {
             }
             Work::Open(job) => job.run(),
             Work::Reload(log) => Outcome::Opened(Box::new(log.reload())),
-            Work::Copy(job) => Outcome::Copied(Box::new(job.run())),
+            Work::Copy(job) => job.run(),
+            Work::Space(job) => Outcome::Space(job.run()),
             Work::Promote { log, id, job } => {
                 job.run();
                 Outcome::Rolled { log, id }

@@ -11,6 +11,7 @@
 //! 3. Pass each job's result to [`StorageManager::complete`], and call [`StorageManager::tick`] at [`StorageManager::deadline`].
 
 mod append;
+mod balance;
 mod batch;
 mod checkpoint;
 mod cleaner;
@@ -29,6 +30,7 @@ mod probe;
 mod promotion;
 mod query;
 mod recover;
+mod reserve;
 mod roll;
 mod shutdown;
 mod strays;
@@ -102,6 +104,9 @@ pub struct StorageManager<D: Disk> {
     cleaner: compaction::Cleaner<D>,
     /// The target directory of each log that is moving.
     move_targets: BTreeMap<LogId, usize>,
+    pacer: moves::Pacer<D>,
+    relief: balance::Relief,
+    healing: crate::config::internal::HealingSettings,
     /// Future logs that have caught up and wait to be promoted.
     future_logs: BTreeMap<LogId, moves::FutureLog<D>>,
     promotions: BTreeMap<LogId, promotion::Promotion<D>>,
@@ -184,6 +189,9 @@ impl<D: Disk> StorageManager<D> {
             busy: BTreeSet::new(),
             cleaner: compaction::Cleaner::default(),
             move_targets: BTreeMap::new(),
+            pacer: moves::Pacer::new(),
+            relief: balance::Relief::default(),
+            healing: crate::config::internal::HealingSettings::of(settings),
             future_logs: BTreeMap::new(),
             promotions: BTreeMap::new(),
             loaded: Vec::new(),
@@ -233,6 +241,8 @@ impl<D: Disk> StorageManager<D> {
             let mut entries = settings.log_dirs.iter().zip(&self.real_paths);
             dir.cordoned = entries.any(|(entry, path)| *path == dir.path && settings.is_cordoned(entry));
         }
+        self.pacer.configure(settings);
+        self.healing = crate::config::internal::HealingSettings::of(settings);
     }
 
     /// Sets the delay from a sync to the checkpoint of the recovery points.
@@ -305,6 +315,7 @@ impl<D: Disk> StorageManager<D> {
                 );
             }
             Effect::Carry { log, generation, dir } => self.start_move(log, generation, dir),
+            Effect::RelieveDir { dir } => self.relieve_dir(now, dir),
             Effect::Settle { log, generation } => self.promote_future_log(log, generation),
             Effect::Configure { log, config } => {
                 if let Some(promotion) = self.promotions.get_mut(&log) {
@@ -351,6 +362,8 @@ impl<D: Disk> StorageManager<D> {
             Outcome::Written { log, id, .. } | Outcome::Rolled { log, id } => self.job_done(now, log, id),
             Outcome::WriteAhead(done) => self.write_ahead_job_done(now, *done),
             Outcome::Copied(future) => self.copied(*future),
+            Outcome::CopyPaused(job) => self.copy_paused(now, job),
+            Outcome::Space(sample) => self.space_job_done(now, sample),
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
             Outcome::Answer { token, answer } => {
@@ -373,6 +386,8 @@ impl<D: Disk> StorageManager<D> {
             .into_iter()
             .flatten()
             .chain(self.watch.check_at)
+            .chain(self.pacer.deadline())
+            .chain(self.dirs.iter().filter_map(|dir| dir.reserve.sample_at))
             .chain(self.cleaner.deadline())
             .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
             .min()
@@ -388,6 +403,8 @@ impl<D: Disk> StorageManager<D> {
         if self.timers.retry_at.take_if(|at| *at <= now).is_some() {
             self.retry_checkpoints();
         }
+        self.sample_due_space(now);
+        self.pace_moves(now);
         if self.timers.sweep_at.is_some_and(|at| at <= now) {
             self.sweep(now, now, None);
         }
@@ -471,6 +488,7 @@ impl<D: Disk> StorageManager<D> {
     /// Logs a disk error. An IO error also takes the directory offline; a full disk does not.
     fn disk_failed(&mut self, dir: usize, error: &DiskError) {
         self.report(Level::Error, error.what.clone());
+        self.sample_space_after(dir, error);
         if error.kind == DiskErrorKind::Io && self.dirs[dir].online {
             self.take_dir_offline(dir);
             let path = self.dirs[dir].path.display();

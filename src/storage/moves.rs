@@ -1,17 +1,47 @@
 //! Moving a log to another log directory (KIP-113). A job copies it to a future log while it is in use. Its
 //! [promotion](super::promotion) then completes the move.
+//!
+//! A throttled copy is a series of jobs. The promotion copies whatever is left, so the series may end at any point.
 
-use super::job::{Work, Worker};
+use super::job::{Outcome, Work, Worker};
 use super::{StorageManager, checkpoint_key};
+use crate::config::BrokerSettings;
 use crate::event::{Level, LogName};
-use crate::log::{Disk, DiskResult, Log, Transfer};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Transfer};
 use crate::step::Input;
-use crate::types::{LogId, Offset};
+use crate::types::{LogId, Millis, Offset};
+use std::collections::VecDeque;
 
 /// A future log has caught up once a round copies no more than this.
 const CAUGHT_UP_BYTES: u64 = 4 << 20;
 /// A log that grows as fast as it is copied is paused anyway after this many rounds.
 const COPY_ROUNDS_MAX: usize = 16;
+const STEPS_PER_SECOND: u64 = 4;
+const STEP_MS: Millis = 1_000 / STEPS_PER_SECOND as Millis;
+
+/// Throttled copies, which share the node's rate.
+pub(super) struct Pacer<D: Disk> {
+    /// `replica.alter.log.dirs.io.max.bytes.per.second`, if it sets a limit.
+    rate: Option<u64>,
+    /// Copies that wait for their next step. Those that have begun come first, so that they finish early.
+    waiting: VecDeque<Box<CopyJob<D>>>,
+    next_at: Millis,
+}
+
+impl<D: Disk> Pacer<D> {
+    pub fn new() -> Self {
+        Pacer { rate: None, waiting: VecDeque::new(), next_at: 0 }
+    }
+
+    pub fn configure(&mut self, settings: &BrokerSettings) {
+        let text = settings.value("replica.alter.log.dirs.io.max.bytes.per.second").unwrap_or_default();
+        self.rate = text.trim().parse::<u64>().ok().filter(|rate| *rate < i64::MAX as u64);
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        (!self.waiting.is_empty()).then_some(self.next_at)
+    }
+}
 
 /// A copy that has nearly caught up, or the reason why there is none.
 pub(super) struct FutureLog<D: Disk> {
@@ -22,6 +52,8 @@ pub(super) struct FutureLog<D: Disk> {
     pub copy: DiskResult<Transfer<D>>,
     /// Once its promotion is requested: the id of the latest checkpoint for it, and the log start offset in that.
     pub checkpoint: Option<(u64, Offset)>,
+    /// The part of its time that the last step did not need.
+    unused_ms: Millis,
 }
 
 pub(super) struct CopyJob<D: Disk> {
@@ -33,29 +65,58 @@ pub(super) struct CopyJob<D: Disk> {
     target: DiskResult<D>,
     /// See [`Transfer::with_preallocation`].
     preallocated: Option<(Offset, u32)>,
+    /// The result of the earlier steps.
+    copy: Option<Transfer<D>>,
+    /// The most that this step copies. `None` is unthrottled, and 0 ends the copy.
+    step_bytes: Option<u64>,
+    /// The size of the log at the previous step.
+    log_bytes: u64,
 }
 
 impl<D: Disk> CopyJob<D> {
-    pub fn run(self) -> FutureLog<D> {
-        let copy = self.target.and_then(|target| Transfer::begin(self.source, target, &self.name));
-        let copy = copy.and_then(|copy| catch_up(copy.with_preallocation(self.preallocated)));
-        FutureLog { log: self.log, generation: self.generation, name: self.name, dir: self.dir, copy, checkpoint: None }
-    }
-}
-
-/// Copies and syncs until little is left. A failed copy is removed.
-fn catch_up<D: Disk>(mut copy: Transfer<D>) -> DiskResult<Transfer<D>> {
-    for _ in 0..COPY_ROUNDS_MAX {
-        match copy.catch_up().and_then(|bytes| copy.sync().map(|()| bytes)) {
-            Ok(bytes) if bytes <= CAUGHT_UP_BYTES => break,
-            Ok(_) => {}
+    /// A failed copy is removed.
+    pub fn run(mut self: Box<Self>) -> Outcome<D> {
+        let (copy, unused_ms) = match self.advance() {
+            Ok(None) => return Outcome::CopyPaused(self),
+            Ok(Some(unused_ms)) => (Ok(self.copy.take().expect("the copy has begun")), unused_ms),
             Err(error) => {
-                let _ = copy.abandon();
-                return Err(error);
+                let _ = self.copy.take().map(Transfer::abandon);
+                (Err(error), 0)
+            }
+        };
+        let CopyJob { log, generation, name, dir, .. } = *self;
+        Outcome::Copied(Box::new(FutureLog { log, generation, name, dir, copy, checkpoint: None, unused_ms }))
+    }
+
+    /// Returns the unused time of the step, or `None` if another has to follow.
+    fn advance(&mut self) -> DiskResult<Option<Millis>> {
+        let target = self.target.clone()?;
+        let copy = match self.copy.take() {
+            Some(copy) => copy,
+            None => Transfer::begin(self.source.clone(), target, &self.name)?.with_preallocation(self.preallocated),
+        };
+        let copy = self.copy.insert(copy);
+        match self.step_bytes {
+            None => catch_up(copy).map(|()| Some(0)),
+            Some(0) => Ok(Some(0)),
+            Some(bytes) => {
+                let unused = bytes - copy.step(bytes)?;
+                Ok((unused > 0).then_some((unused / bytes.div_ceil(STEP_MS as u64)) as Millis))
             }
         }
     }
-    Ok(copy)
+}
+
+/// Copies and syncs until little is left.
+fn catch_up<D: Disk>(copy: &mut Transfer<D>) -> DiskResult<()> {
+    for _ in 0..COPY_ROUNDS_MAX {
+        let bytes = copy.catch_up()?;
+        copy.sync()?;
+        if bytes <= CAUGHT_UP_BYTES {
+            break;
+        }
+    }
+    Ok(())
 }
 
 impl<D: Disk> StorageManager<D> {
@@ -77,6 +138,7 @@ impl<D: Disk> StorageManager<D> {
         let Ok((from, open)) = self.open_log(log, generation) else { return };
         let is_preallocated = open.has_spare_room() || open.config().preallocate;
         let preallocated = open.segments().last().filter(|_| is_preallocated);
+        let log_bytes = open.size_bytes();
         if from == dir {
             return;
         }
@@ -86,8 +148,60 @@ impl<D: Disk> StorageManager<D> {
         self.report(Level::Info, format!("moving {} to {}", name.dir_name(), self.dirs[dir].path.display()));
         let source = self.dirs[from].disk.clone();
         let target = self.dirs[dir].mark_in_use().map(|()| self.dirs[dir].disk.clone());
-        let job = CopyJob { log, generation, name, dir, source, target, preallocated };
-        self.spawn(Worker::Mover(dir), Work::Copy(Box::new(job)));
+        let (copy, step_bytes) = (None, None);
+        let job = CopyJob { log, generation, name, dir, source, target, preallocated, copy, step_bytes, log_bytes };
+        if self.copy_rate(&job).is_some() {
+            self.pacer.waiting.push_back(Box::new(job));
+        } else {
+            self.spawn_copy(Box::new(job), None);
+        }
+    }
+
+    pub(super) fn copy_paused(&mut self, now: Millis, job: Box<CopyJob<D>>) {
+        self.pacer.waiting.push_front(job);
+        self.pace_moves(now);
+    }
+
+    /// Starts the next step of a throttled copy, if that is due.
+    pub(super) fn pace_moves(&mut self, now: Millis) {
+        if self.pacer.deadline().is_none_or(|at| at > now) {
+            return;
+        }
+        for mut job in std::mem::take(&mut self.pacer.waiting) {
+            let log_bytes = self.open_log(job.log, job.generation).map(|(_, open)| open.size_bytes());
+            let is_redirected =
+                self.entry(job.log).and_then(|entry| entry.deferred_move).is_some_and(|to| to != job.dir);
+            let Some(log_bytes) = log_bytes.ok().filter(|_| !is_redirected && self.dirs[job.dir].online) else {
+                self.spawn_copy(job, Some(0));
+                continue;
+            };
+            match self.copy_rate(&job) {
+                None => self.spawn_copy(job, None),
+                Some(_) if self.pacer.next_at > now => self.pacer.waiting.push_back(job),
+                Some(rate) => {
+                    // No operator watches an automatic move, so it has to outrun the producers.
+                    let growth = if self.is_relief(&job) { log_bytes.saturating_sub(job.log_bytes) } else { 0 };
+                    (job.log_bytes, self.pacer.next_at) = (log_bytes, now + STEP_MS);
+                    self.spawn_copy(job, Some((rate / STEPS_PER_SECOND).max(1) + growth));
+                }
+            }
+        }
+    }
+
+    fn is_relief(&self, job: &CopyJob<D>) -> bool {
+        self.relief.current == Some((job.log, job.dir))
+    }
+
+    fn copy_rate(&self, job: &CopyJob<D>) -> Option<u64> {
+        if self.is_relief(job) { Some(self.healing.copy_bytes_per_second) } else { self.pacer.rate }
+    }
+
+    fn spawn_copy(&mut self, mut job: Box<CopyJob<D>>, step_bytes: Option<u64>) {
+        if self.dirs[job.dir].health.is_full {
+            job.target = Err(DiskError { kind: DiskErrorKind::Full, what: "the log directory is full".to_owned() });
+        }
+        job.step_bytes = step_bytes;
+        self.spawn(Worker::Mover(job.dir), Work::Copy(job));
     }
 
     pub(super) fn start_deferred_move(&mut self, log: LogId) {
@@ -100,6 +214,7 @@ impl<D: Disk> StorageManager<D> {
 
     pub(super) fn copied(&mut self, future: FutureLog<D>) {
         let (log, generation, dir) = (future.log, future.generation, future.dir);
+        self.pacer.next_at -= future.unused_ms;
         self.busy.remove(&log);
         self.move_targets.remove(&log);
         let failure = match &future.copy {

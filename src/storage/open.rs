@@ -127,7 +127,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// The directory that holds the log; the one that the metadata names if several do. A new log goes where the
-    /// metadata wants it, or else to the directory with the fewest logs, and to a cordoned one only as a last resort.
+    /// metadata wants it, or else to [`StorageManager::dir_for_new_log`].
     fn choose_dir(&mut self, request: &OpenRequest) -> Option<usize> {
         let assigned = request.dir.filter(|dir| *dir < self.dirs.len());
         let name = request.name.dir_name();
@@ -150,9 +150,7 @@ impl<D: Disk> StorageManager<D> {
         if request.must_exist {
             return None;
         }
-        let online = (0..self.dirs.len()).filter(|dir| self.dirs[*dir].online);
-        let dir =
-            assigned.or_else(|| online.min_by_key(|dir| (self.dirs[*dir].cordoned, self.dirs[*dir].log_count)))?;
+        let dir = assigned.or_else(|| self.dir_for_new_log(request.log))?;
         self.dirs[dir].log_count += 1;
         Some(dir)
     }

@@ -1,4 +1,4 @@
-//! Has the flusher remove the files of deleted segments once `file.delete.delay.ms` has passed.
+//! Has the flusher remove the files of deleted segments once `file.delete.delay.ms` has passed, or the disk is full.
 
 use super::flush::Task;
 use super::{Entry, StorageManager};
@@ -18,11 +18,13 @@ impl<D: Disk> StorageManager<D> {
         }
         let mut budget = SWEEP_LOGS_MAX;
         for entry in &mut self.entries {
-            let Some(Entry { dir, log: Some(open), .. }) = entry.as_deref_mut() else { continue };
+            let Some(Entry { dir, log: Some(open), start, .. }) = entry.as_deref_mut() else { continue };
             let state = &mut self.dirs[*dir];
             if !state.online || only_dir.is_some_and(|only| only != *dir) {
                 continue;
             }
+            let is_checkpointed = *start >= Some(open.start());
+            let due = if state.health.is_full && is_checkpointed { Millis::MAX } else { due };
             if open.sweep_due().is_some_and(|at| at <= due) {
                 if budget == 0 {
                     self.timers.sweep_at = Some(now + SWEEP_PAUSE_MS);

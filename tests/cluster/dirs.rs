@@ -35,7 +35,7 @@ impl Dirs {
     }
 }
 
-fn move_replica(client: &mut Client, dir: &Path, partition: i32) -> i16 {
+pub fn move_replica(client: &mut Client, dir: &Path, partition: i32) -> i16 {
     let path = dir.display().to_string();
     let topics = vec![AlterReplicaLogDirTopic { name: "t".into(), partitions: vec![partition] }];
     let request = AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path: path.into(), topics }] };

@@ -33,6 +33,7 @@ mod roles;
 mod sendfile;
 mod settings;
 mod slow_disk;
+mod space;
 mod start;
 mod tiered;
 mod txn_apis;

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A disk with fewer free bytes than this counts as full for a producer of 512 KiB batches.
-const FULL_BYTES: u64 = 1 << 20;
+/// A disk with fewer free bytes than this counts as full: producers are refused near its reserve of 4 MiB.
+const FULL_BYTES: u64 = 6 << 20;
 const STALL: Duration = Duration::from_secs(5);
 
 /// Cuts the power of several brokers at once. Their disks keep only the data already written to them.

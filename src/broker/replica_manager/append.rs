@@ -1,5 +1,6 @@
 //! The one append path of a leader, for producers' batches and coordinators' batches alike.
 
+use super::space::lacks_space;
 use super::{ReplicaManager, SequenceRange};
 use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
@@ -113,14 +114,16 @@ impl ReplicaManager {
         if let Some(bytes) = &batch {
             hosted.record_pre_leadership_batch(now, bytes);
         }
-        let is_restoring = is_being_restored(cx.image, hosted);
+        let (is_restoring, is_full) = (is_being_restored(cx.image, hosted), lacks_space(cx, hosted));
         let leader = hosted.leader_mut()?;
-        if is_restoring || (acks == -1 && leader.is_under_min_isr()) {
+        if is_restoring || is_full || (acks == -1 && leader.is_under_min_isr()) {
             if let Some(bytes) = &batch {
                 leader.record_retriable_rejection(now, bytes);
             }
             if is_restoring {
                 return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, "the partition is being restored"));
+            } else if is_full {
+                return Err(self.refuse_for_space(now, log));
             }
             return Err(ErrorCode::NotEnoughReplicas.into());
         }

@@ -21,6 +21,7 @@ impl ReplicaManager {
         response: FetchPartitionResponse<'a>,
         is_verified: bool,
     ) {
+        let response = self.drop_batches_if_full(cx, log, response);
         let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         self.traffic.replication_bytes_in += response.batches.len() as u64;
         if !response.batches.is_empty() && Self::is_follower_throttled(cx.image, cx.node, hosted) {

@@ -201,9 +201,11 @@ impl ReplicaManager {
         }
         if let Some(start) = moved {
             self.save_producers_below(cx, log, start);
-            // The segments of a tiered log do not wait for the next retention pass.
+            // The segments of a tiered log, or on a full disk, do not wait for the next retention pass.
             let is_open = |hosted: &&HostedPartition| matches!(hosted.state, State::Online(_) | State::Following(_));
-            if let Some(hosted) = self.hosted(log).filter(is_open).filter(|hosted| hosted.remote.settings.is_tiered) {
+            if let Some(hosted) = self.hosted(log).filter(is_open)
+                && (hosted.remote.settings.is_tiered || super::space::full_dir(cx, hosted).is_some())
+            {
                 request_cleanup(cx, log, hosted);
             }
         }

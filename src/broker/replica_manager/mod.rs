@@ -16,6 +16,7 @@ mod partition;
 mod pre_leadership;
 mod rejected_sequences;
 mod replication;
+mod space;
 mod tiered;
 mod traffic;
 mod transactions;
@@ -48,6 +49,7 @@ pub struct ReplicaManager {
     /// All logs found at startup had been closed cleanly.
     stopped_cleanly: bool,
     dirs: log_dirs::LogDirs,
+    full_dirs: space::FullDirs,
     replication: replication::Replication,
     proposals: isr::IsrProposals,
     resignations: isr_self_removal::Resignations,

@@ -279,6 +279,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "mirror.oauthbearer.allowed.urls",
     "port",
     "process.roles",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
     "schema.registry.listener",
     "schema.registry.security.listener",
     "schema.registry.topic",

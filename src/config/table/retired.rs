@@ -1,7 +1,7 @@
 //! Settings that existing files may contain but Kafka 4.4's own table does not: legacy, plugin and dynamic-only
 //! settings.
 
-use super::ignore_reasons::{METRICS, REPLICATION_QUOTAS, RETIRED, ZOOKEEPER};
+use super::ignore_reasons::{METRICS, RETIRED, ZOOKEEPER};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
@@ -38,7 +38,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("port", Kind::Int, None, Rule::Any, "Legacy way to set the port to listen on, used only if listeners is not set.").unlisted(),
     Setting::new("quota.consumer.default", Kind::Long, None, Rule::Any, "Legacy default byte rate quota for consumers.").unlisted().ignored(RETIRED),
     Setting::new("quota.producer.default", Kind::Long, None, Rule::Any, "Legacy default byte rate quota for producers.").unlisted().ignored(RETIRED),
-    Setting::new("replica.alter.log.dirs.io.max.bytes.per.second", Kind::Long, Some("9223372036854775807"), Rule::Any, "Rate limit for moving replicas between log directories.").unlisted().cluster_wide().ignored(REPLICATION_QUOTAS),
+    Setting::new("replica.alter.log.dirs.io.max.bytes.per.second", Kind::Long, Some("9223372036854775807"), Rule::Any, "Rate limit, in bytes per second, at which this broker moves replicas between log directories.").unlisted().cluster_wide(),
     Setting::new("reserved.broker.max.id", Kind::Int, Some("1000"), Rule::Any, "Generated broker ids start above this value.").unlisted().ignored(RETIRED),
     Setting::new("unstable.metadata.versions.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether metadata versions that are still in development are enabled.").unlisted().ignored(RETIRED),
     Setting::new("zookeeper.clientCnxnSocket", Kind::String, None, Rule::Any, "Socket implementation class of the ZooKeeper client.").unlisted().ignored(ZOOKEEPER),

@@ -1,0 +1,208 @@
+//! Keeps the space that freeing a full disk needs.
+//!
+//! A directory counts as full below `log.dir.reserve.bytes`, and the node then refuses producers. Other programs ignore
+//! that, so each directory also has a preallocated file, which is released when almost nothing is left.
+
+use super::StorageManager;
+use super::batch::PendingAppend;
+use super::job::{Work, Worker};
+use crate::event::Level;
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
+use crate::types::Millis;
+
+const RESERVE_FILE: &str = ".kq_reserve";
+const FILE_BYTES_MIN: u64 = 2 << 20;
+const FILE_BYTES_MAX: u64 = 8 << 20;
+/// The least that is appended between two samples.
+const SAMPLE_BYTES_MIN: u64 = 64 << 10;
+/// How often a full directory is sampled within `log.dir.stall.timeout.ms`.
+const SAMPLES_PER_STALL_TIMEOUT: Millis = 30;
+
+/// The state of one directory's reserve.
+#[derive(Default)]
+pub(super) struct Reserve {
+    /// The bytes that may be appended before the next sample. `None` while the directory is not watched.
+    budget: Option<u64>,
+    /// The size of the file. `None` is unknown.
+    file_bytes: Option<u64>,
+    /// Less than half of the reserve is left.
+    is_low: bool,
+    is_sampling: bool,
+    /// The running sample may be outdated.
+    samples_again: bool,
+    pub sample_at: Option<Millis>,
+}
+
+/// Samples the free space, and creates or releases the file accordingly.
+pub(super) struct SpaceJob<D: Disk> {
+    dir: usize,
+    disk: D,
+    reserve_bytes: u64,
+    file_bytes: Option<u64>,
+}
+
+pub(super) struct SpaceSample {
+    dir: usize,
+    space: Option<DiskSpace>,
+    file_bytes: Option<u64>,
+}
+
+impl<D: Disk> SpaceJob<D> {
+    /// Errors are left to the directory's other work, and the next sample tries again.
+    pub fn run(self) -> SpaceSample {
+        let sample = || self.disk.space().ok().flatten();
+        let (mut space, mut file_bytes) = (sample(), self.file_bytes);
+        if let Some(bytes) = space.and_then(|space| due_file_bytes(space, self.reserve_bytes, file_bytes)) {
+            let resized = if bytes == 0 { release_file(&self.disk) } else { allocate_file(&self.disk, bytes) };
+            (space, file_bytes) = (sample(), resized.is_ok().then_some(bytes));
+        }
+        SpaceSample { dir: self.dir, space, file_bytes }
+    }
+}
+
+/// The size that the file has to be given, if any. It is at most half of the reserve, so that its release admits no
+/// producers.
+fn due_file_bytes(space: DiskSpace, reserve_bytes: u64, current: Option<u64>) -> Option<u64> {
+    let bytes = (space.total_bytes / 100).clamp(FILE_BYTES_MIN, FILE_BYTES_MAX).min(reserve_bytes / 2);
+    if space.usable_bytes < bytes / 2 || bytes == 0 {
+        (current != Some(0)).then_some(0)
+    } else {
+        (space.usable_bytes >= 4 * bytes && current.is_none_or(|current| current == 0)).then_some(bytes)
+    }
+}
+
+fn allocate_file<D: Disk>(disk: &D, bytes: u64) -> DiskResult<()> {
+    let file = disk.open(RESERVE_FILE).or_else(|_| disk.create(RESERVE_FILE))?;
+    file.set_len(bytes)?;
+    file.reserve(bytes);
+    Ok(())
+}
+
+/// Truncates the file, because XFS frees the blocks of a removed one only later. ext4 needs the sync to reuse them.
+pub(super) fn release_file<D: Disk>(disk: &D) -> DiskResult<()> {
+    super::ignore_missing(disk.open(RESERVE_FILE).and_then(|file| file.set_len(0).and_then(|()| file.sync())))
+}
+
+impl<D: Disk> StorageManager<D> {
+    /// Takes the periodic sample in the directory's health.
+    pub(super) fn on_space_sampled(&mut self, now: Millis, dir: usize) {
+        let state = &self.dirs[dir];
+        let Some(space) = state.health.space else { return };
+        let reserve_bytes = self.healing.reserve_of(space.total_bytes);
+        let is_file_due = due_file_bytes(space, reserve_bytes, state.reserve.file_bytes).is_some();
+        // This sample may be older than the last one of a job, so only the first decides anything.
+        match state.reserve.budget {
+            Some(budget) => self.dirs[dir].reserve.budget = Some(budget.min(self.sample_budget(space))),
+            None => self.apply_sample(now, dir, space),
+        }
+        if is_file_due || space.usable_bytes < reserve_bytes || self.dirs[dir].health.is_full {
+            self.sample_space(dir);
+        }
+    }
+
+    /// Counts batches of one log. Samples become more frequent as the reserve comes closer.
+    pub(super) fn count_appended(&mut self, batches: &[PendingAppend<'_>]) {
+        let Some(dir) = self.entry(batches[0].log).map(|entry| entry.dir) else { return };
+        let Some(budget) = &mut self.dirs[dir].reserve.budget else { return };
+        *budget = budget.saturating_sub(batches.iter().map(|append| append.as_batch().bytes.len() as u64).sum());
+        if *budget == 0 {
+            self.sample_space(dir);
+        }
+    }
+
+    /// The error alone does not prove a full disk: a lack of file descriptors has the same kind.
+    pub(super) fn sample_space_after(&mut self, dir: usize, error: &DiskError) {
+        if error.kind == DiskErrorKind::Full {
+            self.sample_space(dir);
+        }
+    }
+
+    pub(super) fn sample_due_space(&mut self, now: Millis) {
+        for dir in 0..self.dirs.len() {
+            if self.dirs[dir].reserve.sample_at.take_if(|at| *at <= now).is_some() {
+                self.sample_space(dir);
+            }
+        }
+    }
+
+    fn sample_space(&mut self, dir: usize) {
+        let state = &mut self.dirs[dir];
+        let Some(space) = state.health.space.filter(|_| state.online) else { return };
+        state.reserve.samples_again = std::mem::replace(&mut state.reserve.is_sampling, true);
+        if !state.reserve.samples_again {
+            let reserve_bytes = self.healing.reserve_of(space.total_bytes);
+            let job = SpaceJob { dir, disk: state.disk.clone(), reserve_bytes, file_bytes: state.reserve.file_bytes };
+            self.spawn(Worker::Roller(dir), Work::Space(job));
+        }
+    }
+
+    pub(super) fn space_job_done(&mut self, now: Millis, SpaceSample { dir, space, file_bytes }: SpaceSample) {
+        let state = &mut self.dirs[dir];
+        let is_released = file_bytes == Some(0) && state.reserve.file_bytes > Some(0);
+        (state.reserve.is_sampling, state.reserve.file_bytes) = (false, file_bytes);
+        if let Some(space) = space.or(state.health.space) {
+            self.apply_sample(now, dir, space);
+        }
+        if is_released && self.dirs[dir].health.is_full {
+            let path = self.dirs[dir].path.display();
+            self.report(Level::Warn, format!("released {path}/{RESERVE_FILE}, because the disk has no other space"));
+        }
+        if self.dirs[dir].reserve.samples_again {
+            self.sample_space(dir);
+        }
+    }
+
+    /// Other directories may be on the same file system.
+    fn sample_budget(&self, space: DiskSpace) -> u64 {
+        let above_reserve = space.usable_bytes.saturating_sub(self.healing.reserve_of(space.total_bytes));
+        (above_reserve / (2 * self.dirs.len() as u64)).max(SAMPLE_BYTES_MIN)
+    }
+
+    fn apply_sample(&mut self, now: Millis, dir: usize, space: DiskSpace) {
+        let (reserve_bytes, budget) = (self.healing.reserve_of(space.total_bytes), self.sample_budget(space));
+        let pause_ms = (self.healing.stall_timeout_ms / SAMPLES_PER_STALL_TIMEOUT).clamp(10, 1_000);
+        let state = &mut self.dirs[dir];
+        let (was_full, was_low, free) = (state.health.is_full, state.reserve.is_low, space.usable_bytes);
+        // The margin keeps temporary files from switching the state back and forth.
+        let resume_bytes = reserve_bytes + reserve_bytes / 8;
+        let is_full = free < if was_full { resume_bytes } else { reserve_bytes };
+        let is_low = self.healing.is_reserve_low(space.total_bytes, free);
+        (state.health.space, state.health.is_full) = (Some(space), is_full);
+        (state.reserve.budget, state.reserve.is_low) = (Some(budget), is_low);
+        state.reserve.sample_at = is_full.then_some(now + pause_ms);
+        let path = self.dirs[dir].path.display();
+        if is_full && !was_full {
+            let message = format!(
+                "log directory {path} is full: {free} bytes are free, and it refuses producers until {resume_bytes} are \
+                 (hint: delete a topic, run kq topic trim, or lower a retention)"
+            );
+            self.report(Level::Warn, message);
+            self.sweep(now, now, None);
+        } else if was_full && !is_full {
+            self.report(Level::Info, format!("log directory {path} accepts producers again: {free} bytes are free"));
+        }
+        if (is_full, is_low) != (was_full, was_low) {
+            self.report_dir_health(dir);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_is_released_on_a_full_disk_and_returns_with_space() {
+        const MIB: u64 = 1 << 20;
+        let due = |free: u64, reserve: u64, current| {
+            due_file_bytes(DiskSpace { total_bytes: 100 * MIB, usable_bytes: free * MIB }, reserve * MIB, current)
+        };
+        assert_eq!(due(50, 4, None), Some(2 * MIB));
+        assert_eq!(due(3, 4, Some(2 * MIB)), None);
+        assert_eq!(due(0, 4, Some(2 * MIB)), Some(0));
+        assert_eq!(due(0, 4, None), Some(0), "an earlier process may have left it");
+        assert_eq!(due(5, 4, Some(0)), None);
+        assert_eq!(due(8, 4, Some(0)), Some(2 * MIB));
+        assert_eq!(due(50, 0, Some(2 * MIB)), Some(0));
+    }
+}
