@@ -132,6 +132,7 @@ fn check(broker: &Broker, topic: &str, wanted: &DeleteRecordsPartition) -> Resul
         return Err(ErrorCode::PolicyViolation);
     }
     let leader = hosted.leader()?;
+    broker.replicas.check_not_suspended(log)?;
     let start = if wanted.offset == -1 { leader.high_watermark() } else { wanted.offset };
     if start < 0 || start > leader.high_watermark() {
         return Err(ErrorCode::OffsetOutOfRange);

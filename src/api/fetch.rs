@@ -430,6 +430,7 @@ fn replica_for<'b>(
     log: LogId,
     part: &SessionPart,
 ) -> Result<ReplicaView<'b>, ErrorCode> {
+    broker.replicas.check_not_suspended(log)?;
     let found = match fetch.to.version {
         FOLLOWER_FETCH_MIN_VERSION.. => broker.replicas.replica_at(broker.state.node, log, part.current_epoch),
         _ => broker.replicas.leader_at(log, part.current_epoch).map(ReplicaView::Leader),

@@ -68,6 +68,9 @@ pub(super) fn handle(
     request: FindCoordinatorRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
+    if broker.close_if_stale(cx.to.conn, out) {
+        return;
+    }
     let (to, listener) = (cx.to, cx.peer.listener);
     let keys: Vec<String> = match to.version {
         ..=3 => vec![request.key.into_owned()],

@@ -103,6 +103,9 @@ struct MetadataParams {
 }
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequest<'_>, out: &mut Vec<Effect<'_>>) {
+    if broker.close_if_stale(cx.to.conn, out) {
+        return;
+    }
     let all = match &request.topics {
         None => true,
         Some(topics) => cx.to.version == 0 && topics.is_empty(),

@@ -36,6 +36,7 @@ impl Broker {
                     operation,
                 );
             }
+            Event::DirHealth(dir) => self.on_dir_health(dir, out),
             Event::LogsLoaded => {
                 self.metadata.enter_controller_election();
                 let node = NodeView { replicas: &self.replicas, metadata: &self.metadata };

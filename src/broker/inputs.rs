@@ -80,6 +80,7 @@ timers! {
     }
     return_unless(broker.state.settings.cluster.is_cluster());
     stage {
+        broker.step_aside.deadline() => broker.check_contact(out);
         broker.cluster.channel.deadline(broker.state.settings.cluster.controller_socket_timeout_ms.max(1)) => {
             let stalled = broker.cluster.channel.poll_controller_requests(cx!(broker, out));
             broker.reset_channels(stalled, PeerChannel::Control, out);
@@ -203,6 +204,7 @@ impl Broker {
         self.fetch.sessions.disconnected(conn);
         self.fetch.followers.disconnected(conn);
         self.telemetry.disconnected(conn);
+        self.step_aside.disconnected(conn);
         self.share_partitions.disconnected(cx!(self, out), &mut self.replicas, conn);
         self.metadata.disconnected(conn);
         self.cluster.checks.disconnected(conn);

@@ -24,6 +24,7 @@ mod remote;
 mod replica_manager;
 pub(crate) mod security;
 pub(crate) mod share;
+mod step_aside;
 pub(crate) mod telemetry;
 mod topic_creation;
 mod txn;
@@ -153,6 +154,7 @@ pub struct Broker {
     pub(crate) share_partitions: share::SharePartitionManager,
     pub(crate) persister: share::Persister,
     pub(crate) dead_letters: share::dead_letter::DeadLetterWriter,
+    step_aside: step_aside::StepAside,
     pub(crate) cluster: Cluster,
     pub(crate) metadata: MetadataLog,
     pub(crate) security: Security,
@@ -188,6 +190,7 @@ impl Broker {
             share_partitions: share::SharePartitionManager::default(),
             persister: share::Persister::default(),
             dead_letters: share::dead_letter::DeadLetterWriter::default(),
+            step_aside: step_aside::StepAside::default(),
             cluster: Cluster {
                 lifecycle: cluster::BrokerLifecycle::new(),
                 channel: cluster::ControllerChannel::default(),

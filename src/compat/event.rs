@@ -274,7 +274,8 @@ pub enum Effect<'a> {
 impl CloseKind {
     /// The kind of a reason, or `None` for an invalid request.
     pub fn of(reason: &str) -> Option<CloseKind> {
-        let all = [CloseKind::FailedProduce, CloseKind::ForwardingTimeout, CloseKind::FailedLogin];
+        let all =
+            [CloseKind::FailedProduce, CloseKind::ForwardingTimeout, CloseKind::FailedLogin, CloseKind::StaleMetadata];
         all.into_iter().find(|kind| reason.starts_with(&kind.to_string()))
     }
 }

@@ -14,6 +14,9 @@ pub enum CloseKind {
     FailedLogin,
     /// A request is malformed, or cannot be answered.
     InvalidRequest,
+    /// The broker's metadata may be stale, and the client keeps asking for it.
+    #[doc(hidden)]
+    StaleMetadata,
 }
 
 impl fmt::Display for CloseKind {
@@ -23,6 +26,7 @@ impl fmt::Display for CloseKind {
             CloseKind::ForwardingTimeout => "forwarded request timed out",
             CloseKind::FailedLogin => "SASL authentication failed",
             CloseKind::InvalidRequest => "invalid request",
+            CloseKind::StaleMetadata => "metadata may be stale",
         })
     }
 }

@@ -240,10 +240,28 @@ impl Isr {
         }
     }
 
-    /// Called before an append at `end`. Followers at `end` were caught up until now, even if they have not fetched
+    /// Called when a write at `end` ends. Followers at `end` were caught up until now, even if they have not fetched
     /// recently.
     pub(super) fn on_append(&mut self, now: Millis, end: Offset) {
         for follower in self.followers.iter_mut().filter(|follower| follower.fetched == end) {
+            follower.caught_up_at = follower.caught_up_at.max(now);
+        }
+    }
+
+    fn member_followers(&self) -> impl Iterator<Item = &Progress> {
+        self.followers.iter().filter(|follower| self.members.contains(&follower.node))
+    }
+
+    pub(super) fn member_activity(&self) -> impl Iterator<Item = (NodeId, Millis)> {
+        self.member_followers().map(|f| (f.node, f.caught_up_at.max(f.leader_end_at_fetch.1)))
+    }
+
+    pub(super) fn are_all_behind(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {
+        self.members.len() > 1 && self.member_followers().all(|follower| follower.is_behind(now, lag_max_ms, end))
+    }
+
+    pub(super) fn reset_lag(&mut self, now: Millis) {
+        for follower in self.followers.iter_mut().filter(|follower| self.members.contains(&follower.node)) {
             follower.caught_up_at = follower.caught_up_at.max(now);
         }
     }
@@ -374,6 +392,7 @@ impl Isr {
 pub(super) struct LeaderState {
     pub now: Millis,
     pub lag_max_ms: i64,
+    /// The end of the written records. Followers cannot fetch those that wait for the leader's disk.
     pub end: Offset,
     pub high_watermark: Offset,
     pub epoch_start: Offset,

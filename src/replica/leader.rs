@@ -262,7 +262,7 @@ impl Leader {
             SequenceCheck::Past { below } => return Ok(Accepted::Past { end: below }),
         }
         self.local.producers.apply(header, self.local.end, now);
-        Ok(self.assign_offsets(now, header))
+        Ok(self.assign_offsets(header))
     }
 
     /// Assigns the offsets of a transaction marker or a coordinator's batch, which have no sequence to check. The
@@ -270,12 +270,11 @@ impl Leader {
     pub fn accept_internal(&mut self, now: Millis, header: &BatchHeader, batch: &[u8]) -> Accepted {
         let base = self.local.end;
         self.local.apply_batch(now, header, batch, base);
-        self.assign_offsets(now, header)
+        self.assign_offsets(header)
     }
 
-    fn assign_offsets(&mut self, now: Millis, header: &BatchHeader) -> Accepted {
+    fn assign_offsets(&mut self, header: &BatchHeader) -> Accepted {
         let base = self.local.end;
-        self.isr.on_append(now, base);
         self.local.end = base + Offset::from(header.last_offset_delta) + 1;
         let new_epoch = self.local.epochs.assign(self.epoch, base) == Assigned::New;
         Accepted::Append { base, end: self.local.end, new_epoch }
@@ -310,6 +309,7 @@ impl Leader {
 
     /// Reports that everything below `end` is in the page cache.
     pub fn appended_to(&mut self, now: Millis, end: Offset) -> Moved {
+        self.isr.on_append(now, self.local.appended);
         self.local.appended_to(now, end);
         self.advance_and_sync()
     }
@@ -392,7 +392,22 @@ impl Leader {
 
     /// Whether [`Leader::isr_change`] has a lagging follower to remove or a proposal to send again.
     pub fn wants_isr_change(&self, now: Millis, lag_max_ms: i64) -> bool {
-        self.isr.wants_change(now, lag_max_ms, self.local.end)
+        self.isr.wants_change(now, lag_max_ms, self.local.appended)
+    }
+
+    /// Whether [`Leader::isr_change`] would remove all other members of the ISR.
+    pub(crate) fn would_shrink_to_itself(&self, now: Millis, lag_max_ms: i64) -> bool {
+        self.isr.are_all_behind(now, lag_max_ms, self.local.appended)
+    }
+
+    /// Counts the lag of the ISR's members from `now`, because this node has kept them from fetching.
+    pub(crate) fn reset_follower_lag(&mut self, now: Millis) {
+        self.isr.reset_lag(now);
+    }
+
+    /// The other members of the ISR, each with the time at which it last sent its position or was caught up.
+    pub(crate) fn in_sync_followers(&self) -> impl Iterator<Item = (NodeId, Millis)> {
+        self.isr.member_activity()
     }
 
     /// Returns the ISR change to propose to the controller, if any. It removes followers that have lagged for longer
@@ -404,7 +419,7 @@ impl Leader {
         lag_max_ms: i64,
         may_join: &dyn Fn(NodeId, i64) -> bool,
     ) -> Option<IsrChange> {
-        let (end, high_watermark) = (self.local.end, self.local.high_watermark);
+        let (end, high_watermark) = (self.local.appended, self.local.high_watermark);
         let at = LeaderState {
             now,
             lag_max_ms,

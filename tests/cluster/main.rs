@@ -23,6 +23,7 @@ mod groups;
 mod hostile;
 mod hung_disk;
 mod internal_apis;
+mod isolation;
 mod limits;
 mod long_strings;
 mod lost_quorum;

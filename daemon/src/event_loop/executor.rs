@@ -411,6 +411,7 @@ fn log_close(link: Option<&ClientConnection>, kind: CloseKind, reason: &str) {
     let (limit, level) = match kind {
         // A planned change of a leader or the controller causes these, and the client then reconnects.
         CloseKind::FailedProduce | CloseKind::ForwardingTimeout => (&ROUTINE_CLOSES, Level::Info),
+        CloseKind::StaleMetadata => (&ROUTINE_CLOSES, Level::Info),
         CloseKind::FailedLogin => (&FAILED_LOGINS, Level::Warn),
         _ => (&INVALID_REQUESTS, Level::Warn),
     };

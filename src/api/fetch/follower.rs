@@ -135,6 +135,7 @@ fn leader_for<'b>(broker: &'b Broker, node: NodeId, position: &FetchPosition) ->
     match position.epoch {
         ..0 => Err(ErrorCode::UnknownLeaderEpoch),
         _ if !leader.has_replica(node) => Err(ErrorCode::NotLeaderOrFollower),
+        _ if broker.replicas.is_stalled(leader.log) => Err(ErrorCode::NotLeaderOrFollower),
         _ => Ok(leader),
     }
 }

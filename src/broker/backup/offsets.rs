@@ -283,6 +283,8 @@ pub(super) fn read_all(cx: &Cx<'_, '_>, parts: &Parts<'_>) -> Option<(Vec<GroupO
         let (kind, all) = match hosted.name.topic.as_str() {
             OFFSETS_TOPIC => (Kind::Committed, &mut committed),
             SHARE_STATE_TOPIC => (Kind::Share, &mut share),
+            // Its unloaded shard may hide a transaction that is committing.
+            crate::txn::STATE_TOPIC if hosted.is_suspended() => return None,
             _ => continue,
         };
         all.extend(read_shard(cx, parts, (kind, hosted.name.partition))?.1);

@@ -57,6 +57,9 @@ pub struct BrokerLifecycle {
     controller: Option<NodeId>,
     /// Voters that have become unreachable since shutdown began.
     lost_voters: BTreeSet<NodeId>,
+    /// When the controller last accepted a heartbeat.
+    contact_at: Option<Millis>,
+    is_fenced: bool,
 }
 
 /// The components that the lifecycle reports on.
@@ -106,7 +109,8 @@ impl BrokerLifecycle {
             log_at: 0,
             expedite: false,
             controller: None,
-
+            contact_at: None,
+            is_fenced: true,
             lost_voters: BTreeSet::new(),
         }
     }
@@ -125,6 +129,16 @@ impl BrokerLifecycle {
     /// This broker's epoch; -1 before registration.
     pub fn broker_epoch(&self) -> i64 {
         self.epoch
+    }
+
+    /// When the controller last accepted a heartbeat. Only the brokers of a cluster keep sending them.
+    pub(crate) fn controller_contact_at(&self) -> Option<Millis> {
+        self.contact_at
+    }
+
+    /// Whether this broker was fenced at that time.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.is_fenced
     }
 
     /// Whether controlled shutdown has completed or timed out.
@@ -396,6 +410,7 @@ impl BrokerLifecycle {
             matches!(reply, Some(Reply::Heartbeat { .. })) && node.metadata.is_zookeeper_unresponsive(cx);
         match reply {
             Some(Reply::Heartbeat { fenced, should_shutdown, .. }) => {
+                (self.contact_at, self.is_fenced) = (Some(cx.now), fenced);
                 if requested_shutdown && should_shutdown {
                     return self.finish_shutdown(cx, node);
                 }

@@ -183,7 +183,9 @@ impl<'a> MetadataCache<'a> {
         // A local log in a failed directory is offline regardless of the image.
         let serves = self
             .log_of(topic.id, index)
-            .map(|log| self.replicas.hosted(log).is_some_and(|hosted| hosted.leader().is_ok()))
+            .map(|log| {
+                self.replicas.hosted(log).is_some_and(|hosted| hosted.leader().is_ok() && !hosted.is_suspended())
+            })
             .unwrap_or(false);
         let lost = |id: NodeId| {
             let broker = self.state.image.broker(id);

@@ -173,6 +173,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     /// NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, or COORDINATOR_NOT_AVAILABLE if the log is stalled.
     pub fn check(&self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) -> Result<(), ErrorCode> {
         let log = cx.image.topic(S::TOPIC).and_then(|topic| replicas.find(topic.id, partition));
+        let log = log.filter(|log| replicas.check_not_suspended(*log).is_ok());
         match log.and_then(|log| replicas.hosted(log)).map(HostedPartition::leader) {
             Some(Ok(_)) => {}
             Some(Err(ErrorCode::LeaderNotAvailable)) => return Err(ErrorCode::CoordinatorLoadInProgress),

@@ -5,6 +5,7 @@
 //! - A response examines only partitions that have changed, so idle partitions cost nothing.
 //! - A node's requests are served in order, so a later request cannot affect the response to an earlier one.
 
+use super::contact::FollowerContact;
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
 use crate::broker::{Cx, ReplicaManager, ReplyTo};
@@ -87,6 +88,7 @@ struct FollowerSession {
 pub struct FollowerFetchSessions {
     by_node: BTreeMap<NodeId, FollowerSession>,
     last_session_id: i32,
+    pub(crate) contact: FollowerContact,
 }
 
 impl FollowerFetchSessions {
@@ -126,6 +128,17 @@ impl FollowerFetchSessions {
     /// The id of a node's session, if it has one.
     pub fn session(&self, node: NodeId) -> Option<i32> {
         self.by_node.get(&node).map(|follower| follower.session)
+    }
+
+    /// Notes the followers whose sessions have advanced since the last call.
+    pub(crate) fn check_contact(&mut self) {
+        let sessions = self.by_node.iter().map(|(node, follower)| (*node, (follower.session, follower.next_epoch)));
+        self.contact.check(sessions.collect());
+    }
+
+    /// Whether a follower waits for records of a log.
+    pub(crate) fn is_pending(&self, node: NodeId, log: LogId) -> bool {
+        self.by_node.get(&node).is_some_and(|follower| follower.pending.contains_key(&log))
     }
 
     /// Records a follower's position.

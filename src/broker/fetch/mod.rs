@@ -1,9 +1,11 @@
 //! Fetching: consumers' sessions, followers' sessions on a leader, and this node's own fetches from leaders.
 
+mod contact;
 mod follower_sessions;
 mod replica_fetcher;
 mod session_cache;
 
+pub use contact::{CONTACT_CHECKS, contact_timeout_ms};
 pub use follower_sessions::{
     FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
 };
@@ -15,4 +17,11 @@ pub struct Fetch {
     pub sessions: Sessions,
     pub followers: FollowerFetchSessions,
     pub fetcher: ReplicaFetcher,
+}
+
+impl Fetch {
+    /// Whether any broker has recently sent a fetch or answered one.
+    pub(crate) fn has_contact(&self) -> bool {
+        self.followers.contact.is_any_fetching() || self.fetcher.reaches_any_leader()
+    }
 }

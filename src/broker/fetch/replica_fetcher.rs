@@ -6,12 +6,14 @@
 //! second fetch, which makes the leader answer the first. A partition with an error backs off without delaying the
 //! others.
 
+use super::contact::LeaderContact;
 use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
-use crate::broker::context::Cx;
+use crate::broker::context::{Cx, NodeState};
 use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, State, bytes_per_second};
 use crate::error::ErrorCode;
 use crate::event::{Level, PeerChannel};
+use crate::meta::Image;
 use crate::replica::Position;
 use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -60,6 +62,7 @@ struct LeaderFetchState {
     backoffs: BTreeSet<(Millis, LogId)>,
     /// End of the backoff for this leader; 0 if there is none.
     not_before: Millis,
+    contact: LeaderContact,
 }
 
 /// An in-flight fetch request.
@@ -112,6 +115,31 @@ impl ReplicaFetcher {
     /// The next time a timeout or backoff expires.
     pub fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
         self.leaders.values().filter_map(|state| state.deadline(timeout_ms)).min()
+    }
+
+    /// The active brokers that have answered no fetch for about a session timeout, and those that have answered one.
+    pub(crate) fn leader_contact(&self, state: &NodeState) -> (Vec<NodeId>, Vec<NodeId>) {
+        let select = |holds: fn(&LeaderContact) -> bool| -> Vec<NodeId> {
+            let nodes = self.leaders.iter().filter(|(_, leader)| holds(&leader.contact)).map(|(node, _)| *node);
+            nodes.filter(|node| state.image.broker(*node).is_some_and(|broker| broker.is_active())).collect()
+        };
+        (select(LeaderContact::is_unreachable), select(LeaderContact::is_reachable))
+    }
+
+    pub(super) fn reaches_any_leader(&self) -> bool {
+        self.leaders.values().any(|state| state.contact.is_reachable())
+    }
+
+    /// Notes the leaders that have answered since the last call. Returns those whose channel must be reset.
+    pub(crate) fn check_contact(&mut self, image: &Image, replicas: &ReplicaManager) -> Vec<NodeId> {
+        let mut silent = Vec::new();
+        for (node, state) in &mut self.leaders {
+            let epoch = image.broker(*node).filter(|broker| broker.is_active()).map(|broker| broker.epoch);
+            if state.contact.check(epoch, replicas.followed_from(*node).is_some()) {
+                silent.push(*node);
+            }
+        }
+        silent
     }
 
     /// Leaders whose oldest fetch has timed out.
@@ -176,6 +204,7 @@ impl ReplicaFetcher {
     pub fn take_sent_fetch(&mut self, now: Millis, node: NodeId) -> Option<SentFetch> {
         let state = self.leaders.get_mut(&node)?;
         let sent = state.sent.pop_front()?;
+        state.contact.has_response = true;
         if let Some(next) = state.sent.front_mut() {
             next.at = now;
         }
@@ -300,7 +329,7 @@ impl ReplicaFetcher {
         let is_reported = |hosted: &HostedPartition| hosted.damage != Damage::Unreported || !replicas.dirs().have_ids();
         let follower = |log: &LogId| match replicas.hosted(*log).filter(|hosted| is_reported(hosted)) {
             Some(hosted @ HostedPartition { state: State::Following(follower), .. }) if follower.leader == node => {
-                Some((follower, hosted))
+                (!hosted.suspension.is_stalled).then_some((follower, hosted))
             }
             _ => None,
         };
@@ -365,7 +394,8 @@ impl ReplicaFetcher {
             false
         });
         // While a fetch is in flight, send a second one only for new positions.
-        let is_due = !parts.is_empty() || (state.sent.is_empty() && followed.is_some());
+        let is_due =
+            !parts.is_empty() || (state.sent.is_empty() && (followed.is_some() || state.contact.needs_probe()));
         is_due.then_some(parts)
     }
 }

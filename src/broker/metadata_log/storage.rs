@@ -18,6 +18,14 @@ use std::sync::Arc;
 const SNAPSHOT_BACKOFF_MS: std::ops::RangeInclusive<Millis> = 250..=30_000;
 
 impl MetadataLog {
+    /// Reports whether the directory of the Raft log is stalled.
+    pub(crate) fn set_stalled(&mut self, cx: &mut Cx<'_, '_>, is_stalled: bool) {
+        if let Some(quorum) = self.quorum_mut() {
+            quorum.set_stalled(is_stalled);
+            cx.emit(Event::DriveQuorum);
+        }
+    }
+
     /// Accepts the remains of a damaged metadata log. Call before startup.
     pub fn accept_damaged_metadata(&mut self) {
         self.accept_damaged = true;

@@ -108,6 +108,12 @@ impl ReplicaManager {
         let wall_time = cx.state.wall_time();
         let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let settings = hosted.settings.clone();
+        if hosted.is_suspended()
+            && let Ok(leader) = hosted.leader_mut()
+        {
+            leader.record_retriable_rejection(now, batch.as_deref().unwrap_or_default());
+            return Err(ErrorCode::NotLeaderOrFollower.into());
+        }
         if hosted.is_read_only() {
             return Err(BatchRejection::new(ErrorCode::PolicyViolation, read_only_message(&hosted.name.topic)));
         }

@@ -4,6 +4,7 @@
 use super::{HostedPartition, ReplicaManager};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
+use crate::broker::fetch::contact_timeout_ms;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::{self, BrokerImage, Command, Reply, directory::is_online};
@@ -13,6 +14,9 @@ use std::collections::BTreeSet;
 
 /// Delay before retrying a proposal that timed out or failed with a retriable error, in milliseconds.
 const RETRY_MS: i64 = 50;
+/// A leader keeps its last followers for this many contact timeouts. The fault may be its own, and the controller needs
+/// their reports, and one of them in the ISR, to replace it.
+const LAST_FOLLOWERS_TIMEOUTS: i64 = 3;
 
 /// Partitions that may need an ISR change.
 #[derive(Debug, Default)]
@@ -79,7 +83,15 @@ impl ReplicaManager {
                 let in_service = |b: &BrokerImage| is_online(known.directory(node), &b.log_dirs);
                 image.broker(node).is_some_and(|b| b.is_active() && b.epoch == epoch && in_service(b))
             };
+            let is_stalled = hosted.suspension.is_stalled;
             let leader = hosted.leader_mut().ok()?;
+            if is_stalled {
+                leader.reset_follower_lag(cx.now);
+            }
+            let lag_max_ms = match leader.would_shrink_to_itself(cx.now, lag_max_ms) {
+                true => lag_max_ms.max(contact_timeout_ms(cx.settings).saturating_mul(LAST_FOLLOWERS_TIMEOUTS)),
+                false => lag_max_ms,
+            };
             let change = leader.isr_change(cx.now, lag_max_ms, &may_join);
             let moved = leader.recount();
             if moved.high_watermark {

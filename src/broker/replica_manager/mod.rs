@@ -6,6 +6,7 @@ mod damage;
 mod delayed;
 mod follower;
 mod holds;
+mod isolation;
 mod isr;
 mod isr_self_removal;
 mod log_dirs;
@@ -17,6 +18,7 @@ mod pre_leadership;
 mod rejected_sequences;
 mod replication;
 mod space;
+mod stall;
 mod tiered;
 mod traffic;
 mod transactions;
@@ -24,6 +26,7 @@ mod transactions;
 pub use append::{AppendInfo, BatchRejection, validation_rules};
 pub use damage::Damage;
 pub use delayed::{Reader, WaitFor};
+pub(crate) use isolation::MetadataContact;
 pub use partition::{HostedPartition, State};
 pub use pre_leadership::TopicRef;
 pub use rejected_sequences::{RejectedSequences, SequenceRange};
@@ -51,6 +54,8 @@ pub struct ReplicaManager {
     dirs: log_dirs::LogDirs,
     full_dirs: space::FullDirs,
     replication: replication::Replication,
+    isolation: isolation::Isolation,
+    has_stalled_dir: bool,
     proposals: isr::IsrProposals,
     resignations: isr_self_removal::Resignations,
     pre_leadership_batches: pre_leadership::PreLeadershipBatches,

@@ -50,6 +50,7 @@ pub struct HostedPartition {
     /// The settings changed while the log was not open.
     pub reconfigured: bool,
     pub state: State,
+    pub(crate) suspension: super::stall::Suspension,
     /// Produce requests with acks=1, waiting for the append to the page cache.
     pub until_appended: OffsetQueue,
     /// Produce requests with acks=all, waiting for the high watermark.
@@ -106,6 +107,7 @@ impl HostedPartition {
             internal: InternalTopicSettings::default(),
             reconfigured: false,
             state: State::Opening,
+            suspension: Default::default(),
             until_appended: VecDeque::new(),
             until_committed: VecDeque::new(),
             until_trimmed: VecDeque::new(),

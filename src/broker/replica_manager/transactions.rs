@@ -137,6 +137,7 @@ impl ReplicaManager {
         marker: &Marker,
         protocol: Protocol,
     ) -> Result<Offset, ErrorCode> {
+        self.check_not_suspended(log)?;
         let leader = self.leader_at(log, -1)?;
         let hosted = self.expect_hosted(log);
         let is_open =

@@ -72,10 +72,10 @@ impl Quorum {
         raft.election_elapsed = raft.election_elapsed.max(elapsed);
     }
 
-    /// Clears a silent leader on an observer. In raft-rs, a non-voter never times out its leader.
+    /// Clears a silent leader on an observer or a stalled voter. In raft-rs, a non-voter never times out its leader.
     pub(super) fn expire_observed_leader(&mut self) {
         let raft = &mut self.node.raft;
-        if !raft.promotable() && raft.election_elapsed >= raft.randomized_election_timeout() {
+        if (self.is_stalled || !raft.promotable()) && raft.election_elapsed >= raft.randomized_election_timeout() {
             raft.election_elapsed = 0;
             raft.leader_id = 0;
         }

@@ -27,6 +27,7 @@ mod ready;
 mod reconfiguration;
 mod recovery;
 mod snapshot_chunks;
+mod stall;
 mod store;
 mod voters;
 
@@ -85,6 +86,8 @@ pub struct Quorum {
     pending_writes: VecDeque<PendingWrite>,
     /// The latest term that is on disk.
     persisted_term: Term,
+    /// See [`Quorum::set_stalled`].
+    is_stalled: bool,
     /// Whether the voter set and this node's peer id still have to be written to the Raft log.
     base_unwritten: bool,
     /// Whether the Raft log is non-empty.
@@ -218,8 +221,10 @@ impl Quorum {
         let ticks = passed.min(self.ticks_to_event() + 1);
         self.ticked = if ticks < passed { now } else { self.ticked + passed * self.tick_ms };
         for _ in 0..ticks {
-            // A sole voter wins its election immediately, so its entries must be on disk first.
-            if self.voters.len() > 1 || !self.votes() || !self.is_writing() {
+            if self.is_stalled {
+                self.node.raft.election_elapsed += 1;
+            } else if self.voters.len() > 1 || !self.votes() || !self.is_writing() {
+                // A sole voter wins its election immediately, so its entries must be on disk first.
                 self.node.tick();
             }
             self.expire_observed_leader();
@@ -307,7 +312,7 @@ impl Quorum {
             return Err(BadMessage::new("the snapshot has no valid voter set"));
         }
         let from = message.from;
-        if message.get_msg_type() == MessageType::MsgTimeoutNow && self.is_writing() {
+        if message.get_msg_type() == MessageType::MsgTimeoutNow && (self.is_stalled || self.is_writing()) {
             // The node starts an election later, after its own timeout.
             return Ok(());
         }
@@ -343,12 +348,6 @@ impl Quorum {
         if is_due && !self.is_handing_over() {
             self.hand_over();
         }
-    }
-
-    /// Whether a non-leader has entries that are not on disk yet. They must be persisted before it becomes the leader.
-    fn is_writing(&self) -> bool {
-        let log = &self.node.raft.raft_log;
-        !self.leads() && log.persisted < log.last_index()
     }
 
     /// Proposes non-empty `data` and returns the index and term it will have if it commits.

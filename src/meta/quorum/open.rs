@@ -106,6 +106,7 @@ impl Quorum {
             marks: 0,
             pending_writes: VecDeque::new(),
             persisted_term,
+            is_stalled: false,
             base_unwritten: content.peer != peer,
             written: !raft_log.is_empty(),
             released: Vec::new(),

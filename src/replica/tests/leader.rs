@@ -252,6 +252,18 @@ fn a_follower_is_caught_up_when_it_reaches_the_log_end_of_its_previous_fetch() {
 }
 
 #[test]
+fn a_hung_write_does_not_count_as_follower_lag() {
+    let mut leader = leader_of_three(0);
+    leader.fetched_by(0, 2, 7, 0).expect("a replica");
+    leader.fetched_by(0, 3, 7, 0).expect("a replica");
+    leader.accept(1, &header(1)).expect("accepted");
+    assert_eq!(leader.isr_change(60_000, LAG_MS, &all_eligible), None);
+    leader.appended_to(60_000, 1);
+    assert!(!leader.wants_isr_change(60_000 + LAG_MS, LAG_MS));
+    assert!(leader.would_shrink_to_itself(60_001 + LAG_MS, LAG_MS));
+}
+
+#[test]
 fn appends_in_flight_do_not_count_as_follower_lag() {
     // There is always one batch that has offsets but is not appended yet.
     let mut leader = leader_of_three(0);

@@ -410,8 +410,10 @@ impl Cluster {
     pub(super) fn close(&mut self, h: usize, id: u64, reason: &str) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         conn.server_open = false;
-        // Only a forwarded request that the controller does not answer may fail by a disconnect.
+        // Only a forwarded request that the controller does not answer may fail by a disconnect, or a request for
+        // metadata that may be stale.
         if let Initiator::Client(client_index) = conn.initiator
+            && kq::event::CloseKind::of(reason) != Some(kq::event::CloseKind::StaleMetadata)
             && !matches!(
                 self.clients[client_index].client,
                 AnyClient::Admin(_)

@@ -87,7 +87,7 @@ impl<'a> LogFinder<'a> {
         state.image.partition(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let log = self.replicas.find(topic, index).ok_or(ErrorCode::NotLeaderOrFollower)?;
         match self.replicas.leader_at(log, -1) {
-            Ok(_) => Ok(log),
+            Ok(_) => self.replicas.check_not_suspended(log).map(|()| log),
             // The log is being opened. Share consumers do not expect LEADER_NOT_AVAILABLE.
             Err(ErrorCode::LeaderNotAvailable) => Err(ErrorCode::NotLeaderOrFollower),
             Err(code) => Err(code),

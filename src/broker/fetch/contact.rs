@@ -1,0 +1,113 @@
+//! Tracks which leaders answer this broker's fetches, and which followers fetch from it.
+//!
+//! Silence is counted in periodic checks instead of time, so a pause of this process counts only once.
+
+use crate::config::BrokerSettings;
+use crate::types::{Millis, NodeId};
+use std::collections::BTreeMap;
+
+/// The number of checks per [`contact_timeout_ms`].
+pub const CONTACT_CHECKS: u32 = 6;
+
+/// The silence after which a node counts as lost: the session timeout, unless a healthy node may be silent that long.
+pub fn contact_timeout_ms(settings: &BrokerSettings) -> Millis {
+    let cluster = &settings.cluster;
+    let idle_ms = cluster.broker_heartbeat_interval_ms.max(cluster.replica.fetch_wait_max_ms.into());
+    cluster.broker_session_timeout_ms.max(idle_ms.saturating_mul(2))
+}
+
+/// A follower's contact with one leader.
+#[derive(Debug, Default)]
+pub(super) struct LeaderContact {
+    /// A response has arrived since the last check.
+    pub has_response: bool,
+    /// The checks for which the last response still counts.
+    reachable_checks: u32,
+    /// Consecutive checks that expected a response and found none.
+    silent_checks: u32,
+    /// The leader's broker epoch, unless it is fenced or stopping.
+    epoch: Option<i64>,
+    /// It was unreachable, and has not answered as a leader since.
+    is_suspect: bool,
+}
+
+impl LeaderContact {
+    pub fn is_reachable(&self) -> bool {
+        self.has_response || self.reachable_checks > 0
+    }
+
+    pub fn is_unreachable(&self) -> bool {
+        !self.has_response && self.silent_checks >= CONTACT_CHECKS
+    }
+
+    /// Whether to send fetches even without partitions, which show when the leader's port works again.
+    pub fn needs_probe(&self) -> bool {
+        self.is_suspect && self.epoch.is_some()
+    }
+
+    /// Returns whether a probe needs a new connection, because TCP retransmits ever more rarely.
+    pub fn check(&mut self, epoch: Option<i64>, is_followed: bool) -> bool {
+        let has_response = std::mem::take(&mut self.has_response);
+        let is_running = std::mem::replace(&mut self.epoch, epoch) == epoch && epoch.is_some();
+        let is_silent = !has_response && is_running && (is_followed || self.is_suspect);
+        self.silent_checks = if is_silent { self.silent_checks.saturating_add(1) } else { 0 };
+        self.reachable_checks = if has_response { CONTACT_CHECKS } else { self.reachable_checks.saturating_sub(1) };
+        if has_response && is_followed {
+            self.is_suspect = false;
+        }
+        self.is_suspect |= self.is_unreachable();
+        is_silent && !is_followed && self.silent_checks.is_multiple_of(CONTACT_CHECKS)
+    }
+}
+
+/// The followers that have fetched recently.
+#[derive(Debug, Default)]
+pub struct FollowerContact {
+    /// The session id and session epoch of each, and the number of checks since they changed.
+    by_node: BTreeMap<NodeId, ((i32, i32), u32)>,
+}
+
+impl FollowerContact {
+    pub fn is_fetching(&self, node: NodeId) -> bool {
+        self.by_node.get(&node).is_some_and(|(_, silent_checks)| *silent_checks < CONTACT_CHECKS)
+    }
+
+    pub(super) fn is_any_fetching(&self) -> bool {
+        self.by_node.keys().any(|node| self.is_fetching(*node))
+    }
+
+    pub(super) fn check(&mut self, sessions: BTreeMap<NodeId, (i32, i32)>) {
+        self.by_node.retain(|node, (_, silent_checks)| {
+            *silent_checks = silent_checks.saturating_add(1);
+            *silent_checks < CONTACT_CHECKS || sessions.contains_key(node)
+        });
+        for (node, session) in sessions {
+            if self.by_node.get(&node).is_none_or(|(known, _)| *known != session) {
+                self.by_node.insert(node, (session, 0));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_leader_is_probed_until_it_answers_as_a_leader() {
+        let mut contact = LeaderContact { has_response: true, ..LeaderContact::default() };
+        for _ in 0..=CONTACT_CHECKS {
+            assert!(contact.is_reachable() && !contact.is_unreachable());
+            contact.check(Some(1), true);
+        }
+        contact.check(Some(1), false);
+        assert!(contact.is_unreachable() && !contact.is_reachable() && contact.needs_probe());
+        contact.check(Some(2), false);
+        assert!(!contact.is_unreachable(), "a restarted broker gets the whole timeout");
+        for is_followed in [false, true] {
+            contact.has_response = true;
+            contact.check(Some(2), is_followed);
+            assert_eq!((contact.is_reachable(), contact.needs_probe()), (true, !is_followed));
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! A voter whose disk is stalled neither leads nor stands for election, because it cannot apply entries. It still
+//! learns of each new leader, which takes no write.
+
+use super::Quorum;
+use crate::event::Level;
+use raft::StateRole;
+use raft::eraftpb::MessageType;
+
+impl Quorum {
+    /// Reports the state of the Raft log's disk. It is repeated while a stall lasts.
+    pub(crate) fn set_stalled(&mut self, is_stalled: bool) {
+        // A sole voter has no successor.
+        self.is_stalled = is_stalled && self.voters.iter().any(|voter| voter.peer != self.peer);
+        if !self.is_stalled {
+            return;
+        }
+        for write in &mut self.pending_writes {
+            // These would pile up behind the write of a new term.
+            write.messages.retain(|message| message.get_msg_type() != MessageType::MsgHeartbeatResponse);
+        }
+        if self.leads() {
+            let message = "resigning as the controller, because the directory of the metadata log is stalled";
+            self.log_messages.push((Level::Warn, message.to_owned()));
+        }
+        if self.node.raft.state != StateRole::Follower {
+            let term = self.node.raft.term;
+            self.node.raft.become_follower(term, 0);
+            self.reset_election_timeout();
+        }
+    }
+
+    /// Whether a non-leader has entries that are not on disk yet. They must be persisted before it becomes the leader.
+    pub(super) fn is_writing(&self) -> bool {
+        let log = &self.node.raft.raft_log;
+        !self.leads() && log.persisted < log.last_index()
+    }
+}
