@@ -19,6 +19,8 @@ pub mod allocate_producer_ids;
 pub mod alter_backup;
 pub mod alter_client_quotas;
 pub mod alter_configs;
+#[doc(hidden)]
+pub mod alter_demotion;
 pub mod alter_mirror;
 pub mod alter_partition;
 pub mod alter_partition_reassignments;
@@ -51,6 +53,8 @@ pub mod describe_client_quotas;
 pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_delegation_token;
+#[doc(hidden)]
+pub mod describe_demotions;
 pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_mirrors;
@@ -389,7 +393,7 @@ table! {
     describe_cluster::DescribeCluster,
     describe_producers::DescribeProducers,
     broker_registration::BrokerRegistration,
-    broker_heartbeat::BrokerHeartbeat,
+    broker_heartbeat::ReportingHeartbeat,
     unregister_broker::UnregisterBroker,
     describe_transactions::DescribeTransactions,
     list_transactions::ListTransactions,
@@ -432,6 +436,8 @@ table! {
     alter_backup::AlterBackup,
     verify_backup::VerifyBackup,
     describe_remote_logs::DescribeRemoteLogs,
+    alter_demotion::AlterDemotion,
+    describe_demotions::DescribeDemotions,
 }
 
 /// The row of `key`, if the API is supported.

@@ -140,6 +140,7 @@ impl Broker {
 
     /// Submits a command to the local controller.
     pub(crate) fn command(&mut self, command: Command, operation: Callback<Option<Reply>>, out: &mut Vec<Effect<'_>>) {
+        self.deliver_health_report(&command, out);
         self.metadata.submit(cx!(self, out), command, operation);
     }
 
@@ -151,6 +152,7 @@ impl Broker {
         operation: Callback<Option<Reply>>,
         out: &mut Vec<Effect<'_>>,
     ) {
+        self.prepare_health_report(&command);
         if !self.state.settings.cluster.is_cluster() {
             return self.command(command, operation, out);
         }

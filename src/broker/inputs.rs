@@ -159,6 +159,7 @@ impl Broker {
             Input::DirFailed { dir } => replicas.dir_failed(cx, dir),
             Input::DirHealth { dir, health } => {
                 self.state.dir_health.insert(dir, *health);
+                self.report_dir_changes(out);
                 self.events.push_back(super::Event::DirHealth(dir));
             }
             Input::LogSizes(sizes) => self.state.log_sizes = sizes,

@@ -196,6 +196,7 @@ impl Broker {
                 channel: cluster::ControllerChannel::default(),
                 checks: LeadershipChecks::default(),
                 peers: cluster::PeerAddresses::default(),
+                reporter: Default::default(),
                 producer_ids: 0..0,
             },
             metadata: MetadataLog::new(settings.clone(), seed),

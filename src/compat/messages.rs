@@ -1,9 +1,11 @@
 //! Released declarations of APIs whose messages have more fields in later versions.
 
-use crate::api::Api;
 use crate::api::api_versions::ApiVersionsResponse;
+use crate::api::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::api::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition};
+use crate::api::{Api, ServedBy};
 use crate::message;
+use crate::types::Uuid;
 use crate::wire::Str;
 
 pub enum ApiVersions {}
@@ -21,6 +23,37 @@ message! {
     struct ApiVersionsRequest<'a> {
         client_software_name: Str<'a> [3..],
         client_software_version: Str<'a> [3..],
+    }
+}
+
+pub enum BrokerHeartbeat {}
+
+impl Api for BrokerHeartbeat {
+    const KEY: i16 = 63;
+    const NAME: &'static str = "BrokerHeartbeat";
+    const SERVED: (i16, i16) = (0, 2);
+    const AT: ServedBy = ServedBy::Internal;
+    type Request<'a> = BrokerHeartbeatRequest;
+    type Response<'a> = BrokerHeartbeatResponse;
+}
+
+message! {
+    BrokerHeartbeatRequest: key 63, versions 0..=2, flexible 0;
+    struct BrokerHeartbeatRequest {
+        broker_id: i32 [0..],
+        broker_epoch: i64 [0.., default -1],
+        current_metadata_offset: i64 [0..],
+        want_fence: bool [0..],
+        want_shut_down: bool [0..],
+        offline_log_dirs: Vec<Uuid> [1.., tag 0],
+        cordoned_log_dirs: Option<Vec<Uuid>> [2.., null 2.., tag 1],
+        kq_log_ends: Vec<LogEnd> [0.., tag 27505],
+    }
+    struct LogEnd {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        last_epoch: i32 [0..],
+        end_offset: i64 [0..],
     }
 }
 

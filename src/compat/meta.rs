@@ -196,6 +196,7 @@ fn typed(record: &Record) -> MetadataRecord {
         Record::Config(r) if r.resource_type < 0 => SecurityChange::decode(r)
             .map(MetadataRecord::Security)
             .or_else(|| TableRecord::decode(r).ok().map(MetadataRecord::Table)),
+        Record::Config(r) => crate::meta::codec::advisory_record(r).map(MetadataRecord::Table),
         _ => None,
     };
     decoded.unwrap_or_else(|| verbatim(record))

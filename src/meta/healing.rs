@@ -3,7 +3,10 @@
 use super::codec::fields::row;
 use crate::log::DiskSpace;
 use crate::types::{Millis, NodeId, Partition, TopicId, Uuid};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most sizes, and the most damaged replicas, in one report.
+pub(crate) const REPORTED_REPLICAS_MAX: usize = 2_000;
 
 row! {
     /// A demoted broker leads a partition only if no other replica can.
@@ -36,10 +39,22 @@ pub(crate) struct HealthReport {
     /// The leaders that have answered no fetch for a long time, and those that answer.
     pub unreachable: Vec<NodeId>,
     pub reachable: Vec<NodeId>,
+    /// The replicas with known damage.
+    pub damaged: BTreeSet<(TopicId, Partition)>,
     /// The local bytes of the largest replicas.
     pub sizes: BTreeMap<(TopicId, Partition), u64>,
     /// No other replica is larger. `None` if the sizes are unknown.
     pub other_bytes_max: Option<u64>,
+}
+
+impl HealthReport {
+    pub fn stalled_dirs(&self) -> impl Iterator<Item = &DirReport> {
+        self.dirs.iter().filter(|dir| dir.is_stalled)
+    }
+
+    pub fn slowest_dir(&self) -> Option<&DirReport> {
+        self.dirs.iter().max_by_key(|dir| dir.probe_ms)
+    }
 }
 
 /// See [`DirHealth`](crate::health::DirHealth).

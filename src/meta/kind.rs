@@ -102,6 +102,8 @@ impl Kind {
             Kind::Table(Table::RestoredTopic) => (Consulted, Untouched),
             // Tokens are valid only with this cluster's secret key.
             Kind::Table(Table::DelegationToken | Table::TokenOwner) => (Omitted, Untouched),
+            // These concern this cluster's brokers.
+            Kind::Table(Table::Demotion | Table::HealingState | Table::HealingMoves) => (Omitted, Untouched),
         }
     }
 

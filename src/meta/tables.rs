@@ -3,6 +3,9 @@
 //! A record sets or removes one field. It is stored with the fields of a `ConfigRecord`: the resource type is the
 //! table's code, and the resource name is the row's key. A new table needs a `row!`, a line in the list below, and an
 //! arm in [`Kind::handling`](super::kind::Kind::handling).
+//!
+//! A table with a positive code is advisory. Its records are stored as configs of a resource type that older releases
+//! ignore, so it prevents no rollback, and its rows may be lost in one.
 
 use super::MetadataRecord;
 use super::backup::{RestoredTopicRow, TopicBackup};
@@ -10,10 +13,11 @@ use super::backup_state::{BackupState, ClusterKey};
 use super::codec::fields::{Row, Text, parse_key};
 use super::codec::{bad_field, stored_field, unknown_record};
 use super::delegation_token::{OwnedTokens, TokenRow};
+use super::healing::{Demotion, HealingMoves, HealingState};
 use super::mirror::{Mirror, MirrorSource, MirroredAcls, MirroredTopic};
 use super::record::{BadRecord, ConfigRecord};
 use super::rows::{Rows, TableRow};
-use crate::types::TopicId;
+use crate::types::{NodeId, TopicId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -54,6 +58,12 @@ macro_rules! tables {
                 }
             }
 
+            pub fn is_advisory(&self) -> bool {
+                match self {
+                    $(TableRecord::$Table(..) => i8::is_positive($code),)*
+                }
+            }
+
             pub fn encode(&self) -> ConfigRecord<'static> {
                 match self {
                     $(TableRecord::$Table(key, field) => {
@@ -74,8 +84,9 @@ macro_rules! tables {
         }
 
         impl Tables {
+            /// The number of rows outside the advisory tables.
             pub fn row_count(&self) -> usize {
-                [$(self.$member.count()),*].into_iter().sum()
+                [$(if i8::is_positive($code) { 0 } else { self.$member.count() }),*].into_iter().sum()
             }
 
             /// Whether the row that a record changes exists.
@@ -124,9 +135,16 @@ tables! {
     delegation_tokens: DelegationToken(String, TokenRow) = -48, secret: false;
     /// The ids of each user's delegation tokens, by the user's name.
     token_owners: TokenOwner(String, OwnedTokens) = -49, secret: false;
+    /// The brokers that are elected last.
+    demotions: Demotion(NodeId, Demotion) = 101, secret: false;
+    /// What suspends self-healing.
+    healing_state: HealingState(ClusterKey, HealingState) = 102, secret: false;
+    /// The reassignments that self-healing has started.
+    healing_moves: HealingMoves(TopicId, HealingMoves) = 103, secret: false;
 }
 
 impl Tables {
+    /// Whether only advisory tables have rows.
     pub fn is_empty(&self) -> bool {
         self.row_count() == 0
     }

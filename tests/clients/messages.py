@@ -46,6 +46,8 @@ OWN_APIS = {
     "ReportBackup": (16013, _fields(BrokerId="int32", Point="int64", CompletedPhase="int8", Leaders="int64",
                                     HasFailed="bool", Problem="string", Defaults="[]string"),
                      [ERROR_CODE, *_fields(Point="int64", Phase="int8", LastPoint="int64", AgeMs="int64", Problem="string")]),
+    "AlterDemotion": (16020, _fields(BrokerId="int32", IsDemoted="bool"), ERROR),
+    "DescribeDemotions": (16021, [], [ERROR_CODE, *_fields(Brokers="[]Broker")]),
     "DescribeBackup": (16014, [], [ERROR_CODE, *_fields(
         IsActive="bool", LastPoint="int64", AgeMs="int64", MaxAgeMs="int64", Problem="string", Restores="[]string")]),
     "AlterBackup": (16015, _fields(BegunRestores="[]string", EndedRestores="[]string", ResetStore="bool"),

@@ -1,5 +1,6 @@
 //! Lists the brokers, including fenced ones, with their partition counts and log directories.
 
+use super::demotion::Mark;
 use super::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
@@ -21,6 +22,8 @@ pub struct Row {
     pub controller: bool,
     /// Registered but not heartbeating.
     pub fenced: bool,
+    /// Only [`rows_with_marks`] sets it.
+    pub demoted: Option<Mark>,
 }
 
 /// Returns all brokers with their partition counts.
@@ -33,7 +36,10 @@ pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
     let cluster = &kafka.cluster;
     let row = |(broker, fenced): (&Broker, bool)| {
         let controller = cluster.controller == Some(broker.id);
-        (broker.id, Row { broker: broker.clone(), leaders: 0, replicas: 0, out_of_sync: 0, controller, fenced })
+        (
+            broker.id,
+            Row { broker: broker.clone(), leaders: 0, replicas: 0, out_of_sync: 0, controller, fenced, demoted: None },
+        )
     };
     let up = cluster.brokers.values().map(|broker| (broker, false));
     let fenced = fenced.iter().filter(|broker| !cluster.brokers.contains_key(&broker.id)).map(|broker| (broker, true));
@@ -47,6 +53,15 @@ pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
         }
     }
     Ok(rows.into_values().collect())
+}
+
+/// As [`rows`], with the marks of demoted brokers.
+///
+/// # Errors
+/// If the cluster is unreachable.
+pub fn rows_with_marks(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
+    let (rows, marks) = (rows(kafka)?, kafka.demotions()?);
+    Ok(rows.into_iter().map(|row| Row { demoted: marks.get(&row.broker.id).copied(), ..row }).collect())
 }
 
 /// Whether the cluster reports fenced brokers (KIP-1073).

@@ -9,6 +9,7 @@ pub mod configs;
 pub mod console;
 pub mod consumer;
 pub mod decommission;
+pub mod demotion;
 pub mod doctor;
 pub mod eligible;
 pub mod features;

@@ -75,7 +75,7 @@ Groups and transactions
 
 Cluster
   cluster           deploy, start, stop, upgrade and scale a cluster: `kq cluster deploy --start`
-  broker            list, describe, logdirs, decommission, api-versions
+  broker            list, describe, logdirs, demote, promote, decommission, api-versions
   mirror            copy another cluster with the same offsets: create, status, verify, promote
   top               live throughput and lag of brokers, topics and groups
   quorum            status, add, remove, transfer: voters and leader of the metadata quorum
@@ -171,7 +171,7 @@ enum Command {
         #[command(subcommand)]
         verb: cluster::Verb,
     },
-    /// List, describe and decommission brokers
+    /// List, describe, demote and decommission brokers
     #[command(alias = "brokers", subcommand_required = true, arg_required_else_help = true)]
     Broker {
         #[command(subcommand)]

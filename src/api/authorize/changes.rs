@@ -6,6 +6,7 @@ use crate::api::add_raft_voter::AddRaftVoter;
 use crate::api::alter_backup::AlterBackup;
 use crate::api::alter_client_quotas::AlterClientQuotas;
 use crate::api::alter_configs::AlterConfigs;
+use crate::api::alter_demotion::AlterDemotion;
 use crate::api::alter_mirror::{AlterMirror, MirrorAction};
 use crate::api::alter_partition_reassignments::AlterPartitionReassignments;
 use crate::api::alter_replica_log_dirs::AlterReplicaLogDirs;
@@ -155,6 +156,7 @@ changes! {
         let topics = topics.map(|topics| format!(" {topics}")).unwrap_or_default();
         action.map(|action| format!("mirror={} action={action:?}{topics}", Quoted(&request.name)))
     },
+    AlterDemotion: request => Some(format!("broker={} demoted={}", request.broker_id, request.is_demoted)),
     AlterBackup: request => {
         let ended = names("ended_restores", request.ended_restores.iter().map(|command| &**command));
         join([ended, request.reset_store.then(|| "reset_store=true".to_owned())])

@@ -6,6 +6,7 @@ use crate::api::add_raft_voter::{AddRaftVoter, AddRaftVoterResponse};
 use crate::api::allocate_producer_ids::{AllocateProducerIds, AllocateProducerIdsResponse};
 use crate::api::alter_backup::{AlterBackup, AlterBackupResponse};
 use crate::api::alter_client_quotas::{AlterClientQuotas, AlterClientQuotasResponse, EntryResult};
+use crate::api::alter_demotion::{AlterDemotion, AlterDemotionResponse};
 use crate::api::alter_mirror::{AlterMirror, AlterMirrorResponse};
 use crate::api::alter_partition::{AlterPartition, AlterPartitionResponse};
 use crate::api::alter_partition_reassignments::{
@@ -20,7 +21,7 @@ use crate::api::alter_user_scram_credentials::{
 };
 use crate::api::api_versions::ApiVersionsV5;
 use crate::api::assign_replicas_to_dirs::{AssignReplicasToDirs, AssignReplicasToDirsResponse};
-use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatResponse};
+use crate::api::broker_heartbeat::{BrokerHeartbeatResponse, ReportingHeartbeat};
 use crate::api::broker_registration::{BrokerRegistration, BrokerRegistrationResponse};
 use crate::api::create_acls::{AclCreationResult, CreateAcls, CreateAclsResponse};
 use crate::api::delete_acls::{DeleteAcls, DeleteAclsFilterResult, DeleteAclsResponse};
@@ -29,6 +30,7 @@ use crate::api::describe_backup::{DescribeBackup, DescribeBackupResponse};
 use crate::api::describe_client_quotas::{DescribeClientQuotas, DescribeClientQuotasResponse};
 use crate::api::describe_cluster::{DescribeCluster, DescribeClusterResponse};
 use crate::api::describe_delegation_token::DescribeDelegationToken;
+use crate::api::describe_demotions::{DescribeDemotions, DescribeDemotionsResponse};
 use crate::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsResponse};
 use crate::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsResponse};
 use crate::api::describe_quorum::{DescribeQuorum, DescribeQuorumResponse};
@@ -200,7 +202,9 @@ requires! {
     };
     Envelope: ClusterAction, _ => EnvelopeResponse { response_data: None, error_code: DENIED };
     BrokerRegistration: ClusterAction, _ => BrokerRegistrationResponse { error_code: DENIED, ..Default::default() };
-    BrokerHeartbeat: ClusterAction, _ => BrokerHeartbeatResponse { error_code: DENIED, ..Default::default() };
+    AlterDemotion: Alter, _ => AlterDemotionResponse { error_code: DENIED, error_message: denial() };
+    DescribeDemotions: Describe, _ => DescribeDemotionsResponse { error_code: DENIED, ..Default::default() };
+    ReportingHeartbeat: ClusterAction, _ => BrokerHeartbeatResponse { error_code: DENIED, ..Default::default() };
     UnregisterBroker: Alter, _ => {
         UnregisterBrokerResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };

@@ -4,7 +4,8 @@ use super::{header, request, response};
 use crate::api::allocate_producer_ids::{AllocateProducerIds, AllocateProducerIdsRequest};
 use crate::api::alter_partition::{self as alter, AlterPartition, AlterPartitionRequest};
 use crate::api::assign_replicas_to_dirs::{self as assign, AssignReplicasToDirs};
-use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatRequest, LogEnd};
+use crate::api::broker_heartbeat::reporting::{BrokerHeartbeatRequest, Health};
+use crate::api::broker_heartbeat::{LogEnd, ReportingHeartbeat};
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
 use crate::api::envelope::{self, Envelope, EnvelopeResponse};
@@ -14,6 +15,7 @@ use crate::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeatur
 use crate::broker::{Broker, ControllerRequest, MirrorInput, NodeState, RequestBody, ResponseMatch, cx};
 use crate::error::ErrorCode;
 use crate::event::{Level, PeerChannel};
+use crate::meta::healing::HealthReport;
 use crate::meta::{
     Command, Created, DryRun, FeatureUpdate, Heartbeat, IsrChange, LevelChange, NewTopic, PRODUCER_ID_BLOCK,
     PartitionState, Refusal, Registration, Reply,
@@ -53,7 +55,9 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     {
         let mut frame = match &pending.body {
             RequestBody::Forwarded(frame) => frame.bytes.clone(),
-            RequestBody::Command(command) => encode(command, &broker.state.cluster_id, pending.correlation_id),
+            RequestBody::Command(command) => {
+                encode(command, &broker.state.cluster_id, &broker.cluster.reporter.report, pending.correlation_id)
+            }
             RequestBody::BackupReport(report) => {
                 request::<ReportBackup>(pending.correlation_id, &report_backup::request(report))
             }
@@ -162,10 +166,10 @@ fn complete(
     }
 }
 
-fn encode(command: &Command, cluster_id: &str, number: i32) -> Vec<u8> {
+fn encode(command: &Command, cluster_id: &str, health: &HealthReport, number: i32) -> Vec<u8> {
     match command {
         Command::RegisterBroker(wanted) => request::<BrokerRegistration>(number, &register(wanted, cluster_id)),
-        Command::Heartbeat(heartbeat) => request::<BrokerHeartbeat>(number, &heartbeat_request(heartbeat)),
+        Command::Heartbeat(heartbeat) => request::<ReportingHeartbeat>(number, &heartbeat_request(heartbeat, health)),
         Command::AlterPartition { broker, epoch, parts } => {
             let topics = by_topic(parts);
             let body = AlterPartitionRequest { broker_id: *broker, broker_epoch: *epoch, topics };
@@ -223,7 +227,7 @@ fn register<'m>(wanted: &'m Registration, cluster_id: &'m str) -> BrokerRegistra
     }
 }
 
-fn heartbeat_request(heartbeat: &Heartbeat) -> BrokerHeartbeatRequest {
+fn heartbeat_request<'a>(heartbeat: &Heartbeat, health: &'a HealthReport) -> BrokerHeartbeatRequest<'a> {
     let log_ends = heartbeat.log_ends.iter().map(|(&(topic_id, partition_index), &(last_epoch, end_offset))| LogEnd {
         topic_id,
         partition_index,
@@ -238,6 +242,7 @@ fn heartbeat_request(heartbeat: &Heartbeat) -> BrokerHeartbeatRequest {
         want_shut_down: heartbeat.want_shutdown,
         offline_log_dirs: heartbeat.offline_dirs.clone(),
         kq_log_ends: log_ends.collect(),
+        kq_health: Health::of(health),
         ..Default::default()
     }
 }
@@ -304,7 +309,7 @@ fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<DecodedReply, 
             }))
         }
         Command::Heartbeat(_) => {
-            let decoded = response::<BrokerHeartbeat>(number, bytes)?;
+            let decoded = response::<ReportingHeartbeat>(number, bytes)?;
             Ok(reply_or_error(decoded.error_code, "BrokerHeartbeat", || Reply::Heartbeat {
                 caught_up: decoded.is_caught_up,
                 fenced: decoded.is_fenced,

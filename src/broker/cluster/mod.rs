@@ -1,6 +1,7 @@
 //! This broker's place in the cluster: its lifecycle, its channel to the controller, and its view of the other nodes.
 
 mod controller_channel;
+mod health_reporter;
 mod leadership_check;
 mod lifecycle;
 mod metadata_cache;
@@ -20,6 +21,7 @@ pub struct Cluster {
     pub channel: ControllerChannel,
     pub checks: LeadershipChecks,
     pub peers: PeerAddresses,
+    pub reporter: health_reporter::HealthReporter,
     /// The unused part of this broker's block of producer ids.
     pub producer_ids: std::ops::Range<i64>,
 }

@@ -4,6 +4,7 @@
 mod identity;
 mod monitoring;
 mod observers;
+mod reports;
 mod storage;
 mod voters;
 mod zookeeper;

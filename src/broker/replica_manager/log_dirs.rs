@@ -67,6 +67,11 @@ impl LogDirs {
         online.map(|(_, id)| *id).collect()
     }
 
+    /// The id of a directory that has not failed.
+    pub(crate) fn id_if_online(&self, index: usize) -> Option<Uuid> {
+        (!self.offline.contains(&index)).then(|| self.ids.get(index).copied().unwrap_or_default())
+    }
+
     /// The id of the directory that holds the metadata log.
     pub fn metadata_dir_id(&self) -> Uuid {
         self.ids.first().copied().unwrap_or_default()
@@ -141,6 +146,13 @@ impl ReplicaManager {
             self.take_offline(cx, log, offline_dir_error());
         }
         cx.emit(Event::HeartbeatDue);
+    }
+
+    /// Expedites the report of a damaged log, upon which the controller elects an intact ISR member if there is one.
+    pub(crate) fn give_up_leadership(&self, cx: &mut Cx<'_, '_>, log: LogId) {
+        if cx.settings.cluster.is_cluster() && self.hosted(log).is_some() {
+            cx.emit(Event::HeartbeatDue);
+        }
     }
 
     /// Starts moving a log to another directory (KIP-113). Naming its current directory cancels a move in progress.

@@ -1,7 +1,7 @@
 //! The stored form of metadata records.
 //!
 //! Security and table records have the fields of a `ConfigRecord`, with a negative resource type. They have their own
-//! record types, so that an older kqd stops instead of ignoring them.
+//! record types, so that an older kqd stops instead of ignoring them. Advisory tables are stored as plain configs.
 
 pub(super) mod fields;
 mod security;
@@ -63,6 +63,12 @@ pub fn decode_records(content: &[u8]) -> Result<Vec<MetadataRecord>, BadRecord> 
 /// Whether a security or table record of this resource type may have a secret as its value. Tools must not show it.
 pub fn has_secret_value(resource_type: i8) -> bool {
     !CODES.contains(&(resource_type, false)) && !security::WITHOUT_SECRETS.contains(&resource_type)
+}
+
+/// The record of an advisory table that a config holds. An unreadable one stays a config, which an image ignores.
+pub(crate) fn advisory_record(config: &ConfigRecord<'_>) -> Option<TableRecord> {
+    let is_advisory = config.resource_type > 0 && CODES.iter().any(|(code, _)| *code == config.resource_type);
+    if is_advisory { TableRecord::decode(config).ok() } else { None }
 }
 
 /// The stored form of a change to a table's field.
@@ -161,6 +167,9 @@ impl MetadataRecord {
             3 => MetadataRecord::Partition(PartitionRecord::read(body, version).map_err(bad)?),
             4 => {
                 let r = ConfigRecord::read(body, version).map_err(bad)?;
+                if let Some(record) = advisory_record(&r) {
+                    return Ok(MetadataRecord::Table(record));
+                }
                 MetadataRecord::Config(ConfigRecord {
                     resource_type: r.resource_type,
                     resource_name: r.resource_name.into_owned().into(),

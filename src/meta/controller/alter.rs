@@ -45,7 +45,12 @@ impl Controller {
         let topic = self.state.topic_by_id(part.topic).ok_or(ErrorCode::UnknownTopicId)?;
         let partition = self.state.partition(part.topic, part.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         check(broker, &part, partition)?;
-        if !part.isr.iter().all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, partition)) {
+        if self.expels_successors(broker, &part, partition) {
+            // A duplicate may be accepted later. That is safe, because the leader then waits for a larger ISR.
+            return Err(ErrorCode::OperationNotAttempted);
+        }
+        let are_eligible = part.isr.iter().all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, partition));
+        if !are_eligible || self.adds_stalled_replica(&part, partition) {
             // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
             let (partition_id, topic_id) = (part.partition, part.topic);
             let newer = PartitionChangeRecord { partition_id, topic_id, ..PartitionChangeRecord::default() };
@@ -67,7 +72,7 @@ impl Controller {
             records.push(MetadataRecord::PartitionChange(record));
         }
         if state.leader != leader {
-            // The leader removed itself from the ISR, or the proposal completed a reassignment.
+            // The leader removed itself from the ISR, added a better leader, or completed a reassignment.
             return Err(ErrorCode::NewLeaderElected);
         }
         Ok(PartitionState {

@@ -269,6 +269,7 @@ impl Controller {
         };
         let mut records = self.remove_from_partitions(id, RemovalReason::Fenced);
         records.push(MetadataRecord::unregister(id, epoch));
+        records.extend(self.state.tables().demotions.delete(id));
         self.sessions.remove(&id);
         (records, Reply::Done)
     }

@@ -4,13 +4,14 @@
 //! Leader candidates, in order: a live ISR member; a live ELR member; and the live replica with the
 //! [most data](super::unclean), if the topic allows unclean election, or if the ISR and ELR are both empty and the last
 //! known leader is back. That replica may lack acknowledged records, so the partition is marked as recovering and an
-//! error is logged.
+//! error is logged. Within the ISR and within the ELR, the best [rank](super::leader_rank) comes first.
 //!
 //! Unlike in Kafka, the last ISR member stays in the ISR when its broker is fenced. The effect is the same: it and the
 //! ELR members have every acknowledged record, and the first of them to return may lead.
 
 use super::Controller;
 use super::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
+use super::leader_rank::Rank;
 use super::replication_policy::ReplicationPolicy;
 use super::unclean::Absence;
 use crate::error::ErrorCode;
@@ -239,16 +240,20 @@ impl<'a> PartitionChangeBuilder<'a> {
         let in_sync = |id: NodeId| self.isr.contains(&id) && self.replicas.contains(&id) && may_lead(id);
         // A replica that is being removed leads only if no other replica can.
         let first = |wanted: &dyn Fn(NodeId) -> bool| {
-            let remaining_replica = self.replicas.iter().copied().find(|id| !self.removing.contains(id) && wanted(*id));
-            remaining_replica.or_else(|| self.replicas.iter().copied().find(|id| wanted(*id)))
+            let candidates = self.replicas.iter().copied().filter(|id| wanted(*id));
+            candidates.min_by_key(|id| (self.rank(*id), self.removing.contains(id)))
         };
         let preferred =
             self.replicas.first().copied().filter(|id| self.mode == ElectionMode::Preferred && in_sync(*id));
         let leader = Some(self.current.leader).filter(|id| in_sync(*id));
-        if let Some(id) = preferred.or(leader).or_else(|| first(&in_sync)) {
+        let member = [preferred, leader, first(&in_sync)].into_iter().flatten().min_by_key(|id| self.rank(*id));
+        let eligible = first(&|id| self.elr.contains(&id) && may_lead(id));
+        // An ISR that cannot take writes is replaced as if its brokers were fenced.
+        let takes_writes = |id: NodeId| self.rank(id).takes_writes();
+        if let Some(id) = member.filter(|id| takes_writes(*id) || !eligible.is_some_and(takes_writes)) {
             return ElectionResult::InSync(id);
         }
-        if let Some(id) = first(&|id| self.elr.contains(&id) && may_lead(id)) {
+        if let Some(id) = eligible {
             return ElectionResult::Eligible(id);
         }
         self.elect_uncleanly(&may_lead).map_or(ElectionResult::NoLeader, ElectionResult::Unclean)
@@ -273,8 +278,12 @@ impl<'a> PartitionChangeBuilder<'a> {
         if self.mode != ElectionMode::UncleanAnyReplica || candidates.iter().any(|id| has_copy(*id)) {
             candidates.retain(|id| has_copy(*id));
         }
-        candidates.sort_by_key(|id| (!is_last_known(*id), self.removing.contains(id)));
+        candidates.sort_by_key(|id| (!is_last_known(*id), self.rank(*id), self.removing.contains(id)));
         self.policy.logs.most_complete((self.topic, self.index), &candidates, awaits_data)
+    }
+
+    fn rank(&self, id: NodeId) -> Rank {
+        self.policy.ranks.of(id, self.directory(id), (self.topic, self.index))
     }
 
     fn drops_a_replica(&self) -> bool {
@@ -348,6 +357,7 @@ impl Controller {
         }
         let rules = self.replication_policy(name);
         let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+        let is_demoted = partition.replicas.first().is_some_and(|id| change.rank(*id) != Rank::Healthy);
         change.mode = match election {
             Election::Preferred => ElectionMode::Preferred,
             Election::Unclean => ElectionMode::UncleanNow,
@@ -381,7 +391,10 @@ impl Controller {
         match (self.build(name, built), election) {
             (Some(record), _) => Ok(MetadataRecord::PartitionChange(record)),
             (None, Election::Preferred) => {
-                let message = "The preferred leader was not available.";
+                let message = match is_demoted {
+                    true => "The preferred leader is demoted, or its replica has a fault.",
+                    false => "The preferred leader was not available.",
+                };
                 Err(Refusal::new(ErrorCode::PreferredLeaderNotAvailable, message))
             }
             (None, Election::Unclean) => {

@@ -12,9 +12,11 @@ mod backup;
 mod brokers;
 mod command;
 pub(crate) mod cordon;
+mod demotion;
 mod dirs;
 mod elect;
 mod features;
+mod leader_rank;
 mod limits;
 mod mirror;
 mod mirror_entries;
@@ -24,6 +26,7 @@ pub(crate) mod mirror_sync;
 mod place;
 mod reassignment;
 mod replication_policy;
+mod reports;
 pub(crate) mod restore;
 pub(crate) mod security;
 mod tables;
@@ -92,6 +95,7 @@ pub struct Controller {
     now: Millis,
     /// In-memory heartbeat state of each broker.
     sessions: BTreeMap<NodeId, Session>,
+    observed: reports::Observations,
     /// The log ends from each broker's last heartbeat.
     log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
     /// Number of unclean elections performed by this controller.
@@ -132,6 +136,7 @@ impl Controller {
             active: false,
             elected_at_startup: false,
             sessions: BTreeMap::new(),
+            observed: reports::Observations::default(),
             log_ends: Arc::default(),
             unclean_elections: 0,
             balance_at: None,
@@ -160,6 +165,7 @@ impl Controller {
         self.state = state;
         self.active = true;
         self.begin_sessions(now, end);
+        self.begin_observing(now);
         let cluster = &self.settings.cluster;
         let balance = cluster.auto_leader_rebalance_enable;
         self.balance_at = balance.then(|| now.saturating_add(cluster.leader_imbalance_check_interval_ms.max(1)));

@@ -7,6 +7,7 @@
 
 use super::Controller;
 use super::command::{ConfigChange, Refusal};
+use super::leader_rank::LeaderRanks;
 use super::unclean::BrokerLogs;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
@@ -14,6 +15,7 @@ use crate::meta::NO_LEADER;
 use crate::meta::image::{BrokerImage, ResourceType, TopicImage};
 use crate::types::NodeId;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const MIN_ISR_FEATURE: &str = "kq.min.insync.replicas";
@@ -42,6 +44,7 @@ fn feature_level(features: &Features, feature: &str) -> Option<usize> {
 pub(super) struct ReplicationPolicy {
     pub settings: TopicSettings,
     pub logs: BrokerLogs,
+    pub ranks: Arc<LeaderRanks>,
     /// Each broker's static `min.insync.replicas`. Empty if a dynamic override applies.
     static_min_isr: Vec<(NodeId, usize)>,
     /// Whether the flush setting comes from the brokers' static configs.
@@ -79,7 +82,13 @@ impl Controller {
         let in_sync = |broker: &BrokerImage| Some((broker.id, feature_level(&broker.features, MIN_ISR_FEATURE)?));
         let static_min_isr =
             if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
-        ReplicationPolicy { settings, logs: self.broker_logs(), static_min_isr, flush_is_static: by_file(&FLUSH) }
+        ReplicationPolicy {
+            settings,
+            logs: self.broker_logs(),
+            ranks: self.observed.ranks.clone(),
+            static_min_isr,
+            flush_is_static: by_file(&FLUSH),
+        }
     }
 
     /// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.

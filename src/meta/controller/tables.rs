@@ -31,7 +31,7 @@ impl Controller {
     ) {
         self.now = now;
         let decided = decide(self).and_then(|(records, reply)| {
-            if records.iter().any(|record| matches!(record, MetadataRecord::Table(_))) {
+            if records.iter().any(|record| matches!(record, MetadataRecord::Table(r) if !r.is_advisory())) {
                 self.check_brokers_read_tables()?;
             }
             Ok((records, reply))

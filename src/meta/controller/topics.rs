@@ -183,7 +183,8 @@ impl Controller {
         Ok((replicas, isr))
     }
 
-    fn new_partition(&self, id: TopicId, index: Partition, (replicas, isr): Placement) -> MetadataRecord {
+    fn new_partition(&self, id: TopicId, index: Partition, (replicas, mut isr): Placement) -> MetadataRecord {
+        isr.sort_by_key(|broker| self.observed.ranks.of(*broker, self.only_directory(*broker), (id, index)));
         let directories = replicas.iter().map(|id| self.only_directory(*id)).collect();
         MetadataRecord::new_partition(id, index, replicas, isr, directories)
     }

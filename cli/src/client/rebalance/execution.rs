@@ -312,12 +312,16 @@ impl<'a> Execution<'a> {
         })
     }
 
-    /// Done when the metadata shows every partition led by its preferred replica.
+    /// Done when the metadata shows every partition led by its preferred replica, unless that is demoted.
     fn elect_leaders(&mut self, kafka: &mut Kafka) -> Result<Status, Failure> {
         kafka.refresh_all()?;
+        let demoted = kafka.demotions()?;
         let (mut unelected, mut eligible) = (Vec::new(), Vec::new());
         for topic in kafka.cluster.topics.values() {
             for partition in topic.partitions.iter().filter(|one| one.leader != one.replicas.first().copied()) {
+                if partition.replicas.first().is_some_and(|preferred| demoted.contains_key(preferred)) {
+                    continue;
+                }
                 unelected.push((topic.name.clone(), partition.index));
                 if partition.replicas.first().is_some_and(|preferred| partition.isr.contains(preferred)) {
                     eligible.push((topic.name.clone(), partition.index));

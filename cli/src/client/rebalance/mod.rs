@@ -132,6 +132,7 @@ pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
     let snapshot = Snapshot::fetch(kafka, &goal.drain)?;
     let targets = placement::balance(&snapshot.assignments, &snapshot.sizes, &snapshot.brokers);
     let throttles = throttle::inspect(kafka, goal.throttle.filter(|rate| *rate > 0), &goal.drain)?;
+    let demoted = kafka.demotions()?;
     let mut plan = RebalancePlan {
         brokers: Vec::new(),
         partitions: BTreeMap::new(),
@@ -159,7 +160,8 @@ pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
         for id in target {
             add(&mut brokers.entry(*id).or_default().after, target.first() == Some(id));
         }
-        plan.leader_changes += usize::from(leader != target.first());
+        plan.leader_changes +=
+            usize::from(leader != target.first() && target.first().is_none_or(|id| !demoted.contains_key(id)));
         let moving = snapshot.moves.get(partition);
         let origin = moving.map_or_else(|| basis.clone(), |moving| moving.origin());
         if target != basis || moving.is_some() {

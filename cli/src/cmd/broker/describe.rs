@@ -30,7 +30,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (mut brokers, mut dirs, mut settings) = (Vec::new(), Vec::new(), Vec::new());
     if !ui.wants_schema() {
         let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-        brokers = brokers::rows(&mut kafka)?;
+        brokers = brokers::rows_with_marks(&mut kafka)?;
         brokers.retain(|row| row.broker.id == args.id);
         let Some(broker) = brokers.first() else {
             return Err(unknown_broker(args.id));

@@ -1,7 +1,8 @@
 //! `kq broker list`.
 
 use crate::args::CommonArgs;
-use crate::client::brokers::{Row, rows};
+use crate::client::brokers::{Row, rows_with_marks};
+use crate::client::demotion::Mark;
 use crate::cmd::{Ctx, quorum};
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -30,6 +31,9 @@ pub const COLUMNS: &[Column<Row>] = &[
     Column::wide("controller", "boolean: reported as the controller (KRaft clusters may report any broker)", |r| {
         json!(r.controller)
     }),
+    Column::new("demoted", "string or null: manual or automatic, if the broker is elected last", |r| {
+        json!(r.demoted.map(Mark::name))
+    }),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -37,7 +41,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let rows = rows(&mut kafka)?;
+    let rows = rows_with_marks(&mut kafka)?;
     quorum::check_leader(ui, &mut kafka);
     ui.rows(COLUMNS, &rows)
 }

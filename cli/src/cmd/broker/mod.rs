@@ -1,7 +1,8 @@
-//! `kq broker`: inspects and decommissions brokers.
+//! `kq broker`: inspects, demotes and decommissions brokers.
 
 mod api_versions;
 mod decommission;
+mod demote;
 mod describe;
 pub mod list;
 pub mod logdirs;
@@ -17,6 +18,8 @@ pub enum Verb {
     Describe(describe::Args),
     #[command(name = "logdirs", alias = "log-dirs")]
     Logdirs(logdirs::Args),
+    Demote(demote::DemoteArgs),
+    Promote(demote::PromoteArgs),
     Decommission(decommission::Args),
     ApiVersions(api_versions::Args),
 }
@@ -30,6 +33,10 @@ impl Verb {
                 perform("broker.describe", args.common.settings(), |ui| describe::run(ui, ctx, &args))
             }
             Verb::Logdirs(args) => perform("broker.logdirs", args.common.settings(), |ui| logdirs::run(ui, ctx, &args)),
+            Verb::Demote(args) => perform("broker.demote", args.common.settings(), |ui| demote::demote(ui, ctx, &args)),
+            Verb::Promote(args) => {
+                perform("broker.promote", args.common.settings(), |ui| demote::promote(ui, ctx, &args))
+            }
             Verb::Decommission(args) => {
                 perform("broker.decommission", args.common.settings(), |ui| decommission::run(ui, ctx, &args))
             }

@@ -50,6 +50,9 @@ pub struct Tally {
     pub offline: BTreeMap<i32, usize>,
     /// Per broker: partitions that prefer it, but whose replica on it is not in the ISR.
     pub out_of_sync: BTreeMap<i32, usize>,
+    /// Per demoted broker: partitions that prefer it.
+    #[serde(default)]
+    pub demoted: BTreeMap<i32, usize>,
 }
 
 /// The preferred replica of a partition that it does not lead.
@@ -100,6 +103,7 @@ impl AgentRequest for Elect {
 /// `elected`. Returns `None` while the broker's metadata is behind the controller's.
 fn attempt(kafka: &mut Kafka, elected: &mut BTreeSet<TopicPartition>) -> Result<Option<Tally>, Failure> {
     kafka.refresh_all()?;
+    let demoted = kafka.demotions()?;
     let candidates = candidates(kafka);
     // Replicas that appear to be offline are included, because only the controller's view is current.
     let partitions: Vec<TopicPartition> = candidates.keys().cloned().collect();
@@ -114,7 +118,11 @@ fn attempt(kafka: &mut Kafka, elected: &mut BTreeSet<TopicPartition>) -> Result<
                     is_current = false;
                 }
                 Err(failure) if failure.code == ErrorCode::PreferredLeaderNotAvailable.name() => {
-                    let counts = if candidate.is_online { &mut tally.out_of_sync } else { &mut tally.offline };
+                    let counts = match candidate.is_online {
+                        true if demoted.contains_key(&candidate.broker) => &mut tally.demoted,
+                        true => &mut tally.out_of_sync,
+                        false => &mut tally.offline,
+                    };
                     *counts.entry(candidate.broker).or_default() += 1;
                 }
                 Err(failure) if failure.code == ErrorCode::ElectionNotNeeded.name() => is_current = false,

@@ -35,7 +35,9 @@ impl Step for ElectLeaders {
 fn describe(tally: &Tally) -> String {
     let partitions = |count: usize| format!("{count} {}", if count == 1 { "partition" } else { "partitions" });
     let mut skipped = Vec::new();
-    for (counts, state) in [(&tally.offline, "offline"), (&tally.out_of_sync, "not in sync")] {
+    for (counts, state) in
+        [(&tally.offline, "offline"), (&tally.out_of_sync, "not in sync"), (&tally.demoted, "demoted")]
+    {
         for (broker, count) in counts {
             skipped.push(format!("the preferred replica of {} is {state} on broker {broker}", partitions(*count)));
         }
@@ -56,7 +58,7 @@ mod tests {
     fn replicas_that_cannot_lead_are_reported_by_broker() {
         assert_eq!(describe(&Tally::default()), "every partition is led by its preferred replica");
         assert_eq!(describe(&Tally { elected: 1, ..Tally::default() }), "1 partition changed leader");
-        let tally = Tally { elected: 4, offline: [(3, 2)].into(), out_of_sync: [(1, 1)].into() };
+        let tally = Tally { elected: 4, offline: [(3, 2)].into(), out_of_sync: [(1, 1)].into(), ..Tally::default() };
         assert_eq!(
             describe(&tally),
             "4 partitions changed leader; the preferred replica of 2 partitions is offline on broker 3; the preferred \

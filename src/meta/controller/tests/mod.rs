@@ -1,5 +1,6 @@
 //! Scripted controller tests, grouped by the replication rules that they cover.
 
+mod demotions;
 mod dirs;
 mod features;
 mod lifecycle;

@@ -4,42 +4,27 @@
 //! them from the broker's config. `kq_log_ends` is a kq extension in a tagged field: it lets an unclean election choose
 //! the most complete replica.
 
+#[doc(hidden)]
+pub mod reporting;
+
+pub use crate::compat::messages::{BrokerHeartbeat, BrokerHeartbeatRequest, LogEnd};
+
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, cx, respond};
 use crate::message;
 use crate::meta::{Command, Heartbeat, Refusal, Reply};
 use crate::step::Effect;
-use crate::types::Uuid;
 
-pub enum BrokerHeartbeat {}
+#[doc(hidden)]
+pub enum ReportingHeartbeat {}
 
-impl Api for BrokerHeartbeat {
+impl Api for ReportingHeartbeat {
     const KEY: i16 = 63;
     const NAME: &'static str = "BrokerHeartbeat";
     const SERVED: (i16, i16) = (0, 2);
     const AT: ServedBy = ServedBy::Internal;
-    type Request<'a> = BrokerHeartbeatRequest;
+    type Request<'a> = reporting::BrokerHeartbeatRequest<'a>;
     type Response<'a> = BrokerHeartbeatResponse;
-}
-
-message! {
-    BrokerHeartbeatRequest: key 63, versions 0..=2, flexible 0;
-    struct BrokerHeartbeatRequest {
-        broker_id: i32 [0..],
-        broker_epoch: i64 [0.., default -1],
-        current_metadata_offset: i64 [0..],
-        want_fence: bool [0..],
-        want_shut_down: bool [0..],
-        offline_log_dirs: Vec<Uuid> [1.., tag 0],
-        cordoned_log_dirs: Option<Vec<Uuid>> [2.., null 2.., tag 1],
-        kq_log_ends: Vec<LogEnd> [0.., tag 27505],
-    }
-    struct LogEnd {
-        topic_id: Uuid [0..],
-        partition_index: i32 [0..],
-        last_epoch: i32 [0..],
-        end_offset: i64 [0..],
-    }
 }
 
 message! {
@@ -53,7 +38,12 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: BrokerHeartbeatRequest, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: reporting::BrokerHeartbeatRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
     let to = cx.to;
     let log_end = |end: LogEnd| ((end.topic_id, end.partition_index), (end.last_epoch, end.end_offset));
     let heartbeat = Heartbeat {
@@ -66,6 +56,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: BrokerHeartb
         log_ends: request.kq_log_ends.into_iter().map(log_end).collect(),
     };
     broker.connections.mark_broker_connection(to.conn, request.broker_id);
+    broker.metadata.on_health_report(cx!(broker, out), heartbeat.id, heartbeat.epoch, request.kq_health.into_report());
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Heartbeat { caught_up, fenced, should_shutdown }) => BrokerHeartbeatResponse {

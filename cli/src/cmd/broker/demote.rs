@@ -1,0 +1,58 @@
+//! `kq broker demote` and `kq broker promote`.
+
+use super::list::COLUMNS;
+use crate::args::CommonArgs;
+use crate::client::brokers::rows_with_marks;
+use crate::client::reassignment::format_partitions;
+use crate::cmd::Ctx;
+use crate::failure::Failure;
+use crate::output::Ui;
+
+/// Move leadership off a broker, and keep it off until the broker is promoted
+#[derive(clap::Args, Debug)]
+#[command(after_help = "The broker keeps its replicas, and leads a partition only if no other replica can. The mark \
+                        survives restarts.\n\nExample:\n  kq broker demote 3")]
+pub struct DemoteArgs {
+    /// Broker id
+    #[arg(value_name = "ID")]
+    id: i32,
+    #[command(flatten)]
+    pub common: CommonArgs,
+}
+
+/// End a broker's demotion, and move leadership back to it
+#[derive(clap::Args, Debug)]
+#[command(after_help = "A broker that still has a fault is demoted again.\n\nExample:\n  kq broker promote 3")]
+pub struct PromoteArgs {
+    /// Broker id
+    #[arg(value_name = "ID")]
+    id: i32,
+    #[command(flatten)]
+    pub common: CommonArgs,
+}
+
+pub fn demote(ui: &mut Ui, ctx: &Ctx, args: &DemoteArgs) -> Result<(), Failure> {
+    run(ui, ctx, &args.common, args.id, true)
+}
+
+pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure> {
+    run(ui, ctx, &args.common, args.id, false)
+}
+
+fn run(ui: &mut Ui, ctx: &Ctx, common: &CommonArgs, id: i32, is_demoted: bool) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(COLUMNS, &[]);
+    }
+    let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
+    let led = kafka.set_demoted(id, is_demoted)?;
+    let mut rows = rows_with_marks(&mut kafka)?;
+    rows.retain(|row| row.broker.id == id);
+    ui.rows(COLUMNS, &rows)?;
+    if is_demoted && !led.is_empty() {
+        ui.warn(format!(
+            "broker {id} still leads {}: no other replica is in sync and fit to lead",
+            format_partitions(&led)
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,50 @@
+//! AlterDemotion (16020, kq only), v0. Demotes a broker, so that it leads only where no other can, or promotes it.
+
+use super::restore_backup::error_fields;
+use super::{Api, Context, ServedBy};
+use crate::broker::{Broker, cx, respond};
+use crate::message;
+use crate::meta::{Controller, Refusal, Reply};
+use crate::step::Effect;
+use crate::wire::Str;
+
+pub enum AlterDemotion {}
+
+impl Api for AlterDemotion {
+    const KEY: i16 = 16020;
+    const NAME: &'static str = "AlterDemotion";
+    const SERVED: (i16, i16) = (0, 0);
+    const AT: ServedBy = ServedBy::Controller;
+    type Request<'a> = AlterDemotionRequest;
+    type Response<'a> = AlterDemotionResponse<'a>;
+}
+
+message! {
+    AlterDemotionRequest: key 16020, versions 0..=0, flexible 0;
+    struct AlterDemotionRequest {
+        broker_id: i32 [0..],
+        // False also removes an automatic mark.
+        is_demoted: bool [0..],
+    }
+}
+
+message! {
+    AlterDemotionResponse<'a>: key 16020, versions 0..=0, flexible 0;
+    struct AlterDemotionResponse<'a> {
+        error_code: i16 [0..],
+        error_message: Option<Str<'a>> [0.., null 0..],
+    }
+}
+
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterDemotionRequest, out: &mut Vec<Effect<'_>>) {
+    let to = cx.to;
+    let decide = move |controller: &mut Controller| {
+        controller.set_demoted(request.broker_id, request.is_demoted).map(|()| (Vec::new(), Reply::Done))
+    };
+    let done = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+        let refusal = (!matches!(reply, Some(Reply::Done))).then(|| Refusal::of(reply));
+        let (error_code, error_message) = error_fields(refusal.as_ref());
+        to.reply(&AlterDemotionResponse { error_code, error_message }, out);
+    };
+    broker.metadata.submit_decision(cx!(broker, out), decide, respond(done));
+}

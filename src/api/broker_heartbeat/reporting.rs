@@ -1,0 +1,115 @@
+//! The complete BrokerHeartbeat request. The health report is a tagged field, which older controllers skip.
+
+use super::LogEnd;
+use crate::log::DiskSpace;
+use crate::message;
+use crate::meta::healing::{DirReport, HealthReport, REPORTED_REPLICAS_MAX};
+use crate::types::Uuid;
+use crate::wire::Str;
+
+message! {
+    BrokerHeartbeatRequest<'a>: key 63, versions 0..=2, flexible 0;
+    struct BrokerHeartbeatRequest<'a> {
+        broker_id: i32 [0..],
+        broker_epoch: i64 [0.., default -1],
+        current_metadata_offset: i64 [0..],
+        want_fence: bool [0..],
+        want_shut_down: bool [0..],
+        offline_log_dirs: Vec<Uuid> [1.., tag 0],
+        cordoned_log_dirs: Option<Vec<Uuid>> [2.., null 2.., tag 1],
+        kq_log_ends: Vec<LogEnd> [0.., tag 27505],
+        kq_health: Health<'a> [0.., tag 27506],
+    }
+    struct Health<'a> {
+        dirs: Vec<Dir<'a>> [0..],
+        unreachable_leaders: Vec<i32> [0..],
+        reachable_leaders: Vec<i32> [0..],
+        damaged: Vec<DamagedReplica> [0..],
+        sizes: Vec<ReplicaSize> [0..],
+        // -1 if this report has no sizes.
+        other_bytes_max: i64 [0.., default -1],
+    }
+    struct Dir<'a> {
+        id: Uuid [0..],
+        path: Str<'a> [0..],
+        is_stalled: bool [0..],
+        is_full: bool [0..],
+        is_cordoned: bool [0..],
+        has_metadata: bool [0..],
+        probe_ms: i64 [0..],
+        // Both are -1 if they are unknown.
+        total_bytes: i64 [0..],
+        usable_bytes: i64 [0..],
+        file_system: i64 [0..],
+    }
+    struct DamagedReplica {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+    }
+    struct ReplicaSize {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        size_bytes: i64 [0..],
+    }
+}
+
+impl<'a> Health<'a> {
+    pub(crate) fn of(report: &'a HealthReport) -> Self {
+        let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
+        let dirs = report.dirs.iter().map(|dir| Dir {
+            id: dir.id,
+            path: dir.path.as_str().into(),
+            is_stalled: dir.is_stalled,
+            is_full: dir.is_full,
+            is_cordoned: dir.is_cordoned,
+            has_metadata: dir.has_metadata,
+            probe_ms: dir.probe_ms,
+            total_bytes: dir.space.map_or(-1, |space| signed(space.total_bytes)),
+            usable_bytes: dir.space.map_or(-1, |space| signed(space.usable_bytes)),
+            file_system: dir.file_system as i64,
+        });
+        let damaged =
+            report.damaged.iter().map(|&(topic_id, partition_index)| DamagedReplica { topic_id, partition_index });
+        let sizes = report.sizes.iter().map(|(&(topic_id, partition_index), &bytes)| ReplicaSize {
+            topic_id,
+            partition_index,
+            size_bytes: signed(bytes),
+        });
+        Health {
+            dirs: dirs.collect(),
+            unreachable_leaders: report.unreachable.clone(),
+            reachable_leaders: report.reachable.clone(),
+            damaged: damaged.collect(),
+            sizes: sizes.collect(),
+            other_bytes_max: report.other_bytes_max.map_or(-1, signed),
+        }
+    }
+
+    pub(super) fn into_report(self) -> HealthReport {
+        let known = |bytes: i64| u64::try_from(bytes).ok();
+        let dirs = self.dirs.into_iter().map(|dir| DirReport {
+            id: dir.id,
+            path: dir.path.into_owned(),
+            is_stalled: dir.is_stalled,
+            is_full: dir.is_full,
+            is_cordoned: dir.is_cordoned,
+            has_metadata: dir.has_metadata,
+            probe_ms: dir.probe_ms,
+            space: known(dir.total_bytes)
+                .zip(known(dir.usable_bytes))
+                .map(|(total_bytes, usable_bytes)| DiskSpace { total_bytes, usable_bytes }),
+            file_system: dir.file_system as u64,
+        });
+        let damaged = self.damaged.iter().map(|replica| (replica.topic_id, replica.partition_index));
+        let sizes =
+            self.sizes.iter().filter_map(|size| Some(((size.topic_id, size.partition_index), known(size.size_bytes)?)));
+        HealthReport {
+            dirs: dirs.collect(),
+            unreachable: self.unreachable_leaders,
+            reachable: self.reachable_leaders,
+            damaged: damaged.take(REPORTED_REPLICAS_MAX).collect(),
+            sizes: sizes.take(REPORTED_REPLICAS_MAX).collect(),
+            other_bytes_max: known(self.other_bytes_max),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! What the controller does about the health reports of three brokers, with default settings.
+
+use crate::config::BrokerSettings;
+use crate::meta::healing::{DirReport, HealthReport};
+use crate::meta::{Controller, Image, MetadataRecord, Registration};
+use crate::types::{Millis, NodeId, Uuid};
+use std::sync::Arc;
+
+const TOPIC: Uuid = Uuid([7; 16]);
+
+fn trio() -> Controller {
+    let mut image = Image::default();
+    for id in 1..=3 {
+        image.apply(&MetadataRecord::register(&Registration { id, ..Registration::default() }, 1));
+        image.apply(&MetadataRecord::unfence(id, 1));
+    }
+    image.apply(&MetadataRecord::topic("t", TOPIC));
+    image.apply(&MetadataRecord::partition(TOPIC, 0, vec![1, 2, 3]));
+    let mut controller = Controller::new(0, Arc::new(BrokerSettings::default()), [3, 4]);
+    controller.activate(0, image, 0);
+    controller
+}
+
+/// Reports `fault` from some brokers for a while. Returns the leader, its epoch and the size of the ISR.
+fn run(
+    controller: &mut Controller,
+    seconds: Millis,
+    from: &[NodeId],
+    fault: fn(&mut HealthReport),
+) -> (NodeId, i32, usize) {
+    for _ in 0..seconds {
+        let now = controller.now + 1_000;
+        for id in 1..=3 {
+            let mut report = HealthReport { dirs: vec![DirReport::default()], ..HealthReport::default() };
+            if from.contains(&id) {
+                fault(&mut report);
+            }
+            controller.on_health_report(now, id, 1, report);
+        }
+    }
+    let partition = controller.state().partition(TOPIC, 0).unwrap();
+    (partition.leader, partition.leader_epoch, partition.isr.len())
+}
+
+fn stalled(report: &mut HealthReport) {
+    report.dirs[0].is_stalled = true;
+}
+
+fn slow(report: &mut HealthReport) {
+    report.dirs[0].probe_ms = 3_000;
+}
+
+fn damaged(report: &mut HealthReport) {
+    report.damaged.insert((TOPIC, 0));
+}
+
+fn misses_leader(report: &mut HealthReport) {
+    report.unreachable.push(1);
+}
+
+#[test]
+fn a_faulty_leader_is_replaced() {
+    assert_eq!(run(&mut trio(), 3, &[1], stalled), (2, 1, 2));
+    assert_eq!(run(&mut trio(), 3, &[1], damaged), (2, 1, 3));
+    assert_eq!(run(&mut trio(), 7, &[2, 3], misses_leader), (2, 1, 2));
+}
+
+#[test]
+fn a_shared_fault_or_a_single_complaint_moves_nothing() {
+    for fault in [stalled, slow, damaged] {
+        assert_eq!(run(&mut trio(), 100, &[1, 2, 3], fault), (1, 0, 3));
+    }
+    assert_eq!(run(&mut trio(), 100, &[3], misses_leader), (1, 0, 3));
+}
+
+#[test]
+fn leadership_returns_after_a_good_period_that_doubles() {
+    let controller = &mut trio();
+    for period in [120, 240] {
+        assert_eq!(run(controller, 55, &[1], slow).0, 1);
+        assert_eq!(run(controller, 10, &[1], slow).0, 2);
+        assert!(controller.state().tables().is_empty(), "a mark keeps no older broker out");
+        assert_eq!(run(controller, period - 5, &[], slow).0, 2);
+        assert_eq!(run(controller, 10, &[], slow).0, 1);
+    }
+}
