@@ -76,6 +76,8 @@ pub mod fetch;
 pub mod fetch_backup_offsets;
 pub mod find_coordinator;
 pub mod get_telemetry_subscriptions;
+#[doc(hidden)]
+pub mod heal_cluster;
 pub mod heartbeat;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
@@ -438,6 +440,7 @@ table! {
     describe_remote_logs::DescribeRemoteLogs,
     alter_demotion::AlterDemotion,
     describe_demotions::DescribeDemotions,
+    heal_cluster::HealCluster,
 }
 
 /// The row of `key`, if the API is supported.

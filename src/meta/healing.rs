@@ -28,7 +28,7 @@ row! {
 row! {
     /// The reassignments of one topic that self-healing has started.
     struct HealingMoves, enum HealingMoveField {
-        moves: BTreeMap<Partition, String> => Move("move:"),
+        moves: BTreeMap<Partition, super::healing_move::HealingMove> => Move("move:"),
     }
 }
 

@@ -214,6 +214,7 @@ fn a_topology_is_imported_from_server_properties() {
             server.log.dir=/var/log/kq
             advertised.listeners=PLAINTEXT://hadoop104:9092
             log.retention.hours=168
+            self.healing.enable=true
             zookeeper.connect=hadoop102:2181,hadoop103:2181
             exit 0
         "#]],

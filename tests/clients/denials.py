@@ -175,6 +175,7 @@ def rows(topic_id):
         ("DescribeDemotions", None, {}, CLOSED, CLOSED),
         ("DescribeBackup", None, {}, CLOSED, CLOSED),
         ("AlterBackup", None, {}, CLOSED, CLOSED),
+        ("HealCluster", None, {}, CLOSED, CLOSED),
         ("VerifyBackup", None, {}, CLOSED, CLOSED),
         ("DescribeRemoteLogs", None, {"Topics": None}, CLOSED, CLOSED),
     ]]
@@ -207,6 +208,8 @@ KQD_ANSWERS = {
     ("DescribeBackup", False): [31],
     ("AlterBackup", False): [31],
     ("AlterBackup", True): [31],
+    ("HealCluster", False): [31],
+    ("HealCluster", True): [31],
     ("VerifyBackup", False): [31],
     # Like Metadata, it leaves out what the principal may not describe.
     ("DescribeRemoteLogs", False): [0],

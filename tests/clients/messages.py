@@ -52,6 +52,8 @@ OWN_APIS = {
         IsActive="bool", LastPoint="int64", AgeMs="int64", MaxAgeMs="int64", Problem="string", Restores="[]string")]),
     "AlterBackup": (16015, _fields(BegunRestores="[]string", EndedRestores="[]string", ResetStore="bool"),
                     ERROR + _fields(Point="int64")),
+    "HealCluster": (16022, _fields(Action="int8", BrokerId="int32", DurationMs="int64"),
+                    ERROR + _fields(IsEnabled="bool", IsPaused="bool", Moves="[]Move", Waits="[]Wait")),
     "VerifyBackup": (16016, _fields(BackupId="uuid", TopicId="uuid", PartitionIndex="int32", Offset="int64"),
                      ERROR + _fields(PointAt="int64", CopiedFrom="uuid", NextOffset="int64", Gaps="[]Gap")),
     "DescribeRemoteLogs": (16019, _fields(Topics="[]string"), [ERROR_CODE, *_fields(

@@ -14,6 +14,7 @@ pub mod doctor;
 pub mod eligible;
 pub mod features;
 pub mod groups;
+pub mod heal;
 pub mod health;
 pub mod json_files;
 mod link;

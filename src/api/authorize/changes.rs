@@ -21,6 +21,7 @@ use crate::api::delete_records::DeleteRecords;
 use crate::api::delete_share_group_offsets::DeleteShareGroupOffsets;
 use crate::api::delete_topics::DeleteTopics;
 use crate::api::elect_leaders::ElectLeaders;
+use crate::api::heal_cluster::{self, HealCluster};
 use crate::api::incremental_alter_configs::IncrementalAlterConfigs;
 use crate::api::offset_delete::OffsetDelete;
 use crate::api::remove_raft_voter::RemoveRaftVoter;
@@ -150,6 +151,12 @@ changes! {
         Some(format!("group={} {topics}", Quoted(&request.group_id)))
     },
     TransferQuorumLeader: request => Some(format!("voter={}", request.voter_id)),
+    HealCluster: request => match request.action {
+        heal_cluster::PAUSE => Some("action=Pause".to_owned()),
+        heal_cluster::RESUME => Some("action=Resume".to_owned()),
+        heal_cluster::MARK_MAINTENANCE => Some(format!("action=Maintenance broker={}", request.broker_id)),
+        _ => None,
+    },
     AlterMirror: request => {
         let action = MirrorAction::from_code(request.action).filter(|_| !request.validate_only);
         let topics = names("topics", request.topics.iter().map(|topic| &**topic));

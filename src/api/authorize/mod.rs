@@ -10,6 +10,7 @@ mod delegation_tokens;
 mod denied;
 mod group_describe;
 mod groups;
+mod heal_cluster;
 mod records;
 mod share;
 mod streams;

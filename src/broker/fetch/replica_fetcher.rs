@@ -11,6 +11,8 @@ use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, State, bytes_per_second};
+use crate::broker::context::Cx;
+use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, State};
 use crate::error::ErrorCode;
 use crate::event::{Level, PeerChannel};
 use crate::meta::Image;
@@ -352,7 +354,6 @@ impl ReplicaFetcher {
             state.broker_epoch = broker_epoch;
         }
         state.request_seq += 1;
-        let throttled_until = replicas.follower_throttle_free_at(cx.now);
         let mut parts = Vec::new();
         state.due.retain(|log| {
             let Some((follower, hosted)) = follower(log) else { return false };
@@ -365,13 +366,12 @@ impl ReplicaFetcher {
                 return false;
             };
             let mut max_bytes = replica.fetch_max_bytes;
-            if ReplicaManager::is_follower_throttled(cx.image, cx.node, hosted) {
+            if let Some((throttled_until, second)) = replicas.fetch_quota(cx, hosted) {
                 if throttled_until > cx.now && !follower.keeps_up() {
                     // The throttle rate may change meanwhile.
                     state.backoffs.insert((throttled_until.min(cx.now.saturating_add(THROTTLE_RECHECK_MS)), *log));
                     return false;
                 }
-                let second = bytes_per_second(replica.follower_throttled_rate);
                 max_bytes = max_bytes.min(i32::try_from(second).unwrap_or(i32::MAX));
             }
             let key = (hosted.name.topic_id, hosted.name.partition);

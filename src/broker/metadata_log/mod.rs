@@ -356,6 +356,10 @@ impl MetadataLog {
         self.submit_with(cx, operation, |controller, now, token| controller.submit_decision(now, token, decide));
     }
 
+    pub(crate) fn healing_status(&self) -> meta::controller::heal::HealingStatus {
+        self.controller.healing_status()
+    }
+
     /// Sets the random bytes from which the controller derives the salts of the initial SCRAM users.
     pub fn set_entropy(&mut self, entropy: [u8; 32]) {
         self.controller.set_entropy(entropy);

@@ -47,6 +47,7 @@ impl ReplicaManager {
             }
             Step::Nothing => {}
         }
+        self.charge_healing(cx, log, position.offset, &response);
         let hosted = self.expect_hosted_mut(log);
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
         let trim_due = follower.trim_due();

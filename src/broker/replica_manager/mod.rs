@@ -5,6 +5,7 @@ mod cleanup;
 mod damage;
 mod delayed;
 mod follower;
+mod healing_throttle;
 mod holds;
 mod isolation;
 mod isr;
@@ -30,7 +31,6 @@ pub(crate) use isolation::MetadataContact;
 pub use partition::{HostedPartition, State};
 pub use pre_leadership::TopicRef;
 pub use rejected_sequences::{RejectedSequences, SequenceRange};
-pub use replication::bytes_per_second;
 pub use transactions::{TxnProducer, VerificationGuard};
 
 use super::context::Cx;

@@ -1,6 +1,7 @@
 //! Bookkeeping for replicated partitions: this node's role in each, replication throttling, and high watermark
 //! checkpoints.
 
+use super::healing_throttle::HealingThrottle;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
@@ -23,6 +24,7 @@ pub(super) struct Replication {
     /// Replication throttles for the leader side and the follower side.
     pub leader_throttle: Throttle,
     pub follower_throttle: Throttle,
+    pub healing_throttle: HealingThrottle,
     checkpoint_at: Option<Millis>,
     checkpointed: Vec<(LogId, Offset)>,
 }
@@ -158,6 +160,7 @@ impl ReplicaManager {
         let follows = follows.filter(|leader| *leader >= 0 && *leader != cx.node);
         let interval = cx.settings.cluster.replica.high_watermark_checkpoint_interval_ms.max(1);
         let replication = &mut self.replication;
+        replication.healing_throttle.lowest_lags.remove(&log);
         replication.followed.retain(|leader, logs| {
             if follows != Some(*leader) {
                 logs.remove(&log);

@@ -17,6 +17,7 @@ mod dirs;
 mod elect;
 mod features;
 mod leader_rank;
+pub(crate) mod heal;
 mod limits;
 mod mirror;
 mod mirror_entries;
@@ -24,6 +25,7 @@ mod mirror_reversal;
 pub(crate) mod mirror_settings;
 pub(crate) mod mirror_sync;
 mod place;
+mod place_by_disk;
 mod reassignment;
 mod replication_policy;
 mod reports;
@@ -82,6 +84,7 @@ pub struct Controller {
     seed: [u64; 2],
     /// Seed for breaking ties in replica placement.
     place_seed: u64,
+    healer: heal::Healer,
     entropy: Entropy,
     initial_features: InitialFeatures,
     /// Initial users in addition to those of `sasl.scram.initial.users`.
@@ -129,6 +132,7 @@ impl Controller {
             released_batch: Vec::new(),
             seed,
             place_seed: seed[0].rotate_left(29) ^ seed[1],
+            healer: heal::Healer::default(),
             entropy: Entropy::default(),
             initial_features: InitialFeatures::default(),
             initial_credentials: Vec::new(),
@@ -153,6 +157,7 @@ impl Controller {
             self.unclean_at = self.unclean_at.map(|_| 0);
         }
         self.settings = settings;
+        self.wake_healer(self.now);
     }
 
     /// Makes this node the active controller, starting from the state committed below `end`. Every broker gets a full
@@ -170,6 +175,7 @@ impl Controller {
         let balance = cluster.auto_leader_rebalance_enable;
         self.balance_at = balance.then(|| now.saturating_add(cluster.leader_imbalance_check_interval_ms.max(1)));
         self.unclean_at = Some(now);
+        self.reset_healer(now);
         let has_tokens = self.state.tables().delegation_tokens.count() > 0;
         self.token_check_at = (has_tokens || TokenSettings::of(&self.settings).is_some()).then_some(now);
         self.apply_initial_features();
@@ -238,6 +244,7 @@ impl Controller {
             let records = self.elect_where_unclean_is_allowed();
             self.apply(records);
         }
+        self.tick_healer(now);
         if self.balance_at.is_some_and(|at| at <= now) {
             let interval_ms = self.settings.cluster.leader_imbalance_check_interval_ms.max(1);
             self.balance_at = Some(now.saturating_add(interval_ms));
@@ -251,7 +258,7 @@ impl Controller {
         if !self.active {
             return None;
         }
-        [self.session_deadline(), self.balance_at, self.unclean_at].into_iter().flatten().min()
+        [self.session_deadline(), self.balance_at, self.unclean_at, self.healer.due_at].into_iter().flatten().min()
     }
 
     /// Returns the next batch to propose, unless one is in flight. A batch may hold only replies, in which case
@@ -270,6 +277,7 @@ impl Controller {
         let flight = self.in_flight.take()?;
         for record in &flight.records {
             self.on_record_committed(record, end);
+            self.notify_healer(record);
         }
         Some((flight.records, flight.replies))
     }

@@ -26,7 +26,7 @@ impl Controller {
         for wanted in partitions {
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
             let result = if seen.insert((topic.clone(), partition)) {
-                self.reassign_one(wanted, factor_change, &mut budget).map(|record| records.extend(record))
+                self.reassign_one(wanted, factor_change, Some(&mut budget)).map(|record| records.extend(record))
             } else {
                 let message = format!("Partition {topic}-{partition} appears more than once in this request.");
                 Err(Refusal::new(ErrorCode::InvalidRequest, message))
@@ -36,11 +36,24 @@ impl Controller {
         (records, Reply::Reassigned(results))
     }
 
+    /// `None` if the change is refused.
+    pub(super) fn reassign_for_healing(
+        &mut self,
+        topic: String,
+        partition: Partition,
+        target: Vec<NodeId>,
+    ) -> Option<MetadataRecord> {
+        let wanted = Reassignment { topic, partition, replicas: Some(target) };
+        self.reassign_one(wanted, FactorChange::Forbidden, None).ok().flatten()
+    }
+
+    /// Self-healing passes no `budget`, because it counts the replicas in slices. It never elects uncleanly, and its
+    /// target may keep an unregistered broker that a later move replaces.
     fn reassign_one(
         &mut self,
         wanted: Reassignment,
         factor_change: FactorChange,
-        budget: &mut ReplicaBudget,
+        budget: Option<&mut ReplicaBudget>,
     ) -> Result<Option<MetadataRecord>, Refusal> {
         let Reassignment { topic: name, partition: index, replicas } = wanted;
         let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
@@ -51,7 +64,9 @@ impl Controller {
             .ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
         let rules = self.replication_policy(&name);
         let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
-        if rules.settings.unclean_leader_election_enable {
+        let is_manual = budget.is_some();
+        let may_be_unclean = is_manual && rules.settings.unclean_leader_election_enable;
+        if may_be_unclean {
             change.mode = ElectionMode::Unclean;
         }
         let original = original(partition);
@@ -62,7 +77,9 @@ impl Controller {
             }
             None => original.clone(),
             Some(target) => {
-                self.check_replicas(&target, None)?;
+                if is_manual {
+                    self.check_replicas(&target, None)?;
+                }
                 self.check_not_cordoned(target.iter().copied().filter(|id| !partition.replicas.contains(id)))?;
                 if factor_change == FactorChange::Forbidden && target.len() != original.len() {
                     let message =
@@ -81,11 +98,13 @@ impl Controller {
         let added: Vec<NodeId> =
             change.replicas.iter().copied().filter(|id| !partition.replicas.contains(id)).collect();
         change.new_directories = added.iter().map(|id| (*id, self.only_directory(*id))).collect();
-        budget.reserve(self, &[(added, Vec::new())])?;
+        if let Some(budget) = budget {
+            budget.reserve(self, &[(added, Vec::new())])?;
+        }
         let target_replicas = change.replicas.clone();
         change.isr.retain(|id| target_replicas.contains(id));
         if change.isr.is_empty() && !partition.isr.is_empty() {
-            if !rules.settings.unclean_leader_election_enable {
+            if !may_be_unclean {
                 let message = format!(
                     "Unable to revert partition assignment for {name}:{index} because it would require an unclean \
                      leader election."
@@ -93,7 +112,7 @@ impl Controller {
                 return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
             }
             // An ELR member is elected, or else any live replica.
-        } else if !rules.settings.unclean_leader_election_enable && change.leaves_too_few(&target_replicas) {
+        } else if !may_be_unclean && change.leaves_too_few(&target_replicas) {
             let message = format!(
                 "Unable to revert partition assignment for {name}:{index} because too few of the remaining replicas \
                  have every acknowledged record; min.insync.replicas requires {}. Bring the other replicas back in \

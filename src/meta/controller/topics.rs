@@ -3,7 +3,7 @@
 use super::command::{Created, DryRun, MorePartitions, NewTopic, Refusal, Reply};
 use super::cordon::is_fully_cordoned;
 use super::limits::ReplicaBudget;
-use super::place::{UsableBroker, place};
+use super::place::UsableBroker;
 use super::{Controller, splitmix};
 use crate::config::{TopicSettings, check_length};
 use crate::error::ErrorCode;
@@ -222,7 +222,7 @@ impl Controller {
         if brokers.len() < factor.min(total) {
             return Err(format!("{} of {total} broker(s) have only cordoned log directories.", total - brokers.len()));
         }
-        let placed = place(brokers, partitions, factor, &mut self.place_seed)?;
+        let placed = self.place_on_disks(brokers, partitions, factor)?;
         let with_isr = |replicas: Vec<NodeId>| {
             let isr = self.active_of(&replicas);
             (replicas, isr)

@@ -93,6 +93,7 @@ enum Template {
     MultiRack,
 }
 
+const SELF_HEALING: &str = "self.healing.enable";
 /// The racks of the multi-rack template.
 const RACKS: [&str; 3] = ["a", "b", "c"];
 
@@ -113,6 +114,10 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let mut starter = from_template(&args.name, &hosts, args.template);
     if let Some(path) = &args.from {
         import(path, &mut starter)?.iter().for_each(|warning| ui.warn(warning));
+    }
+    // An older release only warns about a name that it does not know.
+    if starter.server.iter().all(|(name, _)| name != SELF_HEALING) {
+        starter.server.push((SELF_HEALING.to_owned(), "true".to_owned()));
     }
     if let Some(dir) = args.dir.as_deref().map(|dir| dir.trim_end_matches('/')) {
         if !dir.starts_with('/') {

@@ -6,6 +6,7 @@ pub mod check;
 mod deploy;
 mod destroy;
 mod fleet;
+mod heal;
 mod health;
 mod init;
 mod pull;
@@ -44,6 +45,7 @@ pub enum Verb {
     Replace(scale::ReplaceArgs),
     Recover(recover::Args),
     Rebalance(rebalance::Args),
+    Heal(heal::Args),
     RotateCerts(rotate_certs::Args),
     RotateCa(rotate_ca::Args),
     Status(status::Args),
@@ -87,6 +89,7 @@ impl Verb {
             Verb::Rebalance(args) => {
                 perform("cluster.rebalance", args.common.settings(), |ui| rebalance::run(ui, ctx, &args))
             }
+            Verb::Heal(args) => perform("cluster.heal", args.common.settings(), |ui| heal::run(ui, ctx, &args)),
             Verb::RotateCerts(args) => {
                 perform("cluster.rotate-certs", args.fleet.settings(), |ui| rotate_certs::run(ui, ctx, &args))
             }

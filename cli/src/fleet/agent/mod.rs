@@ -15,6 +15,7 @@ pub mod health;
 pub mod inspect;
 pub mod link;
 pub mod lock;
+pub mod maintenance;
 pub mod membership;
 pub mod metrics;
 pub mod rebalance;
@@ -120,6 +121,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         service::InstallCertificate::NAME => one::<service::InstallCertificate>(question, link),
         service::AwaitCertificate::NAME => one::<service::AwaitCertificate>(question, link),
         admin_user::CreateAdminUser::NAME => one::<admin_user::CreateAdminUser>(question, link),
+        maintenance::MarkMaintenance::NAME => one::<maintenance::MarkMaintenance>(question, link),
         election::Elect::NAME => one::<election::Elect>(question, link),
         tail::LocateLog::NAME => one::<tail::LocateLog>(question, link),
         zookeeper::ReadOwner::NAME => one::<zookeeper::ReadOwner>(question, link),

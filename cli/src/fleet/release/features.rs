@@ -71,6 +71,11 @@ pub fn missing_features(dir: &Path) -> Result<Vec<StoredFeature>, Failure> {
     Ok(StoredFeature::ALL.into_iter().filter(|feature| !feature.is_supported_by(&program)).collect())
 }
 
+/// Whether the kqd of the release in `dir` has self-healing. False if it cannot be read.
+pub fn has_self_healing(dir: &Path) -> bool {
+    fs::read(dir.join("bin/kqd")).is_ok_and(|program| contains(&program, "self.healing.enable"))
+}
+
 pub(super) fn contains(program: &[u8], text: &str) -> bool {
     let (text, mut rest) = (text.as_bytes(), program);
     // Unlike a comparison at every position, this is also fast in an unoptimized build.

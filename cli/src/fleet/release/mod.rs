@@ -26,7 +26,7 @@ mod unpack;
 mod version;
 
 pub use choice::Release;
-pub use features::{StoredFeature, missing_features};
+pub use features::{StoredFeature, has_self_healing, missing_features};
 pub use home::{Home, damaged};
 pub use keys::{Key, Keys};
 pub use manifest::Manifest;

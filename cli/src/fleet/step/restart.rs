@@ -6,8 +6,10 @@ use super::start::start;
 use super::switch::switch;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::inspect::TryConnect;
+use crate::fleet::agent::maintenance::MarkMaintenance;
 use crate::fleet::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Ready, Running, Stop};
 use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::release::{Home, Version};
 use crate::fleet::topology::{Node, Role};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -38,6 +40,8 @@ const TITLE: &str = "Restart kqd";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to retry the probe of a broker that is not ready, and to wait for controllers that may be starting.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
+/// The time that an operator has to mend a failed restart before self-healing replaces the broker's replicas.
+const MAINTENANCE_MARGIN: Duration = Duration::from_secs(30 * 60);
 /// Number of server log lines shown if the broker fails to start.
 const LINES: usize = 20;
 
@@ -221,8 +225,9 @@ impl Step for Restart {
             self.hooks.after(site)?;
             return Ok(format!("already restarted (pid {})", running.pid));
         }
-        if running.is_some() {
+        if let Some(running) = &running {
             self.stop(site)?;
+            self.mark_maintenance(site, running);
         }
         if let Some(version) = &self.release {
             switch(site, version)?;
@@ -232,6 +237,18 @@ impl Step for Restart {
 }
 
 impl Restart {
+    /// Follows the stop, so that the mark reaches the next controller if this node was the active one.
+    fn mark_maintenance(&self, site: &mut HostContext<'_>, stopped: &Running) {
+        if site.node.is(Role::Broker) && site.cluster.nodes.len() > 1 && !self.needs_all_hosts() {
+            let (access, duration) = (site.cluster.access(site.node), self.within.saturating_add(MAINTENANCE_MARGIN));
+            let home = Home::at(&site.deployment.deploy_dir);
+            let versions = self.release.iter().chain(&stopped.release).filter(|_| self.release.is_some());
+            let versions = versions.filter_map(|version| version.parse::<Version>().ok());
+            let releases = versions.map(|version| home.release(&version)).collect();
+            let _ = site.agent.call(&MarkMaintenance { access, broker: site.node.id, duration, releases });
+        }
+    }
+
     fn start_and_catch_up(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         let started = start(site, self.within)?;
         site.report("started; catching up");

@@ -1,0 +1,41 @@
+//! Marks a stopped broker as in maintenance, so that self-healing leaves its replicas in place.
+
+use super::{AgentRequest, Link};
+use crate::failure::Failure;
+use crate::fleet::release::has_self_healing;
+use crate::fleet::topology::BrokerAccess;
+use kq::api::heal_cluster::{HealClusterRequest, MARK_MAINTENANCE};
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::thread;
+use std::time::Duration;
+
+/// Long enough for the election of a new controller.
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Request: set the mark in the background. A failure is ignored, because the healing delay covers most restarts.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct MarkMaintenance {
+    pub access: BrokerAccess,
+    pub broker: i32,
+    pub duration: Duration,
+    /// The directories of the releases between which the cluster is switching, if it is.
+    pub releases: Vec<PathBuf>,
+}
+
+impl AgentRequest for MarkMaintenance {
+    const NAME: &'static str = "mark-maintenance";
+    type Response = ();
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        let duration_ms = i64::try_from(self.duration.as_millis()).unwrap_or(i64::MAX);
+        let request = HealClusterRequest { action: MARK_MAINTENANCE, broker_id: self.broker, duration_ms };
+        let _ = thread::Builder::new().spawn(move || {
+            // An older controller would close the connection that also carries the forwarding broker's heartbeats.
+            if self.releases.iter().all(|dir| has_self_healing(dir)) {
+                let _ = self.access.client(TIMEOUT).and_then(|mut kafka| kafka.heal(&request));
+            }
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,17 @@
+//! The rights that HealCluster requires, which are those of listing and of changing reassignments.
+
+use super::{Authorize, Verdict};
+use crate::api::heal_cluster::{DESCRIBE, HealCluster, HealClusterResponse};
+use crate::broker::Access;
+use crate::error::ErrorCode;
+use crate::security::acl::Operation;
+
+impl Authorize for HealCluster {
+    fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
+        if access.allows_cluster(if request.action == DESCRIBE { Operation::Describe } else { Operation::Alter }) {
+            return Verdict::Allow;
+        }
+        let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+        Verdict::Refuse(HealClusterResponse { error_code, error_message: None, ..Default::default() })
+    }
+}

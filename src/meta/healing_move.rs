@@ -1,0 +1,72 @@
+//! A reassignment that self-healing has started, as the metadata records it.
+
+use super::codec::fields::Text;
+use super::{Image, PartitionImage};
+use crate::types::{NodeId, Partition, TopicId};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cause {
+    BrokerDown,
+    DirOffline,
+    DirStalled,
+    DiskUsage,
+}
+
+impl Cause {
+    const ALL: [Cause; 4] = [Cause::BrokerDown, Cause::DirOffline, Cause::DirStalled, Cause::DiskUsage];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Cause::BrokerDown => "broker_down",
+            Cause::DirOffline => "dir_offline",
+            Cause::DirStalled => "dir_stalled",
+            Cause::DiskUsage => "disk_usage",
+        }
+    }
+}
+
+/// Replaces one replica of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct HealingMove {
+    pub from: NodeId,
+    pub to: NodeId,
+    /// The estimated size of the replica when the move began.
+    pub bytes: u64,
+    pub cause: Cause,
+}
+
+impl HealingMove {
+    /// False once the move has ended, or an operator has changed the reassignment.
+    pub fn is_running(&self, partition: &PartitionImage) -> bool {
+        partition.adding == [self.to] && partition.removing == [self.from]
+    }
+}
+
+impl Text for HealingMove {
+    const EXPECTED: &'static str = "two broker ids, a size and a cause";
+
+    fn to_stored(&self) -> String {
+        format!("{} {} {} {}", self.from, self.to, self.bytes, self.cause.name())
+    }
+
+    fn from_stored(text: &str) -> Option<HealingMove> {
+        let words: Vec<&str> = text.split(' ').collect();
+        let [from, to, bytes, cause] = words[..] else { return None };
+        let cause = Cause::ALL.into_iter().find(|known| known.name() == cause)?;
+        Some(HealingMove { from: from.parse().ok()?, to: to.parse().ok()?, bytes: bytes.parse().ok()?, cause })
+    }
+}
+
+impl Image {
+    /// The partition's running move.
+    pub(crate) fn healing_move(&self, topic: TopicId, index: Partition) -> Option<HealingMove> {
+        let recorded = *self.tables().healing_moves.get(&topic)?.moves.get(&index)?;
+        recorded.is_running(self.partition(topic, index)?).then_some(recorded)
+    }
+
+    /// Includes the moves that have just ended.
+    pub(crate) fn recorded_healing_moves(&self) -> impl Iterator<Item = (TopicId, Partition, HealingMove)> {
+        let rows = self.tables().healing_moves.iter();
+        rows.flat_map(|(topic, row)| row.moves.iter().map(move |(index, recorded)| (*topic, *index, *recorded)))
+    }
+}
