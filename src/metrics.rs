@@ -109,6 +109,8 @@ metrics! {
     CLEANER_BACKLOG_LOGS: Gauge "kqd_cleaner_backlog_logs", "Logs whose compaction is queued or running.";
     CLEANER_BACKLOG_AGE: Gauge "kqd_cleaner_backlog_seconds", "Age of the oldest queued or running compaction.";
     CLEANER_DIRTY_BYTES: Gauge "kqd_cleaner_dirty_bytes", "Bytes in closed segments that have not been compacted.";
+    SCRUB_BYTES: Counter "kqd_scrub_bytes_total", "Bytes that were checked for damage.";
+    SCRUB_COMPLETED: Gauge "kqd_scrub_completed_timestamp_seconds", "When the last scrub of all logs ended, or 0.";
     WRITE_AHEAD_BYTES: Gauge "kqd_write_ahead_bytes", "Bytes of the write-ahead log that wait for a checkpoint.";
     WRITE_AHEAD_OVERFLOWS: Counter "kqd_write_ahead_overflows_total", "Small appends that found no room in the write-ahead log.";
 

@@ -143,6 +143,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     if cores >= THREAD_CORES_MIN || settings.log_dirs.len() > 1 {
         storage.use_writers();
     }
+    storage.use_scrubber(seed[0]);
     let network_events = mailbox.sender(Completion::or_fatal(Completion::Network));
     let network = Network::new(cores, poller.epoll(), Arc::clone(&settings), network_events);
     let mut executor = EffectExecutor::new(storage, workers, network, mailbox, settings, options.clone(), tls);

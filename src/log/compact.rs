@@ -53,6 +53,8 @@ pub struct CompactionPlan<D: Disk> {
     tombstones: Tombstones,
     /// The first offset of each aborted transaction in the sources, by producer and marker offset.
     aborted: BTreeMap<(ProducerId, Offset), Offset>,
+    /// The round fails at a damaged batch, so that it is repaired where it is.
+    fails_at_damage: bool,
 }
 
 struct Source<D: Disk> {
@@ -121,7 +123,20 @@ impl<D: Disk> Log<D> {
             .filter(|entry| entry.first_offset < self.segments[last].base)
             .map(|entry| ((entry.producer_id, entry.marker_offset), entry.first_offset))
             .collect();
-        Ok(Some(CompactionPlan { disk, dir, config, now, sources, cleaned_to, keys_bytes_max, tombstones, aborted }))
+        self.damage.is_new = false;
+        let fails_at_damage = self.damage.is_kept;
+        Ok(Some(CompactionPlan {
+            disk,
+            dir,
+            config,
+            now,
+            sources,
+            cleaned_to,
+            keys_bytes_max,
+            tombstones,
+            aborted,
+            fails_at_damage,
+        }))
     }
 
     /// The number of leading segments that a round would cover, or 0 if there is too little to gain.
@@ -131,6 +146,8 @@ impl<D: Disk> Log<D> {
         }
         // A marker that is not synced could still be lost.
         let upto = upto.min(self.recovery_point);
+        // Damaged records may be those that a later tombstone or marker is kept for.
+        let upto = self.damage.marks.first().map_or(upto, |mark| upto.min(mark.segment));
         let stable = self.transactions.as_ref().map_or(upto, |transactions| transactions.last_stable_offset(upto));
         let last = self.last_cleanable(now, stable)?;
         let cleaned_to = self.cleaned_to.clamp(self.start, self.end);

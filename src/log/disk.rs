@@ -127,6 +127,11 @@ pub trait DiskFile: Clone + Send + 'static {
     fn read_cached(&self, buffer: &mut [u8], position: u64) -> usize {
         self.read_at(buffer, position).unwrap_or(0)
     }
+    /// Like `read_at`, but from the device if possible, because the page cache hides damage.
+    #[doc(hidden)]
+    fn read_uncached(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
+        self.read_at(buffer, position)
+    }
     /// Whether `len` bytes from `position` can be read without waiting for the disk. Starts no I/O.
     fn is_cached(&self, _position: u64, _len: u64) -> bool {
         true

@@ -68,6 +68,9 @@ impl<D: Disk> Snapshot<D> {
         if offset >= log.segment_end(i) {
             return Ok(size);
         }
+        if let Some(mark) = log.first_barrier(offset..offset + 1) {
+            return Ok(mark.bytes.start);
+        }
         match log.look_for_batch(i, offset)? {
             (None, stopped) if stopped < size => Err(log.corruption_error(&format!("no batch at offset {offset}"))),
             (_, position) => Ok(position),
@@ -110,6 +113,7 @@ impl<D: Disk> LocalLog for Snapshot<D> {
     }
 
     fn open(&mut self, from: Offset, upto: Offset) -> DiskResult<Box<dyn BatchSource>> {
+        self.0.check_readable(from..upto)?;
         let i = self.0.segment_floor(from);
         let left = self.position(i, from)?..self.position(i, upto)?;
         let base = self.0.segments[i].base;

@@ -102,6 +102,22 @@ impl<const W: usize> Index<W> {
         Ok((read == W).then_some(entry))
     }
 
+    /// Up to `count` entries from number `first` on. Those that the file has lost are zeros.
+    pub(super) fn entries<F: DiskFile>(
+        &self,
+        open: impl FnOnce() -> DiskResult<F>,
+        first: u32,
+        count: usize,
+    ) -> DiskResult<Vec<[u8; W]>> {
+        let stored = count.min(self.stored.saturating_sub(first) as usize);
+        let mut entries = vec![[0u8; W]; stored];
+        if stored > 0 {
+            open()?.read_uncached(entries.as_flattened_mut(), u64::from(first) * W as u64)?;
+        }
+        entries.extend(self.tail.iter().skip(first.saturating_sub(self.stored) as usize).take(count - stored));
+        Ok(entries)
+    }
+
     /// Binary-searches for the last entry that satisfies `holds`, which must be true for exactly a prefix of the
     /// entries.
     pub(super) fn last_where<F: DiskFile>(

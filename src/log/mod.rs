@@ -28,6 +28,7 @@
 //! <20 digits>.timeindex       its time index
 //! <20 digits>.txnindex        its aborted transactions, if it has any
 //! <20 digits>.snapshot        producer state as of that offset; see `record::producer`
+//! .kq_damage, .kq_lost_*      known damage, and the bytes that an operator has given up; see `damage`
 //! *.cleaned, *.swap           compaction in progress; see `compact`
 //! ```
 //!
@@ -94,6 +95,7 @@ mod cached_ranges;
 pub mod checkpoint;
 pub mod compact;
 mod config;
+mod damage;
 mod deferred;
 mod disk;
 mod epochs;
@@ -129,6 +131,7 @@ pub(crate) use append::{SegmentWrite, WrittenBatches};
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
+pub(crate) use damage::{CheckStep, Checked, Mend, PendingMend, SegmentCursor};
 pub(crate) use deferred::DeferredIo;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};

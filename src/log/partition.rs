@@ -1,9 +1,11 @@
 //! `Log`: one partition's log. Appends go only to the active segment. Appended data is never modified, only removed:
 //! from the start by retention, by compaction, or from the end by truncation and crash recovery.
+//! Only [damaged](super::damage) bytes are overwritten.
 
 use super::aside::move_away;
 use super::compact::UnfinishedSwap;
 use super::config::LogConfig;
+use super::damage::Damage;
 use super::deferred::DeferredWrite;
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::epochs::{SavedEpochs, StagedEpochs};
@@ -66,6 +68,7 @@ pub struct Log<D: Disk> {
     /// The compaction whose files are not all in place yet.
     pub(super) swap: Option<Box<UnfinishedSwap>>,
     pub(super) epochs: SavedEpochs,
+    pub(super) damage: Damage,
     /// `None` until the log has seen a transaction.
     pub(super) transactions: Option<Box<Transactions>>,
     /// The base offset of the transaction index that is in `dirty`.
@@ -183,6 +186,7 @@ impl<D: Disk> Log<D> {
             cleaned_to: 0,
             swap: None,
             epochs: SavedEpochs::default(),
+            damage: Damage::default(),
             transactions: None,
             dirty_txn_index: None,
             indexed_aborts: None,

@@ -37,6 +37,19 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn next_run(&mut self, read: &Read) -> DiskResult<Option<FileRange>> {
+        let Some(upto) = self.first_barrier(read.offset..read.upto).map(|mark| mark.offsets.start) else {
+            return self.next_intact_run(read);
+        };
+        match self.next_intact_run(&Read { upto, at_least_one: true, ..*read })? {
+            Some(run) => {
+                Ok((read.at_least_one || run.len <= read.max_bytes).then_some(FileRange { more: true, ..run }))
+            }
+            None => self.check_readable(read.offset..read.upto).map(|()| None),
+        }
+    }
+
+    /// No offset of `read` may be marked.
+    fn next_intact_run(&mut self, read: &Read) -> DiskResult<Option<FileRange>> {
         let upto = read.upto.min(self.end);
         if read.offset >= upto {
             return Ok(None);
@@ -122,7 +135,7 @@ impl<D: Disk> Log<D> {
         let upto = read.upto.min(self.end);
         let segment = &self.segments[self.segment_floor(read.offset)];
         let (base, size) = (segment.base, segment.size);
-        if read.offset >= upto {
+        if read.offset >= upto || self.first_barrier(read.offset..Offset::MAX).is_some() {
             return Ok(None);
         }
         let Some(position) = self.read_positions.take(base, read.offset) else { return Ok(None) };
@@ -172,8 +185,11 @@ impl<D: Disk> Log<D> {
             let from = floor.map_or(self.start, |(_, offset)| offset).max(self.start);
             let position = segment.position_of(&self.disk, &self.dir, from)?;
             let (file, size) = (self.segment_file(self.segments[i].base)?, self.segments[i].size);
-            let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES);
+            let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES)
+                .skipping(self.marks_of(self.segments[i].base));
             while let Some((at, head)) = walk.next()? {
+                // The record may be among the damaged ones.
+                self.check_readable(from.max(self.segments[i].base)..head.base_offset.min(upto))?;
                 if head.base_offset >= upto {
                     return Ok(None);
                 }
@@ -188,6 +204,7 @@ impl<D: Disk> Log<D> {
                     return Ok((offset < upto).then_some((offset, timestamp)));
                 }
             }
+            self.check_readable(from.max(self.segments[i].base)..self.segment_end(i).min(upto))?;
         }
         Ok(None)
     }
@@ -226,7 +243,8 @@ impl<D: Disk> Log<D> {
         let from = floor.map_or(self.start, |(_, offset)| offset);
         let position = segment.position_of(&self.disk, &self.dir, from)?;
         let (file, size) = (self.segment_file(self.segments[i].base)?, self.segments[i].size);
-        let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES);
+        let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES)
+            .skipping(self.marks_of(self.segments[i].base));
         let mut best = None;
         while let Some((at, head)) = walk.next()? {
             if head.base_offset >= upto {
@@ -312,7 +330,8 @@ impl<D: Disk> Log<D> {
         };
         let size = self.segments[i].size;
         let file = self.segment_file(self.segments[i].base)?;
-        let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), chunk);
+        let marks = self.barriers().iter().filter(|mark| mark.segment == self.segments[i].base).cloned().collect();
+        let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), chunk).skipping(marks);
         while let Some((at, head)) = walk.next()? {
             if head.last_offset >= offset {
                 return Ok((Some((at, head)), at));
@@ -334,6 +353,9 @@ impl<D: Disk> Log<D> {
         let segment = &self.segments[i];
         let size = u64::from(segment.size);
         let limit = (position + u64::from(max_bytes.max(first.size))).min(size);
+        // A damaged header may claim any offset, so `upto` alone does not exclude it.
+        let mark = self.barriers().iter().find(|mark| mark.segment == segment.base && mark.bytes.start > position);
+        let limit = mark.map_or(limit, |mark| limit.min(mark.bytes.start));
         if limit == size && upto >= self.segment_end(i) {
             return Ok(((size - position) as u32, Some(self.segment_end(i))));
         }
@@ -367,13 +389,8 @@ impl<D: Disk> Log<D> {
         if self.segments[i].indexed || self.segments[i].load_indexes(&self.disk, &self.dir, interval)? {
             return Ok(());
         }
-        let (base, size, created) = (self.segments[i].base, self.segments[i].size, self.segments[i].created);
-        let file = self.segment_file(base)?;
-        let mut segment = Segment::empty(base, created);
-        let mut walk = BatchScanner::new(&file, 0, u64::from(size), HEADER_SCAN_BYTES);
-        while let Some((_, head)) = walk.next()? {
-            segment.track_batch(&head, interval);
-        }
+        let (base, size) = (self.segments[i].base, self.segments[i].size);
+        let (segment, _) = self.index_batches(i, Offset::MAX)?;
         if segment.size != size {
             let at = segment.size;
             return Err(self.corruption_error(&format!("segment {base} is corrupt at byte {at}: invalid batch header")));

@@ -16,6 +16,7 @@ use crate::event::LogName;
 use crate::record::batch;
 use crate::record::producer::Producers;
 use crate::types::{Epoch, Millis, Offset, promotion_offset};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Maximum size of a leader epoch checkpoint that is read.
@@ -100,6 +101,19 @@ impl<D: Disk> Log<D> {
         opening: Opening,
         now: Millis,
     ) -> DiskResult<(Log<D>, Recovered)> {
+        Log::open_with_marks(disk, name, config, opening, now, None)
+    }
+
+    /// Like [`Log::open_unsynced`]. With `suspects`, the segments to check besides the marked ones, damage that is marked
+    /// or lies below the recovery point is kept if batches follow it.
+    pub(crate) fn open_with_marks(
+        disk: D,
+        name: &LogName,
+        config: Arc<LogConfig>,
+        opening: Opening,
+        now: Millis,
+        suspects: Option<BTreeSet<Offset>>,
+    ) -> DiskResult<(Log<D>, Recovered)> {
         let dir = name.dir_name();
         let mut found = Recovered { scanned: !opening.clean, ..Recovered::default() };
         let bases = finish_interrupted_operations(&disk, &dir, opening.clean, &mut found)?;
@@ -113,12 +127,19 @@ impl<D: Disk> Log<D> {
         };
         let mut log = Log::with_segments(disk, name, config, segments, file);
         log.preallocated = log.config.preallocate;
+        if let Some(suspects) = suspects {
+            log.load_marks(suspects, end, opening.recovery_point)?;
+        }
         match end {
             Some(end) => log.end = end,
             None => {
                 found.scanned = true;
                 log.scan(opening.recovery_point, now, &mut found)?;
             }
+        }
+        log.prune_marks(log.end);
+        for range in log.damaged_ranges() {
+            found.notes.push(format!("{dir}: offsets {} to {} are damaged", range.start, range.end - 1));
         }
         if log.end < opening.recovery_point {
             found.damaged = true;
@@ -161,7 +182,16 @@ impl<D: Disk> Log<D> {
             let file = self.disk.open(&segment_path(&self.dir, base, LOG))?;
             let length = file.len()?;
             let next_base = self.segments.get(i + 1).map(|next| next.base);
-            let segment = self.scan_segment(&file, base, next_base, now, found)?;
+            let epochs = found.epochs.clone();
+            let mut segment = self.scan_segment(&file, base, next_base, now, found)?;
+            let is_suspect = u64::from(segment.size) < length && self.end < recovery_point;
+            if self.damage.is_kept
+                && (is_suspect || self.has_unknown_epoch(&found.epochs[epochs.len()..], recovery_point)?)
+                && self.mark_segment(i, None, &|damage| damage.end <= recovery_point)?
+            {
+                found.epochs = epochs;
+                segment = self.scan_segment(&file, base, next_base, now, found)?;
+            }
             let good = u64::from(segment.size);
             files.push(file.clone());
             found.rebuilt_indexes += 1;
@@ -198,6 +228,17 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    /// Whether a synced batch has a newer leader epoch than the checkpoint, which must not adopt a damaged one.
+    fn has_unknown_epoch(&self, scanned: &[(Epoch, Offset)], recovery_point: Offset) -> DiskResult<bool> {
+        let Some((epoch, _)) = scanned.iter().rfind(|(_, offset)| *offset < recovery_point) else { return Ok(false) };
+        Ok(self.stored_epochs()?.unwrap_or_default().last().is_some_and(|(latest, _)| latest < epoch))
+    }
+
+    pub(super) fn stored_epochs(&self) -> DiskResult<Option<Vec<(Epoch, Offset)>>> {
+        let bytes = read_optional(&self.disk, &format!("{}/{EPOCHS_FILE}", self.dir), SIDE_FILE_BYTES_MAX)?;
+        Ok(bytes.and_then(|bytes| parse_epochs(&String::from_utf8_lossy(&bytes))))
+    }
+
     /// Reindexes a segment's valid batches and sets the log end offset after the last one.
     fn scan_segment(
         &mut self,
@@ -209,8 +250,8 @@ impl<D: Disk> Log<D> {
     ) -> DiskResult<Segment> {
         let mut segment = Segment::empty(base, now);
         let length = file.len()?.min(SEGMENT_BYTES_MAX);
-        let mut walk = BatchScanner::new(file, 0, length, SCAN_BYTES);
-        self.end = base;
+        let mut walk = BatchScanner::new(file, 0, length, SCAN_BYTES).skipping(self.marks_of(base));
+        self.end = self.pass_marks(&mut segment, Offset::MAX).unwrap_or(base);
         while let Some((at, head)) = walk.next()? {
             let good = walk.batch(at, &head)?.is_some_and(|bytes| batch::check(bytes).is_ok());
             if !good || head.base_offset < self.end || head.last_offset - base > i64::from(i32::MAX) {
@@ -218,7 +259,7 @@ impl<D: Disk> Log<D> {
             }
             // The CRC does not cover the base offset. Accept a gap (from compaction) only if the next batch or segment
             // is consistent with it.
-            if head.base_offset > self.end {
+            if head.base_offset > self.end && self.mark_at(base, walk.position()).is_none() {
                 let next = BatchScanner::new(file, walk.position(), length, HEADER_SCAN_BYTES)
                     .next()?
                     .map(|(_, next)| next.base_offset);
@@ -232,7 +273,7 @@ impl<D: Disk> Log<D> {
                 // The crash may have taken every other trace of the log's first transactions.
                 self.transactions.get_or_insert_default();
             }
-            self.end = head.last_offset + 1;
+            self.end = self.pass_marks(&mut segment, Offset::MAX).unwrap_or(head.last_offset + 1);
             note_epoch(&mut found.epochs, head.epoch, head.base_offset);
         }
         found.scanned_bytes += u64::from(segment.size);
@@ -271,13 +312,13 @@ impl<D: Disk> Log<D> {
         (self.active, self.start, self.end, self.sizes_bytes) = (active, start, start, 0);
         self.preallocated = self.config.preallocate;
         self.open_files.clear();
+        self.prune_marks(-1);
         Ok(())
     }
 
     /// Loads the checkpointed leader epochs below the log end offset, and adds those found by the recovery scan.
     fn load_epochs(&mut self, found: &mut Recovered) -> DiskResult<()> {
-        let bytes = read_optional(&self.disk, &format!("{}/{EPOCHS_FILE}", self.dir), SIDE_FILE_BYTES_MAX)?;
-        let stored = bytes.and_then(|bytes| parse_epochs(&String::from_utf8_lossy(&bytes)));
+        let stored = self.stored_epochs()?;
         // Rebuild a lost checkpoint from the batches, because divergence checks need it. The metadata log has none.
         let is_lost = stored.is_none() && self.end > self.segments[0].base && !self.name.topic_id.is_zero();
         let stored = stored.unwrap_or_default();
@@ -297,7 +338,8 @@ impl<D: Disk> Log<D> {
         let mut epochs = Vec::new();
         for i in 0..self.segments.len() {
             let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
-            let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES);
+            let mut walk =
+                BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).skipping(self.marks_of(self.segments[i].base));
             while let Some((_, head)) = walk.next()? {
                 note_epoch(&mut epochs, head.epoch, head.base_offset);
             }
@@ -343,7 +385,8 @@ impl<D: Disk> Log<D> {
         let mut promoted_at = promotion_offset(&self.epochs.entries);
         for i in first..self.segments.len() {
             let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
-            let mut walk = BatchScanner::new(&file, std::mem::take(&mut position), size, HEADER_SCAN_BYTES);
+            let mut walk = BatchScanner::new(&file, std::mem::take(&mut position), size, HEADER_SCAN_BYTES)
+                .salvaging(self.marks_of(self.segments[i].base));
             while let Some((at, head)) = walk.next()? {
                 found.replayed_batches += u64::from(head.base_offset >= from);
                 if let Some(offset) = promoted_at.take_if(|offset| head.last_offset >= *offset) {

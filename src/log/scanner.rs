@@ -1,7 +1,8 @@
 //! `BatchScanner`: iterates over the batch headers of a segment file with minimal reads.
 
+use super::damage::Mark;
 use super::disk::{DiskFile, DiskResult};
-use crate::record::BatchHeader;
+use crate::record::{BatchHeader, check};
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 
 /// Size of a batch header.
@@ -12,6 +13,9 @@ pub(super) const LENGTH_PREFIX_BYTES: usize = 12;
 pub(super) const HEADER_SCAN_BYTES: usize = 8 << 10;
 /// Read size when whole batches are needed.
 pub(super) const SCAN_BYTES: usize = 256 << 10;
+
+/// No transaction marker is larger.
+const MARKER_BYTES_MAX: u64 = 128;
 
 const TRANSACTIONAL_FLAG: i16 = 0x10;
 const CONTROL_FLAG: i16 = 0x20;
@@ -76,12 +80,61 @@ pub(super) struct BatchScanner<'a, F> {
     chunk: usize,
     /// Read size for the next header.
     stride: usize,
+    /// The damage ahead. The nearest is last.
+    marks: Vec<Mark>,
+    salvages: bool,
 }
 
 impl<'a, F: DiskFile> BatchScanner<'a, F> {
     /// Scans from the batch at `position` up to `end`, reading `chunk` bytes at a time.
     pub(super) fn new(file: &'a F, position: u64, end: u64, chunk: usize) -> Self {
-        BatchScanner { file, next: position, end, buffer: Vec::new(), buffer_at: position, chunk, stride: chunk }
+        BatchScanner {
+            file,
+            next: position,
+            end,
+            buffer: Vec::new(),
+            buffer_at: position,
+            chunk,
+            stride: chunk,
+            marks: Vec::new(),
+            salvages: false,
+        }
+    }
+
+    /// Passes over these ascending marks.
+    pub(super) fn skipping(mut self, mut marks: Vec<Mark>) -> Self {
+        marks.reverse();
+        self.marks = marks;
+        self
+    }
+
+    /// Like `skipping`, but returns a marked batch whose header fits its mark, because producer state needs every batch.
+    pub(super) fn salvaging(mut self, marks: Vec<Mark>) -> Self {
+        self.salvages = true;
+        self.skipping(marks)
+    }
+
+    /// The header of a mark that is one batch. In a batch as small as a marker, the checksum also locates a flipped bit,
+    /// which is corrected in the buffer.
+    fn salvage(&mut self, mark: &Mark) -> DiskResult<Option<BatchSummary>> {
+        let (at, size) = (mark.bytes.start, mark.bytes.end - mark.bytes.start);
+        let len = size.min(MARKER_BYTES_MAX) as usize;
+        if len < HEADER_BYTES || !self.fill(at, len, self.chunk)? {
+            return Ok(None);
+        }
+        let bytes = &mut self.buffer[(at - self.buffer_at) as usize..][..len];
+        if size <= MARKER_BYTES_MAX && check(bytes).is_err() {
+            for bit in 0..8 * len {
+                bytes[bit / 8] ^= 1 << (bit % 8);
+                if check(bytes).is_ok() {
+                    break;
+                }
+                bytes[bit / 8] ^= 1 << (bit % 8);
+            }
+        }
+        bytes[..8].copy_from_slice(&mark.offsets.start.to_be_bytes());
+        bytes[8..12].copy_from_slice(&(size as u32 - LENGTH_PREFIX_BYTES as u32).to_be_bytes());
+        Ok(BatchSummary::parse(bytes).filter(|head| head.last_offset + 1 == mark.offsets.end))
     }
 
     /// Tunes the read size for batches of about `size` bytes.
@@ -103,6 +156,16 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
 
     /// The next batch's position and header. Returns `None` at the end, or at an invalid or incomplete batch.
     pub(super) fn next(&mut self) -> DiskResult<Option<(u64, BatchSummary)>> {
+        while let Some(mark) = self.marks.pop_if(|mark| mark.bytes.start <= self.next) {
+            let at = self.next;
+            self.next = at.max(mark.bytes.end);
+            if self.salvages
+                && at == mark.bytes.start
+                && let Some(head) = self.salvage(&mark)?
+            {
+                return Ok(Some((at, head)));
+            }
+        }
         let at = self.next;
         if self.end.saturating_sub(at) < HEADER_BYTES as u64 || !self.fill(at, HEADER_BYTES, self.stride)? {
             return Ok(None);

@@ -18,7 +18,11 @@ const STAGED: &str = ".tmp";
 /// Whether the file may be replaced rather than appended to. Such files are copied last.
 fn is_replaced(name: &str) -> bool {
     let is_snapshot = matches!(parse_file_name(name), Some((_, SNAPSHOT)));
-    name == EPOCHS_FILE || name == METADATA_FILE || is_snapshot || is_txn_file(name)
+    name == EPOCHS_FILE
+        || name == METADATA_FILE
+        || is_snapshot
+        || is_txn_file(name)
+        || name == super::damage::MARKS_FILE
 }
 
 /// A log copy in progress.

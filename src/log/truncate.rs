@@ -9,8 +9,6 @@ use super::disk::{Disk, DiskFile, DiskResult};
 use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_optional, segment_path};
 use super::partition::Log;
 use super::recover::Recovered;
-use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
-use super::segment::Segment;
 use crate::types::{Millis, Offset};
 
 /// The extent of a truncation.
@@ -48,19 +46,14 @@ impl<D: Disk> Log<D> {
             return Ok(());
         }
         let i = self.segment_floor(to);
-        let (base, created) = (self.segments[i].base, self.segments[i].created);
-        let file = self.segment_file(base)?;
+        let file = self.segment_file(self.segments[i].base)?;
         // Rebuild the indexes from the remaining batches.
-        let mut segment = Segment::empty(base, created);
-        let mut walk = BatchScanner::new(&file, 0, u64::from(self.segments[i].size), HEADER_SCAN_BYTES);
-        let mut end = base;
-        while let Some((_, head)) = walk.next()? {
-            if head.last_offset >= to {
-                break;
-            }
-            segment.track_batch(&head, self.config.index_interval_bytes);
-            end = head.last_offset + 1;
+        let (mut segment, mut end) = self.index_batches(i, to)?;
+        // A damaged header must not take the intact batches after it.
+        if end < to && self.damage.is_kept && self.mark_segment(i, Some(self.end), &|found| found.end <= to)? {
+            (segment, end) = self.index_batches(i, to)?;
         }
+        self.prune_marks(end);
         // Compaction may have left a gap before `to`, so the log ends after its last batch.
         let end = end.max(self.start);
         self.recovery_point = self.recovery_point.min(end);

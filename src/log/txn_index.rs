@@ -239,7 +239,7 @@ impl<D: Disk> Log<D> {
         for i in self.segment_floor(start)..=self.segment_floor(upto - 1) {
             let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
             let file = self.segment_file(base)?;
-            let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES);
+            let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).salvaging(self.marks_of(base));
             while let Some((at, head)) = walk.next()? {
                 if head.is_transactional()
                     && head.base_offset >= start

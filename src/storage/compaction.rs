@@ -352,7 +352,7 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn compacted(&mut self, now: Millis, log: LogId, generation: u32, result: DiskResult<Compacted>) {
         // The result is useless if the log was deleted or reopened meanwhile.
         let Ok((dir, open)) = self.open_log(log, generation) else { return self.end_round(now, log, true) };
-        let name = open.name().dir_name();
+        let (name, closed) = (open.name().dir_name(), open.start()..open.closed_end());
         let mut compacted = match result {
             Ok(compacted) => compacted,
             Err(error) => {
@@ -360,6 +360,9 @@ impl<D: Disk> StorageManager<D> {
                     self.report(Level::Warn, format!("{name}: not enough disk space to compact: {error}"));
                 } else {
                     self.disk_failed(dir, &error);
+                }
+                if error.kind == DiskErrorKind::Damaged {
+                    self.suspect_damage(log, closed);
                 }
                 return self.end_round(now, log, false);
             }

@@ -10,6 +10,7 @@ use super::promotion::PromoteJob;
 use super::query::{self, ReadJob};
 use super::recover::{OpenJob, OpenResult};
 use super::reserve::{SpaceJob, SpaceSample};
+use super::scrub::ScrubJob;
 use super::strays::StrayScan;
 use super::truncate::TruncatedLog;
 use super::wal::{BackgroundJob, BackgroundResult};
@@ -36,7 +37,7 @@ pub enum Worker {
     Cleaner,
     /// Reads records and indexes that may not be cached, in any order.
     Reader,
-    /// Looks up offsets by time, one at a time, because each lookup may decompress a large batch.
+    /// Looks up offsets by time, one at a time, because each lookup may decompress a large batch. Also scrubs.
     TimeLookup(usize),
     /// Validates compressed batches, in any order.
     Validator,
@@ -142,6 +143,7 @@ pub(super) enum Work<D: Disk> {
     Remove(Removal<D>),
     ScanStrays(StrayScan<D>),
     Read(ReadJob<D>),
+    Scrub(Box<ScrubJob<D>>),
     Lookup(Box<Lookup<D>>),
     Validate { token: u64, inspection: LogValidator },
 }
@@ -172,6 +174,7 @@ pub(super) enum Outcome<D: Disk> {
     CopyPaused(Box<CopyJob<D>>),
     Space(SpaceSample),
     Compacted(Box<CompactResult<D>>),
+    Scrubbed(Box<ScrubJob<D>>),
     Discarded {
         dir: usize,
         name: String,
@@ -254,6 +257,7 @@ impl<D: Disk> Job<D> {
             Work::Remove(removal) => Outcome::Warnings(removal.run()),
             Work::ScanStrays(scan) => Outcome::Warnings(scan.run()),
             Work::Read(job) => job.run(),
+            Work::Scrub(job) => job.run(),
             Work::Lookup(lookup) => lookup.run(),
             Work::Validate { token, inspection } => Outcome::Answer { token, answer: query::validate(inspection) },
         })

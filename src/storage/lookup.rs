@@ -200,6 +200,13 @@ impl<D: Disk> StorageManager<D> {
             return self.look_up_time(snapshot.id, query);
         }
         let found = found.map_err(|error| {
+            // Known damage is the likely cause, and has been reported.
+            if error.kind == DiskErrorKind::Damaged {
+                if snapshot.log.has_marks() {
+                    return storage_error(&error);
+                }
+                self.suspect_damage(snapshot.id, snapshot.log.start()..query.upto);
+            }
             // A deletion or a move may rename files under the job, which says nothing about the disk.
             if error.kind != DiskErrorKind::NotFound {
                 self.disk_failed(snapshot.dir, &error);

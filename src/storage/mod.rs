@@ -32,6 +32,7 @@ mod query;
 mod recover;
 mod reserve;
 mod roll;
+mod scrub;
 mod shutdown;
 mod strays;
 mod sweep;
@@ -102,6 +103,7 @@ pub struct StorageManager<D: Disk> {
     /// Logs whose segments a job is reading, for compaction or for a move. A log has one such job at a time.
     busy: BTreeSet<LogId>,
     cleaner: compaction::Cleaner<D>,
+    scrubber: scrub::Scrubber,
     /// The target directory of each log that is moving.
     move_targets: BTreeMap<LogId, usize>,
     pacer: moves::Pacer<D>,
@@ -188,6 +190,7 @@ impl<D: Disk> StorageManager<D> {
             awaiting_sync: 0,
             busy: BTreeSet::new(),
             cleaner: compaction::Cleaner::default(),
+            scrubber: scrub::Scrubber::default(),
             move_targets: BTreeMap::new(),
             pacer: moves::Pacer::new(),
             relief: balance::Relief::default(),
@@ -237,6 +240,7 @@ impl<D: Disk> StorageManager<D> {
     pub fn configure(&mut self, settings: &BrokerSettings) {
         self.watch.configure(settings);
         self.cleaner.configure(settings);
+        self.scrubber.configure(self.dirs.len(), settings);
         for dir in &mut self.dirs {
             let mut entries = settings.log_dirs.iter().zip(&self.real_paths);
             dir.cordoned = entries.any(|(entry, path)| *path == dir.path && settings.is_cordoned(entry));
@@ -268,12 +272,14 @@ impl<D: Disk> StorageManager<D> {
                 pass.appends.push(batch::PendingAppend { log, generation, base_offset, epoch, batch });
             }
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
+            Effect::Scrub(command) => self.scrub(now, *command),
             Effect::Ask { token, question } => self.query(now, token, question),
             Effect::Retain { log, generation, upto, tombstones }
                 if self.postpone_cleanup(log, generation, upto, tombstones) => {}
             Effect::Settings { ref settings } => {
                 self.configure(settings);
                 self.run_cleaner(now);
+                self.wake_scrubber(now);
                 return Some(effect);
             }
             Effect::Remote(mut job) => {
@@ -365,6 +371,7 @@ impl<D: Disk> StorageManager<D> {
             Outcome::CopyPaused(job) => self.copy_paused(now, job),
             Outcome::Space(sample) => self.space_job_done(now, sample),
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
+            Outcome::Scrubbed(job) => self.scrubbed(now, *job),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
             Outcome::Answer { token, answer } => {
                 if let QueryResult::Content(Err(error)) = &answer {
@@ -376,6 +383,7 @@ impl<D: Disk> StorageManager<D> {
             Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
         }
         self.run_cleaner(now);
+        self.run_scrubber(now);
         self.run_write_ahead_jobs(now);
         self.start_flushes();
     }
@@ -389,6 +397,7 @@ impl<D: Disk> StorageManager<D> {
             .chain(self.pacer.deadline())
             .chain(self.dirs.iter().filter_map(|dir| dir.reserve.sample_at))
             .chain(self.cleaner.deadline())
+            .chain(self.scrubber.wake_at)
             .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
             .min()
     }
@@ -409,6 +418,7 @@ impl<D: Disk> StorageManager<D> {
             self.sweep(now, now, None);
         }
         self.run_cleaner(now);
+        self.run_scrubber(now);
         self.run_write_ahead_jobs(now);
         self.out.log_events.extend(self.changes.take(now));
         self.start_flushes();

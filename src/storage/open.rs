@@ -272,6 +272,7 @@ impl<D: Disk> StorageManager<D> {
         } else {
             self.out.inputs.push(Input::Opened { log, generation, result: Ok(opened) });
         }
+        self.watch_damage(log);
         if log == META_LOG {
             self.reserve_metadata_space();
         }

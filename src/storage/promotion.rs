@@ -97,7 +97,17 @@ fn sync_source<D: Disk>(old: &mut Log<D>, source: &D) -> DiskResult<()> {
 
 fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult<(Log<D>, Opened)> {
     let opening = Opening { clean: true, recovery_point: old.end(), log_start: old.start() };
-    let (mut log, found) = Log::open(disk, old.name(), old.config().clone(), opening, now)?;
+    let (mut log, found) = Log::open_with_marks(
+        disk.clone(),
+        old.name(),
+        old.config().clone(),
+        opening,
+        now,
+        Some(old.suspect_segments()),
+    )?;
+    let dirty = log.take_dirty();
+    dirty.sync(&disk)?;
+    log.synced(dirty.end);
     let epochs = log.inherit_epochs(old.epochs().clone());
     // The node keeps its epochs, and will not save one again whose first batch is yet to be appended.
     if log.end() == old.end() && epochs.len() < old.epochs().entries().len() {

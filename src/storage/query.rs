@@ -4,7 +4,7 @@ use super::job::{Outcome, Work, Worker};
 use super::lookup::{Lookup, TimeQuery};
 use super::{StorageManager, storage_error};
 use crate::event::{DirUse, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
-use crate::log::{Disk, DiskFile, DiskResult, Log};
+use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, Log};
 use crate::record::RecordError;
 use crate::record::inspect::LogValidator;
 use crate::step::Input;
@@ -210,7 +210,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn read_job(&mut self, token: u64, read: &Read) -> Result<Option<ReadJob<D>>, StorageError> {
-        let Some(range) = self.with_log(read.log, |open| open.next_run(read))? else { return Ok(None) };
+        let Some(range) = self.with_log(read, |open| open.next_run(read))? else { return Ok(None) };
         let file =
             self.file_of(&range).map_err(StorageError::new).inspect_err(|error| self.report_failed_read(error))?;
         let dir_name = self.entry(read.log).map(|entry| entry.name.dir_name()).unwrap_or_default();
@@ -231,19 +231,26 @@ impl<D: Disk> StorageManager<D> {
             false => open.load(read, &mut bytes),
         };
         if self.loaded.len() < LOADED_MAX
-            && let Some(range) = self.with_log(read.log, load)?
+            && let Some(range) = self.with_log(read, load)?
         {
             self.loaded.push((range, bytes));
             return Ok(Some(range));
         }
-        self.with_log(read.log, |open| open.locate(read))
+        self.with_log(read, |open| open.locate(read))
     }
 
-    fn with_log<T>(&mut self, log: LogId, read: impl FnOnce(&mut Log<D>) -> DiskResult<T>) -> Result<T, StorageError> {
-        let generation = self.entry(log).map_or(0, |entry| entry.generation);
-        let (dir, open) = self.open_log(log, generation)?;
-        read(open).map_err(|error| {
-            self.disk_failed(dir, &error);
+    fn with_log<T>(&mut self, read: &Read, run: impl FnOnce(&mut Log<D>) -> DiskResult<T>) -> Result<T, StorageError> {
+        let generation = self.entry(read.log).map_or(0, |entry| entry.generation);
+        let (dir, open) = self.open_log(read.log, generation)?;
+        run(open).map_err(|error| {
+            let first = read.offset..read.offset.saturating_add(1);
+            // A mark is logged once, however often readers retry.
+            if self.log_mut(read.log).is_none_or(|open| open.check_readable(first.clone()).is_ok()) {
+                self.disk_failed(dir, &error);
+            }
+            if matches!(error.kind, DiskErrorKind::Damaged | DiskErrorKind::NotFound) {
+                self.suspect_damage(read.log, first);
+            }
             storage_error(&error)
         })
     }

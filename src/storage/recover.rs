@@ -8,7 +8,8 @@ use crate::log::{
     Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, is_same_topic, quarantine,
     restore_aside, set_aside, stray_dir_name, topic_id_of,
 };
-use crate::types::{LogId, Millis, Offset, TopicId};
+use crate::types::{LogId, META_LOG, Millis, Offset, TopicId};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) enum OpenMode<D: Disk> {
@@ -147,7 +148,10 @@ impl<D: Disk> OpenJob<D> {
             // A write that failed as the process ended may exist only in the page cache, where it counts as written.
             drop_cached_segments(&disk, &dir_name, opening.recovery_point)?;
         }
-        let (mut log, mut found) = Log::open_unsynced(disk, name, Arc::clone(&request.config), opening, now)?;
+        // A replay needs every batch.
+        let suspects = (request.log != META_LOG && !request.replay).then(BTreeSet::new);
+        let (mut log, mut found) =
+            Log::open_with_marks(disk, name, Arc::clone(&request.config), opening, now, suspects)?;
         if let Some(epochs) = known_epochs {
             // The flusher may be replacing the epoch file right now, so the old handle's epochs count.
             found.epochs = log.inherit_epochs(epochs);

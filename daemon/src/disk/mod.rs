@@ -1,5 +1,6 @@
 //! Storage on a real file system: the log directories, their locks, and the threads that run storage jobs.
 
+mod direct;
 mod file_cache;
 pub mod format;
 mod handle;

@@ -245,6 +245,13 @@ impl DiskFile for RealFile {
         Ok(done)
     }
 
+    fn read_uncached(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
+        let file = self.descriptor()?;
+        let read =
+            super::direct::read(file.as_fd(), buffer, position).map_err(|e| disk_error(e, "read", self.path()))?;
+        read.map_or_else(|| self.read_at(buffer, position), Ok)
+    }
+
     fn read_cached(&self, buffer: &mut [u8], position: u64) -> usize {
         self.descriptor().map_or(0, |file| page_cache::read_cached(file.as_fd(), buffer, position))
     }

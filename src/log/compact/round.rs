@@ -13,6 +13,7 @@ use crate::log::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES, SCAN_BY
 use crate::log::segment::{SEGMENT_BYTES_MAX, Segment};
 use crate::record::compact::{FilterResult, empty, filter, filter_decoded};
 use crate::record::{BatchHeader, Decoded, Marker, Record, RecordError, check, decode};
+use crate::types::Offset;
 
 /// Maximum decompressed size of a batch.
 const DECODED_BYTES_MAX: usize = 256 << 20;
@@ -32,6 +33,8 @@ pub(crate) struct Round<D: Disk> {
     /// The index of the source that is being read, and the position of its next batch.
     source: usize,
     position: u64,
+    /// The offset after the last scanned batch.
+    scanned_to: Offset,
     group: Option<Group<D>>,
     /// Bytes read and written so far.
     io_bytes: u64,
@@ -116,6 +119,7 @@ impl<D: Disk> Round<D> {
             phase: Phase::Map,
             source: 0,
             position: 0,
+            scanned_to: 0,
             group: None,
             io_bytes: 0,
         }
@@ -194,10 +198,13 @@ impl<D: Disk> Round<D> {
             return Ok(());
         };
         let (file, size, end) = (source.file.clone(), u64::from(source.size), source.end);
+        self.scanned_to = self.scanned_to.max(source.base);
         let maps_keys = self.phase == Phase::Map && end > self.plan.cleaned_to;
         let read_bytes = if maps_keys { self.read_bytes(limit) } else { HEADER_SCAN_BYTES };
         let mut scanner = BatchScanner::new(&file, self.position, size, read_bytes);
         while let Some((at, head)) = scanner.next()? {
+            self.fail_if_damaged(|| head.base_offset < self.scanned_to || head.last_offset >= end)?;
+            self.scanned_to = head.last_offset.saturating_add(1);
             if head.producer_id >= 0
                 && let Some(header) = scanner.header(at).and_then(|bytes| BatchHeader::peek(bytes).ok())
             {
@@ -219,12 +226,22 @@ impl<D: Disk> Round<D> {
             }
         }
         if scanner.position() < size {
+            self.fail_if_damaged(|| self.scanned_to < end)?;
             self.retained.mark_incomplete();
         }
         if maps_keys {
             self.result.cleaned_to = end;
         }
         (self.source, self.position) = (self.source + 1, 0);
+        Ok(())
+    }
+
+    fn fail_if_damaged(&self, is_damaged: impl FnOnce() -> bool) -> DiskResult<()> {
+        if self.plan.fails_at_damage && is_damaged() {
+            let (dir, base) = (&self.plan.dir, self.plan.sources[self.source].base);
+            let what = format!("log {dir}: cannot compact segment {base}, which is damaged");
+            return Err(DiskError { kind: DiskErrorKind::Damaged, what });
+        }
         Ok(())
     }
 
@@ -330,9 +347,12 @@ impl<D: Disk> Round<D> {
             let kept = if at < group.unchanged_bytes {
                 FilterResult::Whole
             } else if head.is_control() {
+                self.fail_if_damaged(|| check(batch).is_err())?;
                 self.filter_marker(batch, &head)
             } else {
-                self.filter_records(batch, &head).unwrap_or(FilterResult::Whole)
+                let filtered = self.filter_records(batch, &head);
+                self.fail_if_damaged(|| filtered.is_err() && check(batch).is_err())?;
+                filtered.unwrap_or(FilterResult::Whole)
             };
             let ends_group = self.source == group.last && self.position >= size;
             let bytes = match &kept {

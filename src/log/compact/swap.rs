@@ -143,8 +143,9 @@ impl<D: Disk> Log<D> {
     /// Applies a result in memory, and returns the number of bytes freed. [`Log::defer_swap`] changes the files.
     pub(crate) fn start_swap(&mut self, compacted: Compacted) -> u64 {
         // If a source has left the log, no output is used: if some old values remain, their tombstones must not count
-        // as processed.
-        let is_stale = compacted.outputs.iter().any(|output| self.position_of_run(&output.covers).is_none());
+        // as processed. Nor is any used if the round may have read damaged batches.
+        let is_stale =
+            self.damage.is_new || compacted.outputs.iter().any(|output| self.position_of_run(&output.covers).is_none());
         let steps: VecDeque<Step> = if is_stale {
             output_paths(&self.dir, &compacted).iter().map(|path| Step::Remove(format!("{path}{CLEANED}"))).collect()
         } else {

@@ -1,0 +1,29 @@
+//! Reads with `O_DIRECT`, which shows what the disk holds and neither fills nor empties the page cache.
+
+use rustix::fd::{AsRawFd, BorrowedFd};
+use rustix::fs::{Mode, OFlags};
+use rustix::io::{Errno, retry_on_intr};
+
+/// The alignment of positions, lengths and buffers that all common devices accept.
+const BLOCK_BYTES: usize = 4096;
+
+/// Fills `buffer` from `position`, up to the end of the file. Returns `None` if direct I/O is unavailable.
+pub(super) fn read(fd: BorrowedFd<'_>, buffer: &mut [u8], position: u64) -> Result<Option<usize>, Errno> {
+    // The flag would affect every user of the descriptor, and the file may have been renamed.
+    let (path, flags) =
+        (format!("/proc/self/fd/{}", fd.as_raw_fd()), OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC);
+    let Ok(file) = rustix::fs::open(path.as_str(), flags, Mode::empty()) else { return Ok(None) };
+    let skipped = (position % BLOCK_BYTES as u64) as usize;
+    let len = (skipped + buffer.len()).next_multiple_of(BLOCK_BYTES);
+    let mut memory = vec![0u8; len + BLOCK_BYTES];
+    let start = memory.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
+    match retry_on_intr(|| rustix::io::pread(&file, &mut memory[start..start + len], position - skipped as u64)) {
+        Ok(read) if read >= skipped + buffer.len() => {
+            buffer.copy_from_slice(&memory[start + skipped..][..buffer.len()]);
+            Ok(Some(buffer.len()))
+        }
+        Err(Errno::IO) => Err(Errno::IO),
+        // An ordinary read tells a short file from a short read.
+        _ => Ok(None),
+    }
+}

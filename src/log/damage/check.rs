@@ -1,0 +1,256 @@
+//! Checks a segment's batches and indexes in steps, and reads verified batches. Both block, and use a snapshot.
+
+use super::Mark;
+use super::verifier::{Boundary, Part, Verifier, Window};
+use crate::log::disk::{Disk, DiskResult};
+use crate::log::index::{read_offset_entry, read_time_entry};
+use crate::log::names::{INDEX, TIME_INDEX};
+use crate::log::partition::Log;
+use crate::log::scanner::{BatchSummary, SCAN_BYTES};
+use crate::log::segment::Segment;
+use crate::log::side_writes::IndexFile;
+use crate::types::{Epoch, Offset};
+use std::ops::Range;
+
+/// Where a check continues. It is valid while the [layout](Log::layout_version) is the same.
+#[derive(Clone, Copy)]
+pub(crate) struct SegmentCursor {
+    at: Boundary,
+    indexes: Indexes,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Indexes {
+    /// This many entries of the offset index and of the time index match the batches so far.
+    Matched(u32, u32),
+    Bad,
+    Unchecked,
+}
+
+pub(crate) struct CheckStep {
+    /// What is left to check. A step stays in the segment of the first offset.
+    pub offsets: Range<Offset>,
+    pub cursor: Option<SegmentCursor>,
+    pub bytes: u64,
+    pub bypasses_cache: bool,
+    pub rebuilds_indexes: bool,
+}
+
+pub(crate) struct Checked {
+    pub next: Offset,
+    pub cursor: Option<SegmentCursor>,
+    pub bytes: u64,
+    pub marks: Vec<Mark>,
+    rebuilt: Option<Segment>,
+}
+
+impl<D: Disk> Log<D> {
+    /// Changes whenever positions in the segments may become invalid.
+    pub(crate) fn layout_version(&self) -> u32 {
+        self.read_positions.version()
+    }
+
+    /// The offsets of the segments that hold `offsets`.
+    pub(crate) fn whole_segments(&self, offsets: &Range<Offset>) -> Range<Offset> {
+        let last = self.segment_floor(offsets.end.saturating_sub(1).max(offsets.start));
+        self.segments[self.segment_floor(offsets.start)].base..self.segment_end(last)
+    }
+
+    /// Checks the next part of a segment. Damage counts only if a second read finds it too.
+    pub(crate) fn check_step(&mut self, step: &CheckStep, epochs: &[(Epoch, Offset)]) -> DiskResult<Checked> {
+        let first = match self.check_once(step, epochs) {
+            Ok(checked) if checked.marks.is_empty() => return Ok(checked),
+            Ok(checked) => checked,
+            Err(_) => self.check_once(step, epochs)?,
+        };
+        let mut second = self.check_once(step, epochs)?;
+        second.marks.retain(|mark| first.marks.contains(mark));
+        Ok(second)
+    }
+
+    fn check_once(&mut self, step: &CheckStep, epochs: &[(Epoch, Offset)]) -> DiskResult<Checked> {
+        let i = self.segment_floor(step.offsets.start);
+        let mut verifier = self.verifier(i, epochs, step.bytes, step.bypasses_cache)?;
+        let mut indexes = Indexes::Unchecked;
+        if let Some(cursor) = step.cursor {
+            (verifier.at, indexes) = (cursor.at, cursor.indexes);
+        } else {
+            self.seek(i, &mut verifier, step.offsets.start)?;
+            if verifier.at.position == 0 {
+                indexes = Indexes::Matched(0, 0);
+            }
+        }
+        let (from, mut heads, mut marks) = (verifier.at.position, Vec::new(), Vec::new());
+        while let Some(part) = verifier.next_part()? {
+            let mut size = 0;
+            match part {
+                Part::Batch(position, head) => {
+                    size = u64::from(head.size);
+                    heads.push((position, head));
+                }
+                Part::Damage(mark) => marks.push(mark),
+            }
+            // Stopping early saves a second read for the last batch, if the batches are of similar size.
+            let is_spent = verifier.at.position - from + 2 * size >= step.bytes;
+            if verifier.at.offset >= step.offsets.end || (is_spent && verifier.at.offset > step.offsets.start) {
+                break;
+            }
+        }
+        let (at, end) = (verifier.at, verifier.end);
+        let is_at_end = at.position >= end.position || at.offset >= end.offset;
+        if let Indexes::Matched(offsets, times) = indexes {
+            indexes = match marks.is_empty() && self.segments[i].indexed {
+                true => self.match_indexes(i, (offsets, times), &heads, is_at_end).unwrap_or(Indexes::Bad),
+                false => Indexes::Unchecked,
+            };
+        }
+        marks.retain(|mark| !verifier.marks.contains(mark));
+        let mut rebuilt = None;
+        if is_at_end && marks.is_empty() && (indexes == Indexes::Bad || step.rebuilds_indexes) {
+            rebuilt = Some(self.index_batches(i, Offset::MAX)?.0);
+        }
+        let (next, cursor) =
+            if is_at_end { (end.offset, None) } else { (at.offset, Some(SegmentCursor { at, indexes })) };
+        Ok(Checked { next, cursor, bytes: at.position - from, marks, rebuilt })
+    }
+
+    /// Matches the next index entries with `heads`. A wrong entry matches no batch, so it is left over at the end.
+    fn match_indexes(
+        &self,
+        i: usize,
+        (offsets, times): (u32, u32),
+        heads: &[(u64, BatchSummary)],
+        is_at_end: bool,
+    ) -> DiskResult<Indexes> {
+        let segment = &self.segments[i];
+        let open = |ext: &str| segment.open_file(&self.disk, &self.dir, ext);
+        let offset_entries = segment.offsets.entries(|| open(INDEX), offsets, heads.len())?;
+        let time_entries = segment.times.entries(|| open(TIME_INDEX), times, heads.len())?;
+        let (mut by_offset, mut by_time) = (0, 0);
+        for (position, head) in heads {
+            let relative = head.last_offset - segment.base;
+            let entry = offset_entries.get(by_offset).map(read_offset_entry);
+            by_offset += usize::from(entry == Some((relative as u32, *position as u32)));
+            let entry = time_entries.get(by_time).map(read_time_entry);
+            by_time += usize::from(entry == Some((head.max_timestamp, relative)));
+        }
+        let (offsets, times) = (offsets + by_offset as u32, times + by_time as u32);
+        let is_bad = is_at_end && (offsets, times) != (segment.offsets.len(), segment.times.len());
+        Ok(if is_bad { Indexes::Bad } else { Indexes::Matched(offsets, times) })
+    }
+
+    /// Takes over the indexes that a check has rebuilt, queues their writes, and returns their base offset. While the
+    /// log `is_writing`, the indexes of its last two segments are left for a later check.
+    pub(crate) fn adopt_rebuilt(&mut self, checked: &mut Checked, is_writing: bool) -> Option<Offset> {
+        let mut segment = checked.rebuilt.take()?;
+        let i = self.segments.binary_search_by_key(&segment.base, |other| other.base).ok()?;
+        let is_in_use = (is_writing || self.has_side_writes()) && i + 2 >= self.segments.len();
+        if is_in_use || self.swap.is_some() || segment.size != self.segments[i].size {
+            return None;
+        }
+        if i + 1 < self.segments.len() {
+            segment.seal();
+        }
+        segment.last_write = self.segments[i].last_write;
+        self.segments[i] = segment;
+        self.queue_indexes(i, [IndexFile::Rebuilt, IndexFile::Rebuilt]);
+        self.read_positions.clear();
+        Some(self.segments[i].base)
+    }
+
+    /// The intact batches that overlap `offsets`, up to the first damage. Fails if that comes first.
+    pub(crate) fn read_verified(
+        &mut self,
+        offsets: &Range<Offset>,
+        bytes_max: u32,
+        epochs: &[(Epoch, Offset)],
+    ) -> DiskResult<Vec<u8>> {
+        let mut batches = Vec::new();
+        for i in self.segment_floor(offsets.start)..=self.segment_floor(offsets.end.saturating_sub(1)) {
+            let mut verifier = self.verifier(i, epochs, SCAN_BYTES as u64, false)?;
+            self.seek(i, &mut verifier, offsets.start)?;
+            while verifier.at.offset < offsets.end
+                && let Some(part) = verifier.next_part()?
+            {
+                match part {
+                    _ if verifier.at.offset <= offsets.start => {}
+                    Part::Damage(mark) if batches.is_empty() => {
+                        return Err(self.corruption_error(&format!("offset {} is damaged", mark.offsets.start)));
+                    }
+                    Part::Damage(_) => return Ok(batches),
+                    Part::Batch(position, head) => {
+                        let is_full = !batches.is_empty() && batches.len() + head.size as usize > bytes_max as usize;
+                        if is_full || head.base_offset >= offsets.end {
+                            return Ok(batches);
+                        }
+                        batches.extend_from_slice(verifier.window.get(position, u64::from(head.size))?);
+                    }
+                }
+            }
+        }
+        Ok(batches)
+    }
+
+    /// Checks all of segment `i`, and marks what `is_damage` accepts. If the log's `end` is unknown, damage that nothing
+    /// follows gets no mark. Returns whether there are new marks.
+    pub(in crate::log) fn mark_segment(
+        &mut self,
+        i: usize,
+        end: Option<Offset>,
+        is_damage: &dyn Fn(&Range<Offset>) -> bool,
+    ) -> DiskResult<bool> {
+        let epochs = self.stored_epochs()?.unwrap_or_default();
+        let mut verifier = self.verifier(i, &epochs, SCAN_BYTES as u64, true)?;
+        if i + 1 == self.segments.len() {
+            verifier.end.offset = end.unwrap_or(verifier.segment.saturating_add(1 << 31));
+        }
+        let has_open_end = end.is_none() && self.segments[i + 1..].iter().all(|later| later.size == 0);
+        let mut has_marked = false;
+        while let Some(part) = verifier.next_part()? {
+            if let Part::Damage(mark) = part
+                && is_damage(&mark.offsets)
+                && (!has_open_end || mark.bytes.end < verifier.end.position)
+            {
+                has_marked |= self.add_mark(mark);
+            }
+        }
+        // Recovery may delete these segments.
+        self.open_files.clear();
+        Ok(has_marked)
+    }
+
+    fn verifier<'a>(
+        &mut self,
+        i: usize,
+        epochs: &'a [(Epoch, Offset)],
+        chunk_bytes: u64,
+        bypasses_cache: bool,
+    ) -> DiskResult<Verifier<'a, D::File>> {
+        let (segment, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+        let window = Window::new(self.segment_file(segment)?, size, chunk_bytes, bypasses_cache);
+        let (at, end) = (Boundary::new(0, segment), Boundary::new(size, self.segment_end(i)));
+        Ok(Verifier { window, segment, at, end, marks: self.marks_of(segment), epochs })
+    }
+
+    /// Moves a new verifier to an indexed batch below `offset`, if the entry and the batch confirm each other.
+    fn seek(&mut self, i: usize, verifier: &mut Verifier<'_, D::File>, offset: Offset) -> DiskResult<()> {
+        if self.ensure_indexed(i).is_err() || offset <= verifier.segment {
+            return Ok(());
+        }
+        let segment = &self.segments[i];
+        let open = || segment.open_file(&self.disk, &self.dir, INDEX);
+        let entry =
+            segment.offsets.last_where(open, |entry| segment.base + i64::from(read_offset_entry(entry).0) < offset);
+        let Ok(Some(entry)) = entry else { return Ok(()) };
+        let (relative, position) = read_offset_entry(&entry);
+        let (position, end) = (u64::from(position), verifier.end);
+        if let Some(head) = verifier.intact(Boundary::new(position, segment.base), end)?
+            && head.last_offset == segment.base + i64::from(relative)
+            && head.last_offset < offset
+        {
+            let position = position + u64::from(head.size);
+            verifier.at = Boundary { position, offset: head.last_offset + 1, epoch: Some(head.epoch) };
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,240 @@
+//! Overwrites marked bytes in place: with another replica's batches, or with padding if an operator gives them up.
+//!
+//! The flusher does it, which orders it with truncation and deletion. The mark stays until the new bytes are synced.
+
+use super::Mark;
+use super::verifier::epoch_at;
+use crate::log::deferred::DeferredIo;
+use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use crate::log::names::{LOG, segment_path};
+use crate::log::partition::Log;
+use crate::log::segment::open_optional;
+use crate::record::batch::{self, BatchHeader, HEADER_BYTES, LENGTH_OVERHEAD_BYTES};
+use crate::record::compact::filler;
+use crate::types::{Epoch, Offset};
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+
+/// The checksum's place in a batch. It covers all later bytes.
+const CRC: Range<usize> = 17..21;
+const CHUNK_BYTES: u64 = 512 << 10;
+/// A header, and a control record without a value.
+const PADDING_BYTES_MIN: u64 = HEADER_BYTES as u64 + 11;
+/// Version 0, and a control type that Kafka does not use. Clients ignore unknown types.
+const PADDING_KEY: [u8; 4] = [0, 0, 0x7f, 0xff];
+
+type Batch<'a> = (BatchHeader, &'a [u8]);
+/// The position and the offset up to which a mark was overwritten, or `None` if the batches do not fit.
+type Mended = DiskResult<Option<(u64, Offset)>>;
+
+pub(crate) enum Mend {
+    Repair(Vec<u8>),
+    GiveUp,
+}
+
+pub(crate) struct PendingMend {
+    pub mark: Mark,
+    outcome: Arc<OnceLock<Mended>>,
+}
+
+impl PendingMend {
+    /// `None` until the flusher has run.
+    pub(crate) fn outcome(&self) -> Option<Mended> {
+        self.outcome.get().cloned()
+    }
+}
+
+impl<D: Disk> Log<D> {
+    /// Returns `None` if no mark has these offsets.
+    pub(crate) fn defer_mend(&mut self, offsets: &Range<Offset>, mend: Mend) -> Option<(PendingMend, DeferredIo<D>)> {
+        let mark = self.damage.marks.iter().find(|mark| mark.offsets == *offsets)?.clone();
+        let outcome = Arc::new(OnceLock::new());
+        let pending = PendingMend { mark: mark.clone(), outcome: Arc::clone(&outcome) };
+        let is_compacted = self.config.compact || offsets.start < self.cleaned_to;
+        let (epochs, tail) = (self.batch_epochs(), self.unsynced_tail());
+        let io = self.defer(move |disk: &D, dir: &str| {
+            let result = disk.open(&segment_path(dir, mark.segment, LOG)).and_then(|file| {
+                let mended = match &mend {
+                    Mend::Repair(batches) => repair(&file, &mark, batches, &epochs, is_compacted)?,
+                    Mend::GiveUp => give_up(disk, dir, &file, &mark, &epochs)?,
+                };
+                if mended.is_some() {
+                    file.sync().map_err(DiskError::unsynced)?;
+                    tail.as_ref().map_or(Ok(()), |tail| tail.check())?;
+                }
+                Ok(mended)
+            });
+            let failure = result.clone().err().filter(|error| error.kind == DiskErrorKind::Io);
+            let _ = outcome.set(result);
+            failure.map_or(Ok(Vec::new()), Err)
+        });
+        Some((pending, io))
+    }
+
+    /// Removes the overwritten part of a mark.
+    pub(crate) fn commit_mend(&mut self, mark: &Mark, (position, offset): (u64, Offset), is_moving: bool) {
+        let damage = &mut self.damage;
+        let Some(at) = damage.marks.iter().position(|other| other == mark) else { return };
+        if position == mark.bytes.end {
+            damage.marks.remove(at);
+        } else {
+            let left = &mut damage.marks[at];
+            (left.bytes.start, left.offsets.start) = (position, offset);
+        }
+        damage.mended.extend(is_moving.then_some(mark.segment));
+        damage.is_due = true;
+        self.read_positions.clear();
+    }
+
+    /// The leader epochs that the batches must have. The metadata log keeps none.
+    pub(crate) fn batch_epochs(&self) -> Vec<(Epoch, Offset)> {
+        if self.damage.is_kept { self.epochs.entries.clone() } else { Vec::new() }
+    }
+}
+
+fn repair<F: DiskFile>(file: &F, mark: &Mark, bytes: &[u8], epochs: &[(Epoch, Offset)], is_compacted: bool) -> Mended {
+    let (mut offered, mut next) = (Vec::new(), mark.offsets.start);
+    for (header, bytes) in batch::batches(bytes).map_while(Result::ok) {
+        // Another epoch at the same offset means other records.
+        let has_epoch = epoch_at(epochs, header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch);
+        if has_epoch
+            && header.base_offset >= next
+            && header.next_offset() <= mark.offsets.end
+            && batch::check(bytes).is_ok()
+        {
+            next = header.next_offset();
+            offered.push((header, bytes));
+        }
+    }
+    let mut chosen = contiguous(mark, &offered);
+    if end_of(mark, &chosen).is_none_or(|end| is_compacted && end != (mark.bytes.end, mark.offsets.end))
+        || (size_of_all(&chosen) == mark.bytes.end - mark.bytes.start && !reaches_end(mark, &chosen))
+    {
+        let mut local = vec![0; bytes.len().min((mark.bytes.end - mark.bytes.start) as usize)];
+        file.read_at(&mut local, mark.bytes.start)?;
+        chosen = recognized(&local, &offered);
+    }
+    if chosen.is_empty() && is_compacted {
+        // A follower has empty batches where its leader has gaps.
+        offered.retain(|(header, _)| header.count > 0 || header.has_producer());
+        if end_of(mark, &offered) == Some((mark.bytes.end, mark.offsets.end)) {
+            chosen = offered;
+        }
+    }
+    let Some(end) = end_of(mark, &chosen) else { return Ok(None) };
+    let parts: Vec<&[u8]> = chosen.iter().map(|(_, bytes)| *bytes).collect();
+    file.write_at(&parts, mark.bytes.start)?;
+    Ok(Some(end))
+}
+
+fn size_of_all(batches: &[Batch<'_>]) -> u64 {
+    batches.iter().map(|(_, bytes)| bytes.len() as u64).sum()
+}
+
+fn reaches_end(mark: &Mark, batches: &[Batch<'_>]) -> bool {
+    batches.last().is_some_and(|(header, _)| header.next_offset() == mark.offsets.end)
+}
+
+/// The position and the offset after `batches`, if they fill the mark or leave space for another batch.
+fn end_of(mark: &Mark, batches: &[Batch<'_>]) -> Option<(u64, Offset)> {
+    let (position, offset) = (mark.bytes.start + size_of_all(batches), batches.last()?.0.next_offset());
+    let leaves_space = position + HEADER_BYTES as u64 <= mark.bytes.end && offset < mark.offsets.end;
+    (position == mark.bytes.end || leaves_space).then_some((position, offset))
+}
+
+/// The batches that follow the mark's start without a gap.
+fn contiguous<'a>(mark: &Mark, offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
+    let mut next = mark.offsets.start;
+    let batches = offered.iter().copied();
+    batches.take_while(|(header, _)| std::mem::replace(&mut next, header.next_offset()) == header.base_offset).collect()
+}
+
+/// The batches that the damaged bytes still identify. The source may have others, which compaction has removed here.
+fn recognized<'a>(mut local: &[u8], offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
+    let mut found = Vec::new();
+    for &(header, bytes) in offered {
+        let Some((old, rest)) = local.split_at_checked(bytes.len()) else { continue };
+        let is_unique = || offered.iter().filter(|(other, _)| other.crc == header.crc).count() == 1;
+        let has_content = old[CRC] == bytes[CRC] || old[CRC.end..] == bytes[CRC.end..];
+        if has_content && (old[..8] == bytes[..8] || (header.count > 0 && is_unique())) {
+            found.push((header, bytes));
+            local = rest;
+        }
+    }
+    found
+}
+
+/// Saves the marked bytes, and replaces them with batches of the same size and offsets that consumers skip.
+fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark, epochs: &[(Epoch, Offset)]) -> Mended {
+    let (size, Range { start, end }) = (mark.bytes.end - mark.bytes.start, mark.offsets.clone());
+    if (size < PADDING_BYTES_MIN && size != HEADER_BYTES as u64) || end - start > i64::from(i32::MAX) {
+        let what = format!("no batch fits into the {size} damaged bytes (hint: kq topic trim, up to offset {end})");
+        return Err(DiskError { kind: DiskErrorKind::Damaged, what });
+    }
+    save_bytes(disk, dir, file, mark)?;
+    let count = size.div_ceil(CHUNK_BYTES).min((end - start) as u64);
+    for n in 0..count {
+        let (position, base) = (mark.bytes.start + n * (size / count), start + n as i64);
+        let (bytes, last) = if n + 1 == count { (mark.bytes.end - position, end - 1) } else { (size / count, base) };
+        let epoch = epoch_at(epochs, base).or(epochs.first().map(|(epoch, _)| *epoch)).unwrap_or(0);
+        file.write_at(&[&padding(base, last, epoch, bytes as usize)], position)?;
+    }
+    Ok(Some((mark.bytes.end, end)))
+}
+
+fn save_bytes<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark) -> DiskResult<()> {
+    let path = format!("{dir}/.kq_lost_{}_{}", mark.offsets.start, mark.offsets.end - 1);
+    // An interrupted attempt has saved the bytes before it overwrote any.
+    if open_optional(disk, &path)?.is_none() {
+        let staged = format!("{path}.tmp");
+        let copy = disk.create(&staged)?;
+        for position in mark.bytes.clone().step_by(CHUNK_BYTES as usize) {
+            let mut chunk = vec![0; CHUNK_BYTES.min(mark.bytes.end - position) as usize];
+            file.read_at(&mut chunk, position)?;
+            copy.write_at(&[&chunk], position - mark.bytes.start)?;
+        }
+        copy.sync()?;
+        disk.rename(&staged, &path)?;
+    }
+    disk.sync_dir(dir).map_err(DiskError::unsynced)
+}
+
+/// A batch of exactly `size` bytes: an empty one, or a control batch without a producer.
+fn padding(base: Offset, last: Offset, epoch: Epoch, size: usize) -> Vec<u8> {
+    let mut bytes = filler(base, last, epoch);
+    if size == HEADER_BYTES {
+        return bytes;
+    }
+    let empty = BatchHeader::peek(&bytes).expect("a filler has a header");
+    let length = (size - LENGTH_OVERHEAD_BYTES) as i32;
+    bytes = BatchHeader { length, attributes: 0x20, count: 1, base_timestamp: 0, ..empty }.to_bytes().to_vec();
+    // Both lengths get the same width, because the shortest varints cannot produce every size.
+    let record = size - HEADER_BYTES;
+    let width = (2 * record).ilog2() as usize / 7 + 1;
+    let varint = |value: usize| {
+        (0..width).map(move |n| (((2 * value) >> (7 * n)) & 0x7f) as u8 | (u8::from(n + 1 < width) << 7))
+    };
+    bytes.extend(varint(record - width));
+    // The attributes, the timestamp delta, the offset delta and the key's length.
+    bytes.extend([0, 0, 0, 8]);
+    bytes.extend(PADDING_KEY);
+    bytes.extend(varint(record - 2 * width - 9));
+    bytes.resize(size, 0);
+    batch::set_max_timestamp(&mut bytes, 0);
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn padding_of_any_size_is_a_valid_batch() {
+        for size in (72..300).chain(8240..8280) {
+            let bytes = padding(5, 9, 3, size);
+            let decoded = crate::record::decode(&bytes, size).unwrap();
+            assert!(decoded.header.is_control() && decoded.iter().all(|record| record.is_ok()), "{size}");
+            assert_eq!((bytes.len(), decoded.header.next_offset()), (size, 10));
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Marks: the parts of a log that are known to be damaged. Reads end before a mark, fail in it, and work after it.
+//!
+//! `.kq_damage` has a line `segment first-offset end-offset` per mark. Opening a log checks those segments again, so a
+//! stale line, or a file that an operator has restored, cannot make a mark cover the wrong bytes.
+
+mod check;
+mod mend;
+mod verifier;
+
+pub(crate) use check::{CheckStep, Checked, SegmentCursor};
+pub(crate) use mend::{Mend, PendingMend};
+
+use super::deferred::DeferredIo;
+use super::disk::{Disk, DiskResult};
+use super::names::{read_optional, remove_optional, replace_file};
+use super::partition::Log;
+use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use super::segment::Segment;
+use crate::planted::Flaw;
+use crate::types::Offset;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+pub(super) const MARKS_FILE: &str = ".kq_damage";
+const MARKS_FILE_BYTES_MAX: usize = 256 << 20;
+
+/// Everything between two intact batches of a segment, or its ends. Neither range is empty.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Mark {
+    pub segment: Offset,
+    pub bytes: Range<u64>,
+    pub offsets: Range<Offset>,
+}
+
+#[derive(Default)]
+pub(super) struct Damage {
+    /// Ascending.
+    pub marks: Vec<Mark>,
+    /// Recovery and truncation keep the batches after damage, and compaction fails at it.
+    pub is_kept: bool,
+    /// Damage was found since the last compaction was planned.
+    pub is_new: bool,
+    /// The file is out of date.
+    is_due: bool,
+    /// Segments that were mended during a move, whose copy may have the damaged bytes.
+    mended: BTreeSet<Offset>,
+}
+
+impl<D: Disk> Log<D> {
+    pub(crate) fn keep_damage(&mut self) {
+        self.damage.is_kept = true;
+    }
+
+    /// Whether the log has marks, in memory or in its file.
+    pub(crate) fn has_marks(&self) -> bool {
+        !self.damage.marks.is_empty() || self.damage.is_due
+    }
+
+    /// The marks that end after the log start offset.
+    pub(crate) fn damaged_ranges(&self) -> impl Iterator<Item = Range<Offset>> {
+        self.damage.marks.iter().map(|mark| mark.offsets.clone()).filter(|offsets| offsets.end > self.start)
+    }
+
+    /// The segments to check in a copy of this log.
+    pub(crate) fn suspect_segments(&self) -> BTreeSet<Offset> {
+        self.damage.marks.iter().map(|mark| mark.segment).chain(self.damage.mended.iter().copied()).collect()
+    }
+
+    /// Returns false if the mark overlaps another, or its segment is gone.
+    pub(crate) fn add_mark(&mut self, mark: Mark) -> bool {
+        let marks = &mut self.damage.marks;
+        let at = marks.partition_point(|other| other.offsets.end <= mark.offsets.start);
+        let overlaps = marks.get(at).is_some_and(|next| next.offsets.start < mark.offsets.end);
+        if overlaps || mark.segment < self.segments[0].base {
+            return false;
+        }
+        marks.insert(at, mark);
+        (self.damage.is_due, self.damage.is_new) = (true, true);
+        // They may come from a damaged header.
+        self.read_positions.clear();
+        true
+    }
+
+    /// Drops the marks of deleted segments, and those that end after `end`.
+    pub(super) fn prune_marks(&mut self, end: Offset) {
+        let (first, count) = (self.segments[0].base, self.damage.marks.len());
+        self.damage.marks.retain(|mark| mark.segment >= first && mark.offsets.end <= end);
+        self.damage.is_due |= self.damage.marks.len() < count;
+    }
+
+    /// The write of the marks, if they have changed.
+    pub(crate) fn defer_save_marks(&mut self) -> Option<DeferredIo<D>> {
+        self.prune_marks(self.end);
+        if !std::mem::take(&mut self.damage.is_due) || !self.damage.is_kept {
+            return None;
+        }
+        let line = |mark: &Mark| format!("{} {} {}\n", mark.segment, mark.offsets.start, mark.offsets.end);
+        let text = self.damage.marks.iter().map(line).collect::<Vec<_>>().concat();
+        Some(self.defer(move |disk, dir| {
+            match text.is_empty() {
+                true => remove_optional(disk, &format!("{dir}/{MARKS_FILE}"))?,
+                false => replace_file(disk, dir, MARKS_FILE, text.as_bytes())?,
+            }
+            Ok(Vec::new())
+        }))
+    }
+
+    /// Marks the damage in the segments that the file names, and in `suspects`. `end` is the log end offset, if known.
+    pub(super) fn load_marks(
+        &mut self,
+        mut suspects: BTreeSet<Offset>,
+        end: Option<Offset>,
+        recovery_point: Offset,
+    ) -> DiskResult<()> {
+        let bytes = read_optional(&self.disk, &format!("{}/{MARKS_FILE}", self.dir), MARKS_FILE_BYTES_MAX)?;
+        (self.damage.is_kept, self.damage.is_due) = (true, bytes.is_some());
+        let mut stored = Vec::new();
+        for line in String::from_utf8_lossy(&bytes.unwrap_or_default()).lines() {
+            let numbers: Vec<Offset> = line.split(' ').filter_map(|word| word.parse().ok()).collect();
+            if let [segment, first, after] = numbers[..] {
+                suspects.insert(segment);
+                stored.push(first..after);
+            }
+        }
+        // Anything else may be a torn write.
+        let is_damage = |found: &Range<Offset>| {
+            found.end <= recovery_point
+                || stored.iter().any(|known| known.start <= found.start && found.end <= known.end)
+        };
+        for base in suspects {
+            if let Ok(i) = self.segments.binary_search_by_key(&base, |segment| segment.base) {
+                self.mark_segment(i, end, &is_damage)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn marks_of(&self, segment: Offset) -> Vec<Mark> {
+        self.damage.marks.iter().filter(|mark| mark.segment == segment).cloned().collect()
+    }
+
+    pub(super) fn mark_at(&self, segment: Offset, position: u64) -> Option<&Mark> {
+        self.damage.marks.iter().find(|mark| mark.segment == segment && mark.bytes.start == position)
+    }
+
+    /// The marks that a reader must respect.
+    pub(super) fn barriers(&self) -> &[Mark] {
+        if Flaw::DamageServed.is_planted() { &[] } else { &self.damage.marks }
+    }
+
+    /// The first mark that overlaps `offsets`.
+    pub(super) fn first_barrier(&self, offsets: Range<Offset>) -> Option<&Mark> {
+        let mark = self.barriers().iter().find(|mark| mark.offsets.end > offsets.start)?;
+        (mark.offsets.start < offsets.end && !offsets.is_empty()).then_some(mark)
+    }
+
+    /// Fails if any of these offsets is marked.
+    pub(crate) fn check_readable(&self, offsets: Range<Offset>) -> DiskResult<()> {
+        let Some(Mark { offsets, .. }) = self.first_barrier(offsets) else { return Ok(()) };
+        Err(self.corruption_error(&format!("offsets {} to {} are damaged", offsets.start, offsets.end - 1)))
+    }
+
+    /// Extends a segment that is being indexed over the marks at its end, up to offset `to`. Returns the offset after
+    /// them, if there are any.
+    pub(super) fn pass_marks(&self, segment: &mut Segment, to: Offset) -> Option<Offset> {
+        let mut end = None;
+        while let Some(mark) = self.mark_at(segment.base, u64::from(segment.size)).filter(|mark| mark.offsets.end <= to)
+        {
+            (segment.size, end) = (mark.bytes.end as u32, Some(mark.offsets.end));
+        }
+        end
+    }
+
+    /// Indexes segment `i` anew, up to offset `to` or an invalid header that has no mark. Also returns its end offset.
+    pub(super) fn index_batches(&mut self, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
+        let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+        let file = self.segment_file(base)?;
+        let mut segment = Segment::empty(base, self.segments[i].created);
+        let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).skipping(self.marks_of(base));
+        let mut end = self.pass_marks(&mut segment, to).unwrap_or(base);
+        while let Some((_, head)) = walk.next()? {
+            if head.last_offset >= to {
+                break;
+            }
+            segment.track_batch(&head, self.config.index_interval_bytes);
+            end = self.pass_marks(&mut segment, to).unwrap_or(head.last_offset + 1);
+        }
+        Ok((segment, end))
+    }
+}

@@ -1,0 +1,181 @@
+//! `Verifier`: divides a segment into intact batches and damage.
+//!
+//! The checksum omits the base offset, the length and the leader epoch. A wrong length fails the checksum anyway, and
+//! the other two are compared with the neighbours and the leader epoch cache.
+
+use super::Mark;
+use crate::log::disk::{DiskFile, DiskResult};
+use crate::log::scanner::{BatchSummary, HEADER_BYTES};
+use crate::record::batch;
+use crate::types::{Epoch, Offset};
+
+const HEADER: u64 = HEADER_BYTES as u64;
+/// A larger batch is read only if a header follows it, because a damaged length can claim a gigabyte.
+const TRUSTED_LENGTH_MAX: u32 = 16 << 20;
+
+/// The place between two batches.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Boundary {
+    pub position: u64,
+    /// The offset after the previous batch.
+    pub offset: Offset,
+    /// The previous batch's leader epoch, if known.
+    pub epoch: Option<Epoch>,
+}
+
+impl Boundary {
+    pub fn new(position: u64, offset: Offset) -> Boundary {
+        Boundary { position, offset, epoch: None }
+    }
+}
+
+pub(super) enum Part {
+    Batch(u64, BatchSummary),
+    Damage(Mark),
+}
+
+/// A buffered part of a file. Bytes that the file has lost read as zeros.
+pub(super) struct Window<F> {
+    file: F,
+    size: u64,
+    chunk_bytes: u64,
+    bypasses_cache: bool,
+    start: u64,
+    bytes: Vec<u8>,
+}
+
+impl<F: DiskFile> Window<F> {
+    pub fn new(file: F, size: u64, chunk_bytes: u64, bypasses_cache: bool) -> Self {
+        Window { file, size, chunk_bytes, bypasses_cache, start: 0, bytes: Vec::new() }
+    }
+
+    pub fn get(&mut self, position: u64, len: u64) -> DiskResult<&[u8]> {
+        if position < self.start || position + len > self.start + self.bytes.len() as u64 {
+            // The next header is needed with every batch.
+            let wanted = self.chunk_bytes.max(len + HEADER).min(self.size.saturating_sub(position)).max(len);
+            (self.start, self.bytes) = (position, vec![0; wanted as usize]);
+            if self.bypasses_cache {
+                self.file.read_uncached(&mut self.bytes, position)?;
+            } else {
+                self.file.read_at(&mut self.bytes, position)?;
+            }
+        }
+        Ok(&self.bytes[(position - self.start) as usize..][..len as usize])
+    }
+}
+
+pub(super) struct Verifier<'a, F> {
+    pub window: Window<F>,
+    pub segment: Offset,
+    pub at: Boundary,
+    pub end: Boundary,
+    /// The segment's marks, which are not read again.
+    pub marks: Vec<Mark>,
+    /// Empty if the log has no leader epoch cache.
+    pub epochs: &'a [(Epoch, Offset)],
+}
+
+pub(super) fn epoch_at(epochs: &[(Epoch, Offset)], offset: Offset) -> Option<Epoch> {
+    epochs[..epochs.partition_point(|(_, start)| *start <= offset)].last().map(|(epoch, _)| *epoch)
+}
+
+impl<F: DiskFile> Verifier<'_, F> {
+    pub fn next_part(&mut self) -> DiskResult<Option<Part>> {
+        while self.at.position < self.end.position {
+            let from = self.at;
+            let limit = match self.marks.iter().find(|mark| mark.bytes.end > from.position) {
+                Some(mark) if mark.bytes.start <= from.position => {
+                    self.at = Boundary::new(mark.bytes.end, mark.offsets.end);
+                    return Ok(Some(Part::Damage(mark.clone())));
+                }
+                Some(mark) => Boundary::new(mark.bytes.start, mark.offsets.start),
+                None => self.end,
+            };
+            if let Some(head) = self.intact(from, limit)? {
+                let position = from.position + u64::from(head.size);
+                self.at = Boundary { position, offset: head.last_offset + 1, epoch: Some(head.epoch) };
+                return Ok(Some(Part::Batch(from.position, head)));
+            }
+            // Bytes after the last offset, such as preallocated space, hold no records.
+            if from.offset >= limit.offset {
+                self.at = limit;
+                continue;
+            }
+            self.at = self.next_intact(from, limit)?;
+            let (bytes, offsets) = (from.position..self.at.position, from.offset..self.at.offset);
+            return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes, offsets })));
+        }
+        Ok(None)
+    }
+
+    /// The batch at `at`, if nothing is wrong with it.
+    pub fn intact(&mut self, at: Boundary, limit: Boundary) -> DiskResult<Option<BatchSummary>> {
+        let Some(head) = self.fitting_header(at, limit)? else { return Ok(None) };
+        if (head.size > TRUSTED_LENGTH_MAX && !self.has_successor(at.position, &head, limit)?)
+            || batch::check(self.window.get(at.position, u64::from(head.size))?).is_err()
+        {
+            return Ok(None);
+        }
+        let next = self.header(at.position + u64::from(head.size), limit)?;
+        // Compaction leaves gaps. But a batch that overlaps the next one, and would fit into its gap, has moved.
+        let earliest_end = at.offset + (head.last_offset - head.base_offset) + 1;
+        let has_moved = next.is_some_and(|next| (earliest_end..=head.last_offset).contains(&next.base_offset));
+        Ok((!has_moved && !self.has_wrong_epoch(at, &head, next)).then_some(head))
+    }
+
+    fn has_wrong_epoch(&self, at: Boundary, head: &BatchSummary, next: Option<BatchSummary>) -> bool {
+        let Some(expected) = epoch_at(self.epochs, head.base_offset) else {
+            return next.is_some_and(|next| at.epoch == Some(next.epoch) && head.epoch != next.epoch);
+        };
+        // If a neighbour contradicts the cache too, the cache is the likelier to be wrong.
+        let agrees = |epoch: Epoch, offset: Offset| epoch_at(self.epochs, offset).is_none_or(|cached| cached == epoch);
+        head.epoch != expected
+            && at.epoch.is_none_or(|epoch| agrees(epoch, at.offset - 1))
+            && next.is_none_or(|next| agrees(next.epoch, next.base_offset))
+    }
+
+    /// The start of the first intact batch after the damaged one at `from`, or else `limit`.
+    fn next_intact(&mut self, from: Boundary, limit: Boundary) -> DiskResult<Boundary> {
+        // A record can hold the bytes of a batch, so the damaged batch's own length is tried before a search.
+        if let Some(head) = self.header(from.position, limit)? {
+            let offset = from.offset + (head.last_offset - head.base_offset) + 1;
+            let at = Boundary::new(from.position + u64::from(head.size), offset);
+            if let Some(next) = self.intact(at, limit)?
+                && (next.base_offset == offset || next.base_offset - 1 == head.last_offset)
+            {
+                return Ok(Boundary::new(at.position, next.base_offset));
+            }
+        }
+        for position in from.position + HEADER..limit.position {
+            let at = Boundary::new(position, from.offset + 1);
+            if let Some(head) = self.fitting_header(at, limit)?
+                && self.has_successor(position, &head, limit)?
+                && self.intact(at, limit)?.is_some()
+            {
+                return Ok(Boundary::new(position, head.base_offset));
+            }
+        }
+        Ok(limit)
+    }
+
+    fn has_successor(&mut self, position: u64, head: &BatchSummary, limit: Boundary) -> DiskResult<bool> {
+        let after = position + u64::from(head.size);
+        Ok(after == limit.position || self.header(after, limit)?.is_some())
+    }
+
+    /// The header at `at`, if its bytes and offsets lie between the two boundaries.
+    fn fitting_header(&mut self, at: Boundary, limit: Boundary) -> DiskResult<Option<BatchSummary>> {
+        Ok(self.header(at.position, limit)?.filter(|head| {
+            at.position + u64::from(head.size) <= limit.position
+                && head.base_offset >= at.offset
+                && head.last_offset < limit.offset
+        }))
+    }
+
+    fn header(&mut self, position: u64, limit: Boundary) -> DiskResult<Option<BatchSummary>> {
+        if position + HEADER > limit.position {
+            return Ok(None);
+        }
+        Ok(BatchSummary::parse(self.window.get(position, HEADER)?))
+    }
+}
