@@ -40,6 +40,9 @@ metrics! {
     AT_MIN_ISR: Gauge "kqd_at_min_isr_partitions", "Led partitions with an ISR of exactly min.insync.replicas.";
     REASSIGNING: Gauge "kqd_reassigning_partitions", "Led partitions that are being reassigned.";
     OFFLINE_REPLICAS: Gauge "kqd_offline_replicas", "Local replicas whose log is offline.";
+    DAMAGED_RANGES: Gauge "kqd_damaged_ranges", "Offset ranges of local logs that are damaged.";
+    REPAIRED_RANGES: Counter "kqd_repaired_ranges_total", "Damaged ranges that an intact copy has replaced.";
+    GIVEN_UP_RANGES: Counter "kqd_given_up_ranges_total", "Damaged ranges whose loss an operator has accepted.";
     REPLICA_LAG: Gauge "kqd_replica_lag_max_records", "Largest lag of a follower in the partitions led here.";
     ISR_SHRINKS: Counter "kqd_isr_shrinks_total", "ISR shrinks of partitions led here.";
     ISR_EXPANSIONS: Counter "kqd_isr_expansions_total", "ISR expansions of partitions led here.";

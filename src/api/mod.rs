@@ -106,11 +106,15 @@ pub mod read_share_group_state_summary;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
 #[doc(hidden)]
+pub mod repair_replica;
+#[doc(hidden)]
 pub mod report_backup;
 pub mod report_mirrors;
 pub mod restore_backup;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
+#[doc(hidden)]
+pub mod scrub_logs;
 mod security_changes;
 pub mod share_acknowledge;
 pub mod share_fetch;
@@ -441,6 +445,8 @@ table! {
     alter_demotion::AlterDemotion,
     describe_demotions::DescribeDemotions,
     heal_cluster::HealCluster,
+    repair_replica::RepairReplica,
+    scrub_logs::ScrubLogs,
 }
 
 /// The row of `key`, if the API is supported.

@@ -224,6 +224,10 @@ pub(crate) enum Event {
     FollowerChanged(LogId),
     /// A local follower has written, and if necessary flushed, what it fetched.
     FollowerPersisted { log: LogId, leader: NodeId },
+    /// A local follower cannot use the batch that its leader has sent for this offset.
+    BadBatchFetched { log: LogId, leader: NodeId, offset: Offset },
+    /// A reader cannot use these offsets of a local log.
+    DamageSuspected(LogId, std::ops::Range<Offset>),
 
     /// The role or the settings of a replica that may use the remote store have changed, or it is gone.
     RemoteRoleChanged(LogId),

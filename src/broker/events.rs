@@ -69,6 +69,10 @@ impl Broker {
                 self.share_partitions.on_leader_lost(cx!(self, out), &mut self.replicas, log);
                 self.fetch.followers.schedule_follower_wakeups(cx!(self, out), log, Offset::MAX);
             }
+            Event::BadBatchFetched { log, leader, offset } => {
+                self.repairs.report_bad_batch(cx!(self, out), &self.replicas, log, leader, offset);
+            }
+            Event::DamageSuspected(log, offsets) => self.repairs.suspect(cx!(self, out), log, offsets),
             Event::LogStartAdvanced { log, is_awaited } => {
                 self.share_partitions.on_log_changed(cx!(self, out), &mut self.replicas, log);
                 self.fetch.followers.mark_follower_fetches_due(log);
@@ -215,6 +219,7 @@ impl Broker {
             PeerChannel::DeadLetters => {
                 let cx = cx!(self, out);
                 self.dead_letters.peers().on_disconnect(cx, node);
+                self.repairs.peers.on_disconnect(cx, node);
             }
             PeerChannel::Markers => {
                 self.end_offsets.on_disconnect(node);

@@ -57,6 +57,7 @@ timers! {
     stage(cx) {
         broker.replicas.deadline() => broker.replicas.tick(cx);
         broker.remote.deadline() => broker.remote.tick(cx, &mut broker.replicas);
+        broker.repairs.deadline() => broker.repairs.tick(cx, &mut broker.replicas, &broker.remote);
         broker.groups.deadline() => broker.groups.tick(cx, &mut broker.replicas);
         broker.end_offset_waiters.deadline(&broker.end_offsets)
             => broker.end_offset_waiters.tick(cx, &broker.end_offsets);
@@ -102,6 +103,11 @@ timers! {
         broker.dead_letters.deadline() => {
             let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
             let stalled = broker.dead_letters.stalled(cx!(broker, out), has_address);
+            broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
+        };
+        broker.repairs.peers.deadline() => if broker.repairs.peers.deadline().is_some() {
+            let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
+            let stalled = broker.repairs.peers.stalled(cx!(broker, out), has_address);
             broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
         };
         broker.end_offsets.next_destination().map(|_| broker.state.now) => {
@@ -173,6 +179,7 @@ impl Broker {
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
             Input::PeerLost { node, channel, loss } => self.on_peer_lost(node, channel, loss, out),
             Input::Remote(result) => self.remote.on_result(cx, result),
+            Input::Scrub(event) => self.repairs.on_event(cx, replicas, metadata, *event),
             Input::Reload(file) => self.reload_settings(&file, out),
             Input::LoginFailed(&FailedLogin { user, host, port, scheme, reason }) => {
                 self.state.audit.get_mut().record_failed_login(self.state.now, user, host, port, scheme, reason);

@@ -21,6 +21,7 @@ mod peer_queue;
 mod publish;
 mod purgatory;
 mod remote;
+pub(crate) mod repair;
 mod replica_manager;
 pub(crate) mod security;
 pub(crate) mod share;
@@ -146,6 +147,7 @@ pub struct Broker {
     pub(crate) replicas: ReplicaManager,
     pub(crate) remote: remote::RemoteLogManager,
     pub(crate) backups: backup::Backups,
+    pub(crate) repairs: repair::Repairs,
     pub(crate) fetch: fetch::Fetch,
     pub(crate) groups: GroupCoordinator,
     pub(crate) txns: TxnCoordinator,
@@ -178,6 +180,7 @@ impl Broker {
             replicas: ReplicaManager::new(),
             remote: remote::RemoteLogManager::new(settings.clone(), seed[0].rotate_left(13) ^ seed[1]),
             backups: backup::Backups::default(),
+            repairs: repair::Repairs::default(),
             fetch: fetch::Fetch {
                 sessions: Sessions::new(slots, seed[0] ^ seed[1].rotate_left(17)),
                 followers: fetch::FollowerFetchSessions::default(),
@@ -259,6 +262,7 @@ impl Broker {
             dead_letters: &self.dead_letters,
             remote: &self.remote,
             backups: &self.backups,
+            repairs: &self.repairs,
         };
         cursor.collect(&mut sources, sink)
     }

@@ -33,6 +33,9 @@ pub const SHARE: Feature = Feature { name: "share.version", min: 0, max: 2 };
 /// Holds the level of [`SHARE`], whose own record stays at 1, because release 0.2.0 refuses to run at level 2.
 const SHARE_FULL_LEVEL: &str = "kq.share.level";
 
+/// A broker that registers this serves the RepairReplica API.
+pub(crate) const REPAIR_FEATURE: &str = "kq.replica.repair";
+
 /// Streams groups (KIP-1071). Level 0 disables them. The level is recorded when they are first used.
 pub const STREAMS: Feature = Feature { name: "streams.version", min: 0, max: 1 };
 

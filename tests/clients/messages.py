@@ -37,6 +37,10 @@ OWN_APIS = {
     "DescribeMirrors": (16004, _fields(Names="[]string"), ERROR + _fields(Mirrors="[]Mirror")),
     "ReportMirrors": (16005, _fields(BrokerId="int32", Mirrors="[]Mirror"), [ERROR_CODE, *_fields(Mirrors="[]Mirror")]),
     "ExportScramCredentials": (16006, [], [ERROR_CODE, *_fields(Credentials="[]Credential")]),
+    "RepairReplica": (16023, _fields(BrokerId="int32", TopicId="uuid", PartitionIndex="int32", Action="int8",
+                                     StartOffset="int64", EndOffset="int64"), [ERROR_CODE, *_fields(Batches="bytes")]),
+    "ScrubLogs": (16024, _fields(Topic="string", Start="bool", GiveUp="[]LostRange"), [ERROR_CODE, *_fields(
+        IncarnationId="uuid", IsRunning="bool", CheckedBytes="int64", TotalBytes="int64", Ranges="[]Range")]),
     "ListBackups": (16010, _fields(BackupId="uuid"), ERROR + _fields(Backups="[]Backup")),
     "FetchBackupOffsets": (16011, _fields(BackupId="uuid", TopicIds="[]uuid"),
                            ERROR + _fields(Offsets="[]Offset", Warnings="[]string")),

@@ -36,6 +36,7 @@ pub mod rebalance;
 pub mod registry;
 pub mod remote_logs;
 pub mod restore;
+pub(crate) mod scrub;
 mod security;
 mod security_changes;
 mod settings;

@@ -257,6 +257,7 @@ impl Follower {
             Batch::Records(bytes) => {
                 self.replay.epochs = self.replay.epochs.map(|(last, _)| (last, leader.epoch));
                 self.apply(&bytes, leader.epoch)
+                    .inspect_err(|_| self.topic.report_damage(leader, self.replay.position.offset))
                     .map_err(|error| Failure::Transient(format!("a batch is damaged: {error}")))?;
             }
             Batch::StartsAt(start) if self.replay.position.offset == 0 => {

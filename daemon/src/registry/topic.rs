@@ -12,6 +12,7 @@ use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::{
     CONDITIONAL_ACKS, CONDITIONAL_CLIENT, PartitionProduceData, Produce, ProduceRequest, TopicProduceData,
 };
+use kq::api::repair_replica::{RepairReplica, RepairReplicaRequest, VERIFY};
 use kq::client::{ClientError, Cluster, Response};
 use kq::config::BrokerSettings;
 use kq::engine::Status;
@@ -300,6 +301,19 @@ impl Topic {
         let is_transient =
             code.is_retriable() || matches!(code, ErrorCode::TopicAlreadyExists | ErrorCode::InvalidReplicationFactor);
         if is_transient { Failure::Transient(why) } else { Failure::Permanent(why) }
+    }
+
+    /// Has the leader check its copy of a batch, which starts the repair.
+    pub fn report_damage(&mut self, leader: &Leader, offset: Offset) {
+        let request = RepairReplicaRequest {
+            topic_id: leader.topic_id,
+            action: VERIFY,
+            start_offset: offset,
+            end_offset: offset.saturating_add(1),
+            ..Default::default()
+        };
+        // The next fetch meets the batch again, and repeats the report.
+        let _ = self.call::<RepairReplica>(&leader.address, &request);
     }
 
     fn call<A: Api>(&mut self, address: &Address, request: &A::Request<'_>) -> Result<Response<A>, Failure> {

@@ -26,6 +26,7 @@ use crate::api::incremental_alter_configs::IncrementalAlterConfigs;
 use crate::api::offset_delete::OffsetDelete;
 use crate::api::remove_raft_voter::RemoveRaftVoter;
 use crate::api::restore_backup::RestoreBackup;
+use crate::api::scrub_logs::ScrubLogs;
 use crate::api::transfer_quorum_leader::TransferQuorumLeader;
 use crate::api::unregister_broker::UnregisterBroker;
 use crate::api::update_features::UpdateFeatures;
@@ -68,6 +69,7 @@ changes! {
         list("topics", by_name.chain(by_name_or_id))
     },
     DeleteRecords: request => names("topics", request.topics.iter().map(|topic| &*topic.name)),
+    ScrubLogs: request => names("give_up", request.give_up.iter().map(|range| &*range.topic)),
     CreateAcls: request => {
         let acls = request.creations.iter().map(|new| {
             let codes = [new.resource_type, new.resource_pattern_type, new.operation, new.permission_type];

@@ -49,11 +49,13 @@ use crate::api::list_partition_reassignments::{ListPartitionReassignments, ListP
 use crate::api::push_telemetry::PushTelemetry;
 use crate::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterResponse};
 use crate::api::renew_delegation_token::RenewDelegationToken;
+use crate::api::repair_replica::{RepairReplica, RepairReplicaResponse};
 use crate::api::report_backup::{ReportBackup, ReportBackupResponse};
 use crate::api::report_mirrors::{ReportMirrors, ReportMirrorsResponse};
 use crate::api::restore_backup::{RestoreBackup, RestoreBackupResponse};
 use crate::api::sasl_authenticate::SaslAuthenticate;
 use crate::api::sasl_handshake::SaslHandshake;
+use crate::api::scrub_logs::{ScrubLogs, ScrubLogsResponse};
 use crate::api::transfer_quorum_leader::{TransferQuorumLeader, TransferQuorumLeaderResponse};
 use crate::api::unregister_broker::{UnregisterBroker, UnregisterBrokerResponse};
 use crate::api::unregister_controller::{UnregisterController, UnregisterControllerResponse};
@@ -226,6 +228,8 @@ requires! {
         DescribeMirrorsResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };
     ReportMirrors: ClusterAction, _ => ReportMirrorsResponse { error_code: DENIED, ..Default::default() };
+    RepairReplica: ClusterAction, _ => RepairReplicaResponse { error_code: DENIED, ..Default::default() };
+    ScrubLogs: Alter, _ => ScrubLogsResponse { error_code: DENIED, ..Default::default() };
     ExportScramCredentials: Alter, _ => ExportScramCredentialsResponse { error_code: DENIED, ..Default::default() };
     // A backup names every topic and group, also of other clusters, so reading it needs the same right as restoring it.
     ListBackups: Alter, _ => ListBackupsResponse { error_code: DENIED, error_message: denial(), ..Default::default() };

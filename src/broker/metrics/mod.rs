@@ -72,6 +72,7 @@ pub(super) struct Sources<'a> {
     pub dead_letters: &'a DeadLetterWriter,
     pub remote: &'a RemoteLogManager,
     pub backups: &'a Backups,
+    pub repairs: &'a super::repair::Repairs,
     pub end_offsets: &'a mut EndOffsets,
 }
 
@@ -153,6 +154,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
     }
     sources.metadata.collect_metrics(state.node, slice.sink);
     sources.remote.collect_metrics(state, sources.replicas, slice.sink);
+    sources.repairs.collect_metrics(slice.sink);
     sources.backups.collect_metrics(state.now, slice.sink);
     sources.counters.collect(slice);
 }

@@ -3,7 +3,7 @@
 use super::status::Operation;
 use super::truncate::Truncation;
 use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, closed_log, interval_ms};
-use crate::broker::context::Cx;
+use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::{ControllerCall, remote_call};
 use crate::broker::replica_manager::{HostedPartition, ReplicaManager, State};
 use crate::config::RemoteSettings;
@@ -416,6 +416,15 @@ impl RemoteLogManager {
             (state.audit_at, state.loss) = (cx.now.saturating_add(delay_ms), audit.err());
         } else if result.as_ref().is_err_and(|error| error.is_lost_object() || error.kind == StoreErrorKind::Conflict) {
             state.audit_at = cx.now;
+        }
+        // Compaction also makes local reads fail, but not repeatedly.
+        let is_repeated = tracked.failures > 1 && tracked.failures.is_power_of_two();
+        if result.as_ref().is_err_and(|error| is_repeated && error.kind == StoreErrorKind::Local)
+            && let Some(hosted) = replicas.hosted(log)
+            && let Ok(leader) = hosted.leader()
+        {
+            let uploaded = state.manifest.as_ref().filter(|_| !hosted.settings.compact).map_or(0, |known| known.end);
+            cx.emit(Event::DamageSuspected(log, uploaded.max(leader.start())..leader.high_watermark()));
         }
         let warning = state.loss.clone().or(progress.warning);
         if result.is_err() || progress.undeleted.0 > 0 {

@@ -8,6 +8,7 @@ mod health;
 mod jobs;
 mod leader;
 mod read;
+mod repair;
 mod status;
 mod truncate;
 

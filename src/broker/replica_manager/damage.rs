@@ -7,10 +7,11 @@
 use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::event::{Level, Opened};
+use crate::log::Truncation;
 use crate::meta::{PartitionImage, directory};
 use crate::planted::Flaw;
 use crate::replica::Durability;
-use crate::types::LogId;
+use crate::types::{LogId, NodeId};
 
 /// Number of rejections by the controller before an error is logged. Attempts are half a second apart.
 const REJECTIONS_BEFORE_ERROR: u32 = 20;
@@ -26,6 +27,17 @@ pub enum Damage {
     /// The controller has marked the replica as lost. Counts how often it has refused to accept it as a new replica
     /// because the partition has no leader.
     Reported(u32),
+    /// The log is complete, but is copied again from this leader once the controller has marked it as lost.
+    Leaving(NodeId),
+    /// The log has been discarded for that, and the leader may not know yet.
+    Emptied,
+}
+
+impl Damage {
+    /// Whether the controller should consider the replica lost.
+    pub(super) fn counts_as_lost(self) -> bool {
+        matches!(self, Damage::Unreported | Damage::Leaving(_) | Damage::Emptied)
+    }
 }
 
 /// Whether a log has lost flushed records.
@@ -49,15 +61,25 @@ impl ReplicaManager {
         if hosted.damage == Damage::None && !is_lost {
             return;
         }
+        if let (State::Following(follower), Damage::Leaving(leader)) = (&hosted.state, hosted.damage)
+            && is_lost
+            && known.leader == leader
+            && !known.isr.contains(&cx.node)
+            && !known.elr.contains(&cx.node)
+        {
+            let start = follower.log_start();
+            self.expect_hosted_mut(log).damage = Damage::Emptied;
+            return self.truncate_follower_log(cx, log, Truncation::All(start));
+        }
         let damage = match (&hosted.state, hosted.damage) {
-            (_, Damage::None) => Damage::None,
+            (_, Damage::None) | (State::Online(_), Damage::Leaving(_)) => Damage::None,
             (State::Online(_), _) => {
                 let name = hosted.name.dir_name();
                 let message = format!("{name}: a damaged replica is the leader; acknowledged records may be lost");
                 cx.log(Level::Error, message);
                 Damage::None
             }
-            (_, Damage::Unreported) if is_lost => Damage::Reported(0),
+            (_, Damage::Unreported | Damage::Leaving(_)) if is_lost => Damage::Reported(0),
             (_, Damage::Reported(_)) if !is_lost => Damage::None,
             // The ISR or ELR may have changed.
             (_, damage) => damage,

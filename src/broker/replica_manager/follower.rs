@@ -1,6 +1,6 @@
 //! Follower replicas: applies the leader's fetch responses to the local logs.
 
-use super::{ReplicaManager, State};
+use super::{Damage, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::change_log::Change;
 use crate::error::ErrorCode;
@@ -30,6 +30,8 @@ impl ReplicaManager {
         }
         let State::Following(follower) = &mut hosted.state else { return };
         let (epoch, known) = (follower.epoch, follower.high_watermark());
+        let is_accepted = response.error == ErrorCode::None && response.diverging.is_none();
+        let ends_loss = hosted.damage == Damage::Emptied && is_accepted && position.offset == follower.end();
         match follower.handle_fetched(cx.now, &position, &response, is_verified) {
             Step::Append { batches, new_epoch } => self.append_as_follower(cx, log, batches, new_epoch),
             Step::Truncate(to) => return self.truncate_follower_log(cx, log, Truncation::From(to)),
@@ -41,6 +43,9 @@ impl ReplicaManager {
             }
             Step::Backoff(ms) => {
                 self.replication.follow_at.insert((cx.now.saturating_add(ms), log));
+                if is_accepted {
+                    cx.emit(Event::BadBatchFetched { log, leader: follower.leader, offset: position.offset });
+                }
                 if response.error == ErrorCode::OffsetMovedToTieredStorage {
                     cx.emit(Event::OffsetMovedToRemote { log, leader_local_start: response.high_watermark });
                 }
@@ -54,6 +59,10 @@ impl ReplicaManager {
         let is_committed = hosted.known_high_watermark() > known;
         if let Some(start) = trim_due {
             self.trim(cx, log, start);
+        }
+        if ends_loss {
+            self.expect_hosted_mut(log).damage = Damage::Reported(0);
+            self.update_damage_state(cx, log);
         }
         if is_committed {
             self.wake_fetches(cx, log);
@@ -123,6 +132,9 @@ impl ReplicaManager {
         let high_watermark = follower.high_watermark();
         let (retained_end, to, reason) = match truncation {
             Truncation::From(to) => (to, to, "it diverges from the leader's log"),
+            Truncation::All(at) if hosted.damage == Damage::Emptied => {
+                (start, at, "it is damaged, and is copied again")
+            }
             Truncation::All(at) => (start, at, "it is outside the leader's log, so all of it is discarded"),
         };
         let is_reversed = hosted.mirror_state == Some(crate::meta::mirror::State::Truncating);

@@ -275,7 +275,7 @@ impl ReplicaManager {
         let hosted = self.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let directory = match (hosted.dir, &hosted.state) {
-            _ if hosted.damage == Damage::Unreported && self.has_other_eligible_replica(cx, known) => directory::LOST,
+            _ if hosted.damage.counts_as_lost() && self.has_other_eligible_replica(cx, known) => directory::LOST,
             (Some(dir), _) => *self.dirs.ids.get(dir)?,
             // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come
             // back.

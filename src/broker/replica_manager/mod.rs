@@ -17,6 +17,7 @@ mod mirrored;
 mod partition;
 mod pre_leadership;
 mod rejected_sequences;
+mod repair;
 mod replication;
 mod space;
 mod stall;

@@ -74,6 +74,8 @@ pub struct HostedPartition {
     pub lead_after: Epoch,
     /// This node does not lead while it lacks records that other replicas have.
     pub damage: Damage,
+    /// The offsets that storage cannot read, ascending.
+    pub(crate) damaged_ranges: Vec<crate::health::DamagedRange>,
     /// The log must not be recreated if it is missing, because it was the only replica, or may have moved.
     pub must_exist: bool,
     /// Before a crash, the log may have moved to a directory that is now missing, without the controller knowing.
@@ -118,6 +120,7 @@ impl HostedPartition {
             high_watermark: -1,
             lead_after,
             damage: Damage::None,
+            damaged_ranges: Vec::new(),
             must_exist: false,
             may_have_moved: false,
             may_have_lost_tail: false,

@@ -13,6 +13,7 @@ use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
+use crate::meta::feature::REPAIR_FEATURE;
 use crate::meta::image::BrokerImage;
 use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
@@ -45,7 +46,8 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         };
         Some((format!("{PROTOCOL_FEATURE_PREFIX}{}", listener.name), id, id))
     });
-    protocols.chain([RECORDS_FEATURE, TABLES_FEATURE, REVERSAL_FEATURE].map(|name| (name.to_owned(), 1, 1)))
+    protocols
+        .chain([RECORDS_FEATURE, TABLES_FEATURE, REVERSAL_FEATURE, REPAIR_FEATURE].map(|name| (name.to_owned(), 1, 1)))
 }
 
 /// Kafka's id of the security protocol of a registered listener. 0 is PLAINTEXT.

@@ -16,6 +16,7 @@ mod restart;
 mod rotate_ca;
 mod rotate_certs;
 mod scale;
+mod scrub;
 mod show;
 mod start;
 mod status;
@@ -51,6 +52,7 @@ pub enum Verb {
     Status(status::Args),
     #[command(alias = "info")]
     Health(health::Args),
+    Scrub(scrub::Args),
     Enable(boot::EnableArgs),
     Disable(boot::DisableArgs),
     Destroy(destroy::Args),
@@ -98,6 +100,7 @@ impl Verb {
             }
             Verb::Status(args) => perform("cluster.status", args.output.settings(), |ui| status::run(ui, &args)),
             Verb::Health(args) => perform("cluster.health", args.common.settings(), |ui| health::run(ui, ctx, &args)),
+            Verb::Scrub(args) => perform("cluster.scrub", args.common.settings(), |ui| scrub::run(ui, ctx, &args)),
             Verb::Enable(args) => perform("cluster.enable", args.fleet.settings(), |ui| boot::enable(ui, ctx, &args)),
             Verb::Disable(args) => {
                 perform("cluster.disable", args.fleet.settings(), |ui| boot::disable(ui, ctx, &args))

@@ -1,0 +1,63 @@
+//! RepairReplica (16023, kq only), v0. A broker reads intact batches from another replica, or has it check its log.
+
+use super::{Api, Context};
+use crate::broker::repair::{Action, ReplicaCall, ReplicaResult};
+use crate::broker::{Broker, cx, respond};
+use crate::error::ErrorCode;
+use crate::message;
+use crate::step::Effect;
+use crate::types::Uuid;
+use crate::wire::Bytes;
+
+/// The action with which a reader reports a bad batch.
+pub const VERIFY: i8 = Action::Verify as i8;
+
+pub enum RepairReplica {}
+
+impl Api for RepairReplica {
+    const KEY: i16 = 16023;
+    const NAME: &'static str = "RepairReplica";
+    const SERVED: (i16, i16) = (0, 0);
+    type Request<'a> = RepairReplicaRequest;
+    type Response<'a> = RepairReplicaResponse<'a>;
+}
+
+message! {
+    RepairReplicaRequest: key 16023, versions 0..=0, flexible 0;
+    struct RepairReplicaRequest {
+        broker_id: i32 [0..],
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        action: i8 [0..],
+        start_offset: i64 [0..],
+        end_offset: i64 [0..],
+    }
+}
+
+message! {
+    RepairReplicaResponse<'a>: key 16023, versions 0..=0, flexible 0;
+    struct RepairReplicaResponse<'a> {
+        error_code: i16 [0..],
+        batches: Bytes<'a> [0..],
+    }
+}
+
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: RepairReplicaRequest, out: &mut Vec<Effect<'_>>) {
+    let to = cx.to;
+    let reply = move |_: &Broker, result: ReplicaResult, out: &mut Vec<Effect<'_>>| {
+        let error_code = result.as_ref().err().map_or(0, |code| code.code());
+        to.reply(&RepairReplicaResponse { error_code, batches: result.unwrap_or_default().into() }, out);
+    };
+    let actions = [Action::Read, Action::Verify, Action::ApproveRecopy];
+    let Some(action) = actions.into_iter().find(|action| *action as i8 == request.action) else {
+        return reply(broker, Err(ErrorCode::InvalidRequest), out);
+    };
+    let call = ReplicaCall {
+        caller: request.broker_id,
+        topic_id: request.topic_id,
+        partition: request.partition_index,
+        action,
+        offsets: request.start_offset..request.end_offset,
+    };
+    broker.repairs.serve(cx!(broker, out), &broker.replicas, call, respond(reply));
+}

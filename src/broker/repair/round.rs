@@ -1,0 +1,221 @@
+//! One round of a log's repair: asks each source in turn, and decides what follows if none has helped.
+
+use super::serve::{Action, ReplicaCall, ReplicaResult, serves_repairs};
+use super::status::{RangeState, log_state};
+use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, patience_ms, repair_call, send};
+use crate::broker::{Cx, HostedPartition, META_LOG, RemoteLogManager, ReplicaManager};
+use crate::error::ErrorCode;
+use crate::health::DamagedRange;
+use crate::record::batch;
+use crate::remote::Mode;
+use crate::replica::Epochs;
+use crate::step::ScrubCommand;
+use crate::types::{LogId, NodeId};
+
+impl Entry {
+    fn has(&self, outcome: Outcome) -> bool {
+        self.tried.values().any(|tried| *tried == outcome)
+    }
+
+    fn is_exhausted(&self) -> bool {
+        !self.has(Outcome::Unavailable)
+    }
+
+    /// Whether the range has reached no other replica.
+    fn is_unreplicated(&self) -> bool {
+        let lacks = |(source, outcome): (&Source, &Outcome)| *source == Source::Bucket || *outcome == Outcome::Behind;
+        self.has(Outcome::Behind) && self.tried.iter().all(lacks)
+    }
+
+    /// The state after a failed round. An election, or a source's own repair, is given time to change the result.
+    fn verdict(&self, cx: &Cx<'_, '_>, is_open: bool) -> RangeState {
+        let (state, grace_ms) = if !is_open || !self.is_exhausted() {
+            (RangeState::Waiting, patience_ms(cx))
+        } else if self.has(Outcome::Mismatch) {
+            (RangeState::Mismatched, patience_ms(cx))
+        } else if self.tried.is_empty() {
+            (RangeState::NoCopy, 0)
+        } else {
+            (RangeState::NoCopy, cx.settings.cluster.broker_heartbeat_interval_ms)
+        };
+        if cx.now.saturating_sub(self.found_at) >= grace_ms { state } else { RangeState::Repairing }
+    }
+}
+
+impl Repairs {
+    /// Starts the next operation of a task that is due, or ends its round.
+    pub(super) fn advance(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        remote: &RemoteLogManager,
+        log: LogId,
+    ) {
+        if log == META_LOG || !cx.status.logs_loaded() || cx.status.is_shut_down || replicas.is_recopying(log) {
+            return self.end_round(cx, replicas, log, false);
+        }
+        let Some(hosted) = replicas.hosted(log) else {
+            self.tasks.remove(&log);
+            return;
+        };
+        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+        let (Some(known), Some((view, _))) = (known, hosted.open_replica()) else {
+            return self.end_round(cx, replicas, log, false);
+        };
+        let mut others: Vec<NodeId> = known.replicas.iter().copied().filter(|id| *id != cx.node).collect();
+        others.sort_by_key(|id| !known.isr.contains(id));
+        let has_bucket = remote.settings().is_some() && Mode::of(&hosted.remote.settings).is_some();
+        let sources: Vec<Source> =
+            others.into_iter().map(Source::Replica).chain(has_bucket.then_some(Source::Bucket)).collect();
+        let task = self.tasks.get_mut(&log).expect("only a task is due");
+        for entry in &mut task.entries {
+            let (range, generation) = (entry.range.clone(), hosted.generation);
+            if let Some(source) = sources.iter().copied().find(|source| !entry.tried.contains_key(source)) {
+                entry.tried.insert(source, Outcome::Unavailable);
+                self.running.insert(log, Operation::Ask);
+                let offsets = range.start.max(view.start())..range.end;
+                let operation = repair_call(move |repairs, cx, replicas, result| {
+                    let hosted = replicas.hosted(log).filter(|hosted| hosted.generation == generation);
+                    repairs.on_fetched(cx, hosted, (log, range), source, result);
+                });
+                return match source {
+                    Source::Bucket => remote.read_for_repair(cx, &hosted.name, offsets, READ_BYTES_MAX, operation),
+                    Source::Replica(node) if serves_repairs(cx, node) => {
+                        self.peers.push(node, ReplicaCall::new(cx, hosted, Action::Read, offsets), operation)
+                    }
+                    Source::Replica(_) => cx.complete(operation, Err(ErrorCode::BrokerNotAvailable)),
+                };
+            }
+            if std::mem::take(&mut entry.is_loss_accepted) && entry.is_exhausted() {
+                self.running.insert(log, Operation::GiveUp);
+                return send(cx, ScrubCommand::GiveUp { log, generation, range });
+            }
+        }
+        let needs_recopy = |leader: &NodeId| {
+            let differs = |entry: &Entry| entry.tried.get(&Source::Replica(*leader)) == Some(&Outcome::Mismatch);
+            task.entries.iter().all(|entry| entry.is_exhausted() && differs(entry))
+        };
+        if let Some(leader) = replicas.recopy_source(cx, log).filter(needs_recopy).filter(|id| serves_repairs(cx, *id))
+        {
+            self.running.insert(log, Operation::Ask);
+            let operation = repair_call(move |repairs, cx, replicas, result| {
+                repairs.on_approval(cx, replicas, log, leader, result)
+            });
+            return self.peers.push(leader, ReplicaCall::new(cx, hosted, Action::ApproveRecopy, 0..0), operation);
+        }
+        // The delay lets an operator give up only the range, which keeps the `acks=1` records after it.
+        let delay_ms = cx.state.internal.healing.delay_ms.max(patience_ms(cx));
+        let is_blocking = |entry: &&Entry| entry.is_unreplicated() && cx.now.saturating_sub(entry.found_at) >= delay_ms;
+        if let Some(entry) = task.entries.first().filter(is_blocking) {
+            replicas.discard_uncommitted(cx, log, entry.range.start);
+        }
+        // Leadership would rotate for ever among replicas that all lack the same records.
+        if task.entries.iter().any(|entry| entry.tried.values().any(|outcome| *outcome != Outcome::Missing)) {
+            step_aside(cx, replicas, log);
+        }
+        self.end_round(cx, replicas, log, true);
+    }
+
+    /// `hosted` is `None` if the log was truncated or deleted meanwhile.
+    fn on_fetched(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        hosted: Option<&HostedPartition>,
+        (log, range): (LogId, DamagedRange),
+        source: Source,
+        result: ReplicaResult,
+    ) {
+        let is_wanted = self.entry(log, &range).is_some();
+        let local = hosted.filter(|_| is_wanted).and_then(|hosted| Some((hosted.generation, hosted.open_replica()?.1)));
+        let outcome = match (result, local) {
+            (Ok(batches), _) if batches.is_empty() => Outcome::Mismatch,
+            (Ok(mut batches), Some((generation, epochs))) => match same_history_bytes(&batches, epochs) {
+                Ok(bytes) => {
+                    batches.truncate(bytes);
+                    self.running.insert(log, Operation::Repair(range.clone(), source));
+                    return send(cx, ScrubCommand::Repair { log, generation, range, batches });
+                }
+                Err(outcome) => outcome,
+            },
+            (Err(ErrorCode::OffsetNotAvailable), _) => Outcome::Behind,
+            (Err(ErrorCode::CorruptMessage | ErrorCode::OffsetOutOfRange), _) => Outcome::Missing,
+            _ => Outcome::Unavailable,
+        };
+        self.record(log, &range, source, outcome);
+        self.finish(cx.now, log);
+    }
+
+    fn on_approval(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        log: LogId,
+        leader: NodeId,
+        result: ReplicaResult,
+    ) {
+        self.running.remove(&log);
+        match result {
+            Ok(_) if self.tasks.contains_key(&log) => replicas.begin_recopy(cx, log, leader),
+            Err(ErrorCode::OperationNotAttempted) => {}
+            _ => return self.end_round(cx, replicas, log, true),
+        }
+        for entry in self.tasks.get_mut(&log).into_iter().flat_map(|task| &mut task.entries) {
+            (entry.state, entry.found_at) = (RangeState::Repairing, cx.now);
+        }
+        self.schedule(log, cx.now.saturating_add(cx.settings.cluster.broker_heartbeat_interval_ms.max(1)));
+    }
+
+    /// `is_open`: the log was in a state in which sources could be asked.
+    fn end_round(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, log: LogId, is_open: bool) {
+        let Some(task) = self.tasks.get_mut(&log) else { return };
+        for entry in &mut task.entries {
+            let state = entry.verdict(cx, is_open);
+            if std::mem::replace(&mut entry.state, state) != state && state != RangeState::Repairing {
+                log_state(cx, replicas, log, &entry.range, state);
+            }
+            entry.tried.clear();
+        }
+        let first_ms = cx.settings.cluster.broker_heartbeat_interval_ms / 4;
+        task.backoff_ms = task.backoff_ms.saturating_mul(2).max(first_ms).clamp(1, patience_ms(cx));
+        let at = cx.now.saturating_add(task.backoff_ms);
+        self.schedule(log, at);
+    }
+}
+
+/// Gives up the leadership of a damaged log, if another replica can take it.
+pub(super) fn step_aside(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    if replicas.leader_at(log, -1).is_ok_and(|leader| leader.isr().len() > 1) {
+        replicas.give_up_leadership(cx, log);
+    }
+}
+
+/// The size of the first batches that have the local leader epoch of their offset. An epoch and an offset identify a
+/// batch (KIP-101), so it does not matter whether the source is in sync, or knows that the batch is committed.
+fn same_history_bytes(batches: &[u8], epochs: &Epochs) -> Result<usize, Outcome> {
+    let mut size = 0;
+    for found in batch::batches(batches) {
+        let header = found.and_then(|(_, bytes)| batch::check(bytes)).map_err(|_| Outcome::Unavailable)?;
+        if ![-1, header.leader_epoch].contains(&epochs.of(header.last_offset())) {
+            // Replicas guess the epoch of the empty batches that fill the gaps of a compacted log.
+            let outcome = if header.count == 0 { Outcome::Mismatch } else { Outcome::Missing };
+            return if size > 0 { Ok(size) } else { Err(outcome) };
+        }
+        size += header.size();
+    }
+    if size > 0 { Ok(size) } else { Err(Outcome::Unavailable) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::compact::filler;
+
+    #[test]
+    fn only_intact_batches_of_the_local_history_are_used() {
+        let epochs = Epochs::new(vec![(1, 0), (3, 5)]);
+        let (same, other) = (filler(0, 4, 1), filler(5, 9, 2));
+        assert_eq!(same_history_bytes(&[&same[..], &other[..]].concat(), &epochs), Ok(same.len()));
+        assert_eq!(same_history_bytes(&other, &epochs), Err(Outcome::Mismatch));
+        assert_eq!(same_history_bytes(&same[..20], &epochs), Err(Outcome::Unavailable));
+    }
+}

@@ -1,0 +1,196 @@
+//! The calls between the replicas of a partition, and the checks that a reader's suspicion causes.
+
+use super::{READ_BYTES_MAX, Repairs, patience_ms, repair_call, send};
+use crate::broker::peer_queue::PeerCall;
+use crate::broker::{Callback, Cx, HostedPartition, ReplicaManager};
+use crate::error::ErrorCode;
+use crate::event::StorageError;
+use crate::meta::feature::REPAIR_FEATURE;
+use crate::step::ScrubCommand;
+use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Maximum number of reads that wait for storage. Callers repeat theirs while a disk hangs.
+const READS_MAX: usize = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// Returns intact batches. CORRUPT_MESSAGE, OFFSET_OUT_OF_RANGE and OFFSET_NOT_AVAILABLE mean that the first offset
+    /// is damaged, deleted, or not replicated yet.
+    Read = 0,
+    /// The caller has received a bad batch.
+    Verify = 1,
+    /// Succeeds if the leader's whole log is intact. After OPERATION_NOT_ATTEMPTED the caller asks again.
+    ApproveRecopy = 2,
+}
+
+#[derive(Debug)]
+pub(crate) struct ReplicaCall {
+    pub caller: NodeId,
+    pub topic_id: TopicId,
+    pub partition: Partition,
+    pub action: Action,
+    pub offsets: Range<Offset>,
+}
+
+pub(crate) type ReplicaResult = Result<Vec<u8>, ErrorCode>;
+
+impl ReplicaCall {
+    pub(super) fn new(cx: &Cx<'_, '_>, hosted: &HostedPartition, action: Action, offsets: Range<Offset>) -> Self {
+        let name = &hosted.name;
+        ReplicaCall { caller: cx.node, topic_id: name.topic_id, partition: name.partition, action, offsets }
+    }
+}
+
+impl PeerCall for ReplicaCall {
+    type Output = ReplicaResult;
+
+    fn lost(&self) -> ReplicaResult {
+        Err(ErrorCode::NetworkException)
+    }
+
+    fn conflicts_with(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Server {
+    reads: BTreeMap<u64, (LogId, Offset, Callback<ReplicaResult>)>,
+    last_token: u64,
+    /// Until when further suspicions are ignored, because readers repeat them with each attempt.
+    quiet_until: BTreeMap<LogId, Millis>,
+    approvals: BTreeMap<LogId, Approval>,
+}
+
+/// A leader's check of its whole log. It is for one follower, so that two do not leave the ISR together.
+#[derive(Debug)]
+struct Approval {
+    follower: NodeId,
+    offsets: Range<Offset>,
+    /// `None` while the check runs.
+    expires_at: Option<Millis>,
+}
+
+impl Server {
+    /// The log's damage has changed, so earlier checks say nothing about it.
+    pub fn forget(&mut self, log: LogId) {
+        self.quiet_until.remove(&log);
+        self.approvals.remove(&log);
+    }
+}
+
+/// Whether a broker is up and knows the API. An older release would close the connection.
+pub(super) fn serves_repairs(cx: &Cx<'_, '_>, node: NodeId) -> bool {
+    let broker = cx.image.broker(node).filter(|broker| !broker.fenced);
+    broker.is_some_and(|broker| broker.features.iter().any(|(name, ..)| name == REPAIR_FEATURE))
+}
+
+impl Repairs {
+    /// Has storage check offsets that a reader could not use.
+    pub fn suspect(&mut self, cx: &mut Cx<'_, '_>, log: LogId, offsets: Range<Offset>) {
+        if offsets.is_empty() || self.server.quiet_until.get(&log).is_some_and(|until| *until > cx.now) {
+            return;
+        }
+        self.server.quiet_until.insert(log, Millis::MAX);
+        send(cx, ScrubCommand::Verify { log, offsets });
+    }
+
+    /// Has the leader check the batch at a follower's fetch offset.
+    pub fn report_bad_batch(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        replicas: &ReplicaManager,
+        log: LogId,
+        leader: NodeId,
+        offset: Offset,
+    ) {
+        if let Some(hosted) = replicas.hosted(log).filter(|_| serves_repairs(cx, leader)) {
+            let call = ReplicaCall::new(cx, hosted, Action::Verify, offset..offset.saturating_add(1));
+            self.peers.push(leader, call, repair_call(|_, _, _, _| {}));
+        }
+    }
+
+    pub fn serve(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &ReplicaManager,
+        call: ReplicaCall,
+        operation: Callback<ReplicaResult>,
+    ) {
+        let hosted = replicas.find(call.topic_id, call.partition).and_then(|log| replicas.hosted(log));
+        let Some((view, _)) = hosted.and_then(HostedPartition::open_replica) else {
+            return cx.complete(operation, Err(ErrorCode::NotLeaderOrFollower));
+        };
+        let (log, offsets) = (view.log(), call.offsets.start..call.offsets.end.min(view.appended()));
+        let result = match call.action {
+            Action::ApproveRecopy => self.approve_recopy(cx, replicas, log, call.caller),
+            _ if offsets.start >= view.end() => Err(ErrorCode::OffsetNotAvailable),
+            _ if offsets.start < view.start() || call.offsets.is_empty() => Err(ErrorCode::OffsetOutOfRange),
+            _ if self.is_damaged_at(log, offsets.start) => Err(ErrorCode::CorruptMessage),
+            Action::Verify => {
+                self.suspect(cx, log, offsets);
+                Ok(Vec::new())
+            }
+            Action::Read if offsets.is_empty() || self.server.reads.len() >= READS_MAX => {
+                Err(ErrorCode::OperationNotAttempted)
+            }
+            Action::Read => {
+                self.server.last_token += 1;
+                let token = self.server.last_token;
+                self.server.reads.insert(token, (log, offsets.start, operation));
+                return send(cx, ScrubCommand::Read { token, log, offsets, bytes_max: READ_BYTES_MAX });
+            }
+        };
+        cx.complete(operation, result);
+    }
+
+    pub(super) fn on_read(&mut self, cx: &mut Cx<'_, '_>, token: u64, result: Result<Vec<u8>, StorageError>) {
+        let Some((log, offset, operation)) = self.server.reads.remove(&token) else { return };
+        if result.is_err() {
+            // Only confirmed damage counts as a missing copy. The caller's next round learns of it.
+            self.suspect(cx, log, offset..offset + 1);
+        }
+        cx.complete(operation, result.map_err(|_| ErrorCode::KafkaStorageError));
+    }
+
+    pub(super) fn on_verified(&mut self, cx: &Cx<'_, '_>, log: LogId, offsets: &Range<Offset>, is_complete: bool) {
+        let until = if is_complete { cx.now.saturating_add(patience_ms(cx)) } else { cx.now };
+        self.server.quiet_until.entry(log).and_modify(|quiet| *quiet = until);
+        self.server.quiet_until.retain(|_, until| *until > cx.now);
+        if let Some(approval) = self.server.approvals.get_mut(&log).filter(|approval| approval.offsets == *offsets) {
+            approval.expires_at = Some(until);
+        }
+    }
+
+    fn approve_recopy(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &ReplicaManager,
+        log: LogId,
+        follower: NodeId,
+    ) -> ReplicaResult {
+        let leader = replicas.leader_at(log, -1)?;
+        if self.tasks.contains_key(&log) {
+            return Err(ErrorCode::CorruptMessage);
+        }
+        let approvals = &mut self.server.approvals;
+        approvals.retain(|_, approval| approval.expires_at.is_none_or(|at| at > cx.now));
+        let approval = approvals.entry(log).or_insert_with(|| {
+            let offsets = leader.start()..leader.high_watermark();
+            send(cx, ScrubCommand::Verify { log, offsets: offsets.clone() });
+            Approval { follower, offsets, expires_at: None }
+        });
+        if approval.follower != follower || approval.expires_at.is_none() {
+            return Err(ErrorCode::OperationNotAttempted);
+        }
+        // The follower needs time to leave the ISR.
+        approval.expires_at = Some(cx.now.saturating_add(patience_ms(cx)));
+        Ok(Vec::new())
+    }
+
+    fn is_damaged_at(&self, log: LogId, offset: Offset) -> bool {
+        self.tasks.get(&log).is_some_and(|task| task.entries.iter().any(|entry| entry.range.contains(&offset)))
+    }
+}

@@ -1,0 +1,75 @@
+//! The last resorts for a replica whose damaged ranges cannot be mended in place.
+//!
+//! To copy its whole log again, a follower reports itself as lost, and discards the log only once it is out of the ISR.
+//! It stays lost until the leader has seen its new position, because the old one would put it back into the ISR.
+
+use super::metadata_delta::effective_min_isr;
+use super::{Damage, HostedPartition, ReplicaManager, State};
+use crate::broker::context::{Cx, Event};
+use crate::error::ErrorCode;
+use crate::event::Level;
+use crate::health::DamagedRange;
+use crate::replica::{Epochs, ReplicaView};
+use crate::step::Effect;
+use crate::types::{LogId, NodeId, Offset};
+
+impl HostedPartition {
+    /// The replica in either role, if its log is open.
+    pub(crate) fn open_replica(&self) -> Option<(ReplicaView<'_>, &Epochs)> {
+        match &self.state {
+            State::Online(leader) => Some((ReplicaView::Leader(leader), leader.epochs())),
+            State::Following(follower) => Some((ReplicaView::Follower(follower), follower.epochs())),
+            State::Opening | State::Offline(_) => None,
+        }
+    }
+}
+
+impl ReplicaManager {
+    pub(crate) fn set_damaged_ranges(&mut self, cx: &mut Cx<'_, '_>, log: LogId, ranges: Vec<DamagedRange>) {
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        hosted.damaged_ranges = ranges;
+        if let Ok(leader) = hosted.leader() {
+            // More may be readable, so a coordinator continues its load.
+            cx.emit(Event::LeaderAdvanced { log, appended: leader.appended(), committed: true });
+        }
+    }
+
+    pub(crate) fn is_recopying(&self, log: LogId) -> bool {
+        self.hosted(log).is_some_and(|hosted| matches!(hosted.damage, Damage::Leaving(_) | Damage::Emptied))
+    }
+
+    /// The leader, if this is a follower that `min.insync.replicas` does not need.
+    pub(crate) fn recopy_source(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<NodeId> {
+        let hosted = self.hosted(log).filter(|_| self.dirs.have_ids())?;
+        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
+        let others = known.isr.iter().filter(|id| **id != cx.node).count();
+        let is_eligible = known.isr.contains(&cx.node) || known.elr.contains(&cx.node);
+        let is_needed = is_eligible && others < effective_min_isr(&hosted.settings, Some(known));
+        let follows = matches!(hosted.state, State::Following(_)) && known.leader >= 0 && known.leader != cx.node;
+        (follows && !is_needed).then_some(known.leader)
+    }
+
+    /// Copies the whole log again from `leader`, which has verified its own, unless the partition has changed.
+    pub(crate) fn begin_recopy(&mut self, cx: &mut Cx<'_, '_>, log: LogId, leader: NodeId) {
+        if self.recopy_source(cx, log) == Some(leader) && self.expect_hosted(log).damage == Damage::None {
+            self.expect_hosted_mut(log).damage = Damage::Leaving(leader);
+            self.update_damage_state(cx, log);
+        }
+    }
+
+    /// Truncates a leader's log at damage that no follower has or can pass, as a change of leader would. Records of
+    /// earlier epochs are kept, because they may be committed even above the high watermark.
+    pub(crate) fn discard_uncommitted(&mut self, cx: &mut Cx<'_, '_>, log: LogId, to: Offset) {
+        let Ok(leader) = self.leader_at(log, -1) else { return };
+        if !(leader.high_watermark()..leader.appended()).contains(&to) || leader.epochs().of(to) != leader.epoch {
+            return;
+        }
+        let (name, last) = (self.expect_hosted(log).name.dir_name(), leader.end() - 1);
+        let message = format!("{name}: damage blocks replication; discarding the uncommitted offsets {to} to {last}");
+        cx.log(Level::Error, message);
+        let generation = self.prepare_reopen(log);
+        cx.out.push(Effect::Truncate { log, generation, to });
+        self.update_role_index(cx, log);
+        self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
+    }
+}
