@@ -4,6 +4,9 @@ use crate::log::DiskSpace;
 use crate::types::{Millis, NodeId, Offset};
 use std::ops::Range;
 
+/// The first line of `/readyz` on a node that has started, but has a fault of its own.
+pub const OUT_OF_SERVICE: &str = "out of service";
+
 /// What storage has last observed of a log directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DirHealth {

@@ -65,6 +65,10 @@ metrics! {
     ZOOKEEPER_CONNECTED: Gauge "kqd_zookeeper_connected", "Whether this node has a responsive ZooKeeper session.";
     ZOOKEEPER_EXPIRATIONS: Counter "kqd_zookeeper_session_expirations_total", "ZooKeeper sessions that expired.";
 
+    HEALTH_PROBLEMS: Gauge "kqd_health_problems", "Problems that make the cluster unhealthy, by kind.";
+    HEALTH_WARNINGS: Gauge "kqd_health_warnings", "Warnings known to this node, by kind.";
+    DIR_SYNCED_AGE: Gauge "kqd_log_dir_synced_age_seconds", "Time since a log directory completed a synced write.";
+
     TOPIC_BYTES_IN: Counter "kqd_topic_bytes_in_total", "Bytes appended as the leader, by topic.";
     TOPIC_RECORDS_IN: Counter "kqd_topic_records_in_total", "Records appended as the leader, by topic.";
     TOPIC_BYTES_OUT: Counter "kqd_topic_bytes_out_total", "Record bytes sent to consumers, by topic.";

@@ -11,6 +11,15 @@ groups:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
           description: "`kq cluster status` shows whether kqd is running, and `kq logs` why it stopped."
 
+      - alert: KqHealthProblem
+        # Offline directories have their own alert.
+        expr: kqd_health_problems{kind!="disk_offline"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports the problem {{ $labels.kind }}."
+          description: "`kq cluster health` and the node's /healthz name the broker, the cause and the next command."
+
       - alert: KqNoActiveController
         expr: sum by (cluster) (kqd_active_controller) == 0
         for: 1m
@@ -106,6 +115,15 @@ groups:
         annotations:
           summary: "Log directory {{ $labels.dir }} on {{ $labels.instance }} is offline."
           description: "Its replicas stay offline until the disk is repaired and kqd is restarted."
+
+      - alert: KqHealthWarning
+        # KqDiskSpaceLow covers disks that are nearly full.
+        expr: kqd_health_warnings{kind!="disk_nearly_full"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports the warning {{ $labels.kind }}."
+          description: "`kq cluster health` names the broker, the cause and the next command."
 
       - alert: KqDiskSpaceLow
         expr: kqd_log_dir_free_bytes / kqd_log_dir_capacity_bytes < 0.15

@@ -56,6 +56,8 @@ pub mod describe_delegation_token;
 #[doc(hidden)]
 pub mod describe_demotions;
 pub mod describe_groups;
+#[doc(hidden)]
+pub mod describe_health;
 pub mod describe_log_dirs;
 pub mod describe_mirrors;
 pub mod describe_producers;
@@ -447,6 +449,7 @@ table! {
     heal_cluster::HealCluster,
     repair_replica::RepairReplica,
     scrub_logs::ScrubLogs,
+    describe_health::DescribeHealth,
 }
 
 /// The row of `key`, if the API is supported.

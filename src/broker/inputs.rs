@@ -164,6 +164,7 @@ impl Broker {
             Input::AbortsRemoved { log, generation, markers } => replicas.aborts_removed(log, generation, &markers),
             Input::DirFailed { dir } => replicas.dir_failed(cx, dir),
             Input::DirHealth { dir, health } => {
+                self.health.watched_since.get_or_insert(self.state.now);
                 self.state.dir_health.insert(dir, *health);
                 self.report_dir_changes(out);
                 self.events.push_back(super::Event::DirHealth(dir));

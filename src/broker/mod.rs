@@ -12,6 +12,7 @@ mod continuation;
 mod coordinator;
 mod events;
 mod fetch;
+mod health;
 mod inputs;
 mod metadata_changes;
 mod metadata_log;
@@ -161,6 +162,7 @@ pub struct Broker {
     pub(crate) metadata: MetadataLog,
     pub(crate) security: Security,
     pub(crate) counters: Counters,
+    pub(crate) health: health::Evidence,
     pub(crate) end_offsets: EndOffsets,
     pub(crate) end_offset_waiters: coordinator::EndOffsetWaiters,
     pub(crate) mirror_inbox: mirror_inbox::MirrorInbox,
@@ -205,6 +207,7 @@ impl Broker {
             metadata: MetadataLog::new(settings.clone(), seed),
             security: Security::new(&settings, [seed[0].rotate_left(31), seed[1].rotate_left(53)]),
             counters: Counters::default(),
+            health: health::Evidence::default(),
             end_offsets: EndOffsets::default(),
             end_offset_waiters: coordinator::EndOffsetWaiters::default(),
             mirror_inbox: mirror_inbox::MirrorInbox::default(),

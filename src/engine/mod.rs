@@ -111,8 +111,14 @@ impl Engine {
         let next = self.broker.collect_metrics(cursor, sink);
         if next.is_none() {
             self.mirrors.collect_metrics(&self.broker.state, &self.broker.replicas, sink);
+            self.broker.collect_health_metrics(sink);
         }
         next
+    }
+
+    /// Records why the driver's schema registry cannot read its topic, for [`Status::problems`].
+    pub fn set_registry_error(&mut self, error: Option<String>) {
+        self.broker.health.registry_error = error;
     }
 
     /// Panics if the state of a component breaks one of its rules. It visits all of that state, so only tests call it.

@@ -5,6 +5,7 @@ use crate::broker::{AfterRestart, BeforeRestart, Broker, ShareCoordinator, inter
 use crate::config::{BrokerSettings, Reload};
 use crate::event::Level;
 use crate::group::CoordinatorStats;
+use crate::health::Problem;
 use crate::meta::feature;
 use crate::share::SHARE_STATE_TOPIC;
 use crate::types::{ConnId, Epoch, Partition, TopicId};
@@ -39,6 +40,16 @@ impl<'e> Status<'e> {
     /// Whether the node accepts clients.
     pub fn is_ready(&self) -> bool {
         self.broker.status().is_ready()
+    }
+
+    /// The problems that this node knows, with the warnings last.
+    pub fn problems(&self) -> Vec<Problem> {
+        self.broker.problems()
+    }
+
+    /// Whether the node is isolated or cannot write, so that clients should use the others.
+    pub fn is_out_of_service(&self) -> bool {
+        self.broker.is_out_of_service()
     }
 
     /// Whether all logs are open. The broker may still be fenced.

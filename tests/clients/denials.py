@@ -180,6 +180,7 @@ def rows(topic_id):
         ("HealCluster", None, {}, CLOSED, CLOSED),
         ("VerifyBackup", None, {}, CLOSED, CLOSED),
         ("DescribeRemoteLogs", None, {"Topics": None}, CLOSED, CLOSED),
+        ("DescribeHealth", None, {}, CLOSED, CLOSED),
     ]]
 
 
@@ -210,6 +211,8 @@ KQD_ANSWERS = {
     ("AlterDemotion", True): [31],
     ("DescribeDemotions", False): [31],
     ("DescribeBackup", False): [31],
+    ("DescribeHealth", False): [31],
+    ("DescribeHealth", True): [31],
     ("AlterBackup", False): [31],
     ("AlterBackup", True): [31],
     ("HealCluster", False): [31],

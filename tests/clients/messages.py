@@ -62,6 +62,7 @@ OWN_APIS = {
                      ERROR + _fields(PointAt="int64", CopiedFrom="uuid", NextOffset="int64", Gaps="[]Gap")),
     "DescribeRemoteLogs": (16019, _fields(Topics="[]string"), [ERROR_CODE, *_fields(
         StoreUrl="string", StoreError="string", BackupAgeMs="int64", BackupMaxAgeMs="int64", Partitions="[]Partition")]),
+    "DescribeHealth": (16025, _fields(OfController="bool"), [ERROR_CODE, *_fields(Problems="[]Problem")]),
 }
 
 

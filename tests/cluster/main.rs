@@ -20,6 +20,7 @@ mod durability;
 mod foreign_data;
 mod group_configs;
 mod groups;
+mod health;
 mod hostile;
 mod hung_disk;
 mod internal_apis;

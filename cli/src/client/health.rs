@@ -3,6 +3,7 @@
 use super::brokers::{Row, rows};
 use super::configs::{Documented, Entity, Setting};
 use super::moves::{Reassignments, is_under_min_isr, under_replicated};
+use super::problems::Problem;
 use super::{Kafka, quorum};
 use crate::failure::Failure;
 use kq::config::setting::parse_bool;
@@ -46,6 +47,9 @@ pub struct Health {
     /// Problems with the remote store. Plans do not look for them, so that brokers can restart during an outage.
     #[serde(default)]
     pub remote_problems: Vec<String>,
+    /// What the nodes report. Plans do not ask for this either, because a restart or a replacement may be the cure.
+    #[serde(default)]
+    pub problems: Vec<Problem>,
 }
 
 impl Health {
@@ -81,8 +85,22 @@ impl Health {
                 self.brokers
             )
         }));
+        reasons.extend(self.problems.iter().filter(|problem| !problem.is_warning).map(Problem::to_string));
         reasons.extend(self.remote_problems.iter().cloned());
         reasons
+    }
+
+    /// Returns the problems that leave the cluster healthy.
+    pub fn warnings(&self) -> Vec<String> {
+        self.problems.iter().filter(|problem| problem.is_warning).map(Problem::to_string).collect()
+    }
+
+    /// Adds the problems of the nodes and of the remote store. `kafka` is the client that fetched `self`.
+    ///
+    /// # Errors
+    /// If the cluster is unreachable.
+    pub fn with_problems(self, kafka: &mut Kafka) -> Result<Health, Failure> {
+        Ok(Health { problems: kafka.problems(self.controller)?, remote_problems: kafka.remote_problems()?, ..self })
     }
 
     /// Records which of the `expected` brokers are neither up nor fenced. `kafka` is the client that fetched `self`.
@@ -92,13 +110,13 @@ impl Health {
     }
 }
 
-/// Fetches the health summary, including the state of the remote store.
+/// Fetches the health summary, including the problems of the nodes and of the remote store.
 ///
 /// # Errors
 /// If the cluster is unreachable.
 pub fn fetch_health(kafka: &mut Kafka) -> Result<Health, Failure> {
     let (health, _) = fetch_health_and_brokers(kafka)?;
-    Ok(Health { remote_problems: kafka.remote_problems()?, ..health })
+    health.with_problems(kafka)
 }
 
 /// Fetches the health summary and the per-broker partition counts.

@@ -25,6 +25,7 @@ pub mod offsets;
 pub mod placement;
 mod plan_file;
 mod probe;
+pub mod problems;
 pub mod producer;
 pub mod profile;
 mod propagation;

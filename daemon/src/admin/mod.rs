@@ -1,5 +1,6 @@
 //! The HTTP port: health checks, restart probes, metrics and configuration reloads.
 
+pub mod health;
 pub mod http;
 pub mod probes;
 pub mod reload;

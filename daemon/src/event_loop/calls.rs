@@ -28,6 +28,10 @@ impl LocalNode for EventLoop {
         self.node.status()
     }
 
+    fn set_registry_error(&mut self, error: Option<String>) {
+        self.node.set_registry_error(error);
+    }
+
     fn serve(&mut self, route: HttpRoute, reply: oneshot::Sender<Page>) {
         match self.executor.http_response(route, &self.node) {
             Some(response) => _ = reply.send(response.into()),

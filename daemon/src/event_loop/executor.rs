@@ -2,8 +2,8 @@
 //! until it emits no more effects.
 
 use super::Completion;
-use crate::admin::probes;
 use crate::admin::reload::ConfigReader;
+use crate::admin::{health, probes};
 use crate::cli::Options;
 use crate::disk::{Placeholders, RealDisk, RealFile, StorageWorkers};
 use crate::http::HttpResponse;
@@ -326,22 +326,8 @@ impl EffectExecutor {
     /// Builds the response for an HTTP endpoint, or returns `None` for `/metrics`, which takes several passes.
     pub fn http_response(&self, page: HttpRoute, node: &Engine) -> Option<HttpResponse> {
         Some(match page {
-            // A restart solves neither problem, so the status stays 200.
-            HttpRoute::Health => {
-                let topics = node
-                    .status()
-                    .internal_topic_problem()
-                    .filter(|_| self.ready)
-                    .map(|problem| format!(", but {problem}"));
-                let store = node.status().remote_error().map(|error| format!("remote store: {error}\n"));
-                ("200 OK", "text/plain", format!("alive{}\n{}", topics.unwrap_or_default(), store.unwrap_or_default()))
-            }
-            HttpRoute::Ready if self.ready && !self.stopped => match node.status().internal_topic_problem() {
-                Some(problem) if self.is_container => ("503 Service Unavailable", "text/plain", format!("{problem}\n")),
-                // Scripts that start one host after another wait for each to be ready.
-                Some(problem) => ("200 OK", "text/plain", format!("ready, but {problem}\n")),
-                None => ("200 OK", "text/plain", "ready\n".into()),
-            },
+            HttpRoute::Health => health::liveness(node.status(), self.ready),
+            HttpRoute::Ready if self.ready && !self.stopped => health::readiness(node.status(), self.is_container),
             HttpRoute::Ready => ("503 Service Unavailable", "text/plain", "opening the logs, or stopping\n".into()),
             HttpRoute::PreRestart => probes::pre_restart(&node.status().before_restart()),
             HttpRoute::PostRestart => probes::post_restart(&node.status().after_restart()),

@@ -187,6 +187,8 @@ impl Follower {
     /// Returns whether all committed records are replayed. `is_awaited` also makes sure that a missing topic is missing.
     fn catch_up(&mut self, is_awaited: bool) -> bool {
         let result = self.try_catch_up(is_awaited);
+        let error = result.as_ref().err().filter(|why| !matches!(why, Failure::NotServing));
+        self.topic.report(error.filter(|_| self.reached_at.elapsed() > WARN_AFTER).map(ToString::to_string));
         let mut status = lock(&self.status);
         status.problem = result.as_ref().err().map(ToString::to_string);
         match result {

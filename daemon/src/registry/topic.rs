@@ -102,11 +102,24 @@ pub struct Topic {
     event_loop: LoopHandle,
     runtime: &'static Runtime,
     links: BTreeMap<Address, Client>,
+    /// The error that the node's health shows.
+    reported: Option<String>,
 }
 
 impl Topic {
     pub fn new(settings: TopicSettings, event_loop: LoopHandle, runtime: &'static Runtime) -> Topic {
-        Topic { settings, event_loop, runtime, links: BTreeMap::new() }
+        Topic { settings, event_loop, runtime, links: BTreeMap::new(), reported: None }
+    }
+
+    /// Passes a lasting error, or its end, to the node's health.
+    pub fn report(&mut self, error: Option<String>) {
+        if error == self.reported {
+            return;
+        }
+        let sent = error.clone();
+        if self.runtime.block_on(self.event_loop.ask(move |node| node.set_registry_error(sent))).is_ok() {
+            self.reported = error;
+        }
     }
 
     /// The leader according to this broker's metadata, or `None` if that has no such topic.

@@ -31,6 +31,7 @@ use crate::api::describe_client_quotas::{DescribeClientQuotas, DescribeClientQuo
 use crate::api::describe_cluster::{DescribeCluster, DescribeClusterResponse};
 use crate::api::describe_delegation_token::DescribeDelegationToken;
 use crate::api::describe_demotions::{DescribeDemotions, DescribeDemotionsResponse};
+use crate::api::describe_health::{DescribeHealth, DescribeHealthResponse};
 use crate::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsResponse};
 use crate::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsResponse};
 use crate::api::describe_quorum::{DescribeQuorum, DescribeQuorumResponse};
@@ -236,6 +237,7 @@ requires! {
     FetchBackupOffsets: Alter, _ => {
         FetchBackupOffsetsResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };
+    DescribeHealth: Describe, _ => DescribeHealthResponse { error_code: DENIED, ..Default::default() };
     ReportBackup: ClusterAction, _ => ReportBackupResponse { error_code: DENIED, ..Default::default() };
     DescribeBackup: Describe, _ => DescribeBackupResponse { error_code: DENIED, ..Default::default() };
     AlterBackup: Alter, _ => AlterBackupResponse { error_code: DENIED, error_message: denial(), point: 0 };

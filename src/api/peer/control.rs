@@ -96,6 +96,11 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
         Ok(refusal) => ErrorCode::from_code(refusal.error_code),
         Err(reason) => return complete(broker, now, node, pending, Err(reason), out),
     };
+    if let (ErrorCode::InvalidRequest, RequestBody::Forwarded(frame)) = (code, &pending.body)
+        && let Some(empty) = crate::api::describe_health::empty_response(&frame.bytes)
+    {
+        return on_response(broker, now, node, pending, &empty, out);
+    }
     match code {
         ErrorCode::NotController => complete(broker, now, node, pending, Ok(DecodedReply::NotController), out),
         ErrorCode::ClusterAuthorizationFailed => complete(broker, now, node, pending, Ok(DecodedReply::Denied), out),

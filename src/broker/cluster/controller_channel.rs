@@ -14,6 +14,9 @@ use crate::meta::{Command, Created, Refusal, Reply};
 use crate::types::{ConnId, Millis, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 
+/// APIs from this key on are always sent in an Envelope. A controller that lacks them then refuses the one request,
+/// and keeps the connection that also carries the heartbeats.
+const ENVELOPED_KEY_MIN: i16 = 16020;
 /// Maximum number of queued requests. Further ones fail immediately.
 const QUEUED_REQUESTS_MAX: usize = 10_000;
 /// Maximum number of in-flight requests per node.
@@ -177,7 +180,8 @@ impl ControllerChannel {
         let needs_envelope = cx.settings.security.authorizer.is_some()
             || !client.principal.is_anonymous()
             || !cx.image.quotas().is_empty();
-        let client = needs_envelope.then_some(client);
+        let is_recent = frame.bytes.first_chunk().is_some_and(|key| i16::from_be_bytes(*key) >= ENVELOPED_KEY_MIN);
+        let client = (needs_envelope || is_recent).then_some(client);
         let on_timeout = Box::new(ControllerCall::Forwarded(frame.conn));
         if self.outbox.len() >= QUEUED_REQUESTS_MAX
             || self.forwarded_bytes() >= FORWARDED_BYTES_MAX

@@ -3,6 +3,7 @@
 use super::MetadataLog;
 use crate::broker::context::Cx;
 use crate::event::Level;
+use crate::health::Problem;
 use crate::log_message::LogMessage;
 use crate::meta::MetaLog;
 use crate::metrics::{self, Sink};
@@ -29,6 +30,14 @@ impl MetadataLog {
             message = message.field("previous", id);
         }
         cx.log(Level::Info, message.finish());
+    }
+
+    /// The problems of demotion and healing, if the local controller is active.
+    pub(crate) fn controller_problems(&self) -> Vec<Problem> {
+        if !self.is_controller_active() {
+            return Vec::new();
+        }
+        [self.controller.demotion_problems(), self.controller.healing_problems()].concat()
     }
 
     pub(crate) fn collect_metrics(&self, node: NodeId, sink: &mut dyn Sink) {

@@ -31,9 +31,9 @@ pub struct LogDirs {
     /// The operator allows logs in missing directories to be recreated empty.
     accept_lost: bool,
     /// Some configured directories were unusable at startup.
-    incomplete: bool,
+    pub(crate) incomplete: bool,
     /// Directories that have failed since startup.
-    offline: BTreeSet<usize>,
+    pub(crate) offline: BTreeSet<usize>,
     /// Logs whose directory assignment the controller may not know.
     unreported: BTreeSet<LogId>,
     /// The id of the last log reported.

@@ -132,6 +132,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 fn show(ui: &mut Ui, health: &[Health]) -> Result<(), Failure> {
+    health.iter().flat_map(Health::warnings).for_each(|warning| ui.warn(&warning));
     let reasons: Vec<Reason> = health.iter().flat_map(Health::reasons).map(Reason).collect();
     let is_table = ui.is_for_people();
     let summary: Vec<Summary> = health.iter().map(|health| Summary { health: health.clone(), is_table }).collect();
@@ -152,7 +153,10 @@ fn verdict(health: &Health) -> Result<(), Failure> {
             "records stay on local disk meanwhile; `kq cluster check` tests the bucket from each host, and `kq backup \
              status` shows what a restore would lose"
         }
-        Some(_) => "for details, run `kq broker list` and `kq topic describe --under-replicated --unavailable`",
+        Some(_) => match health.problems.iter().find(|problem| !problem.is_warning) {
+            Some(problem) => problem.hint.as_str(),
+            None => "for details, run `kq broker list` and `kq topic describe --under-replicated --unavailable`",
+        },
         None if health.awaits_zookeeper => ZOOKEEPER_HINT,
         None => {
             "start the quorum voters, or run `kq cluster recover` if a majority is lost; the rest of this report \
@@ -186,6 +190,16 @@ fn sleep_until_next_check(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::problems::Problem;
+
+    #[test]
+    fn a_problem_is_unhealthy_and_a_warning_is_not() {
+        let problem = Problem { node: 2, is_broker: true, cause: "a".into(), hint: "b".into(), ..Problem::default() };
+        let mut health = Health { controller: Some(1), problems: vec![problem], ..Health::default() };
+        assert_eq!(health.reasons(), ["broker 2: a (hint: b)"]);
+        health.problems[0].is_warning = true;
+        assert!(verdict(&health).is_ok() && health.warnings().len() == 1);
+    }
 
     #[test]
     fn reasons_describe_each_problem() {

@@ -13,6 +13,7 @@ use super::request::Request;
 use super::route::{Reply, Route};
 use crate::client::Kafka;
 use crate::client::health::Health;
+use crate::client::problems::NO_RESPONSE;
 use crate::client::throughput::Rate;
 use crate::failure::Failure;
 use minijinja::{Value, context};
@@ -28,12 +29,15 @@ fn overview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let (blocks, pager) = map::page(request, &snapshot)?;
     let health = snapshot.health.as_ref().ok();
     let mut reasons = health.map(Health::reasons).unwrap_or_default();
-    reasons.extend(snapshot.unresponsive.iter().map(|id| format!("broker {id} is not responding")));
+    let problems = health.map(|health| health.problems.as_slice()).unwrap_or_default();
+    let is_unlisted = |id: &&i32| !problems.iter().any(|problem| problem.node == **id && problem.kind == NO_RESPONSE);
+    reasons.extend(snapshot.unresponsive.iter().filter(is_unlisted).map(|id| format!("broker {id} is not responding")));
     let context = context! {
         health,
         reasons,
         blocks,
         pager,
+        warnings => health.map(Health::warnings).unwrap_or_default(),
         health_error => snapshot.health.as_ref().err(),
         cluster_id => snapshot.cluster.id,
         counts => topic_counts(snapshot.cluster.topics.values()),

@@ -100,9 +100,7 @@ impl Monitor {
 impl Sampler {
     fn sample(&mut self, kafka: &mut Kafka) -> Result<Snapshot, Failure> {
         let (health, brokers) = match fetch_health_and_brokers(kafka) {
-            Ok((health, brokers)) => {
-                (kafka.remote_problems().map(|remote_problems| Health { remote_problems, ..health }), brokers)
-            }
+            Ok((health, brokers)) => (health.with_problems(kafka), brokers),
             Err(failure) => {
                 kafka.reset_deadline();
                 (Err(failure), brokers::rows(kafka)?)

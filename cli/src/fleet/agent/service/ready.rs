@@ -43,7 +43,9 @@ impl AgentRequest for Ready {
         loop {
             let pid = kqd(&deployment);
             let ready = match &pages {
-                Some(address) => http::get(address, "/readyz").is_some_and(|(status, _)| status == 200),
+                // An isolated node has started, and may be waiting for the nodes that this plan starts next.
+                Some(address) => http::get(address, "/readyz")
+                    .is_some_and(|(status, text)| status == 200 || text.starts_with(kq::health::OUT_OF_SERVICE)),
                 None => settings.listeners.iter().all(|l| http::connect(local(&l.host), l.port).is_some()),
             };
             if ready && pid.is_some() && kqd(&deployment) == pid {

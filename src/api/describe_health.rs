@@ -1,0 +1,74 @@
+//! DescribeHealth (16025, kq only), v0. Reports the problems that a node knows.
+
+use super::{Api, Context, ServedBy};
+use crate::broker::Broker;
+use crate::message;
+use crate::step::Effect;
+use crate::wire::header::{RequestHeader, encode_response};
+use crate::wire::{Message, Str, Writer};
+
+pub enum DescribeHealth {}
+
+impl Api for DescribeHealth {
+    const KEY: i16 = 16025;
+    const NAME: &'static str = "DescribeHealth";
+    const SERVED: (i16, i16) = (0, 0);
+    const AT: ServedBy = ServedBy::Controller;
+    type Request<'a> = DescribeHealthRequest;
+    type Response<'a> = DescribeHealthResponse<'a>;
+}
+
+message! {
+    DescribeHealthRequest: key 16025, versions 0..=0, flexible 0;
+    struct DescribeHealthRequest {
+        // Ask the active controller, which clients cannot reach if it is not a broker.
+        of_controller: bool [0..],
+    }
+}
+
+message! {
+    DescribeHealthResponse<'a>: key 16025, versions 0..=0, flexible 0;
+    struct DescribeHealthResponse<'a> {
+        error_code: i16 [0..],
+        problems: Vec<HealthProblem<'a>> [0..],
+    }
+    struct HealthProblem<'a> {
+        node_id: i32 [0..],
+        is_broker: bool [0..],
+        kind: Str<'a> [0..],
+        is_warning: bool [0..],
+        cause: Str<'a> [0..],
+        hint: Str<'a> [0..],
+    }
+}
+
+const PROBLEMS_MAX: usize = 100;
+const TEXT_CHARS_MAX: usize = 1_000;
+
+/// Whether this node answers for itself. It also does if there is no controller.
+pub(super) fn is_local(broker: &Broker, body: &[u8]) -> bool {
+    let of_controller = body.first().is_some_and(|byte| *byte != 0);
+    !(of_controller && broker.status().controller.is_some())
+}
+
+/// If `request` is of this API, the response in place of an older controller, which knows no problems.
+pub(super) fn empty_response(request: &[u8]) -> Option<Vec<u8>> {
+    let (key, version, correlation_id) = RequestHeader::peek(request).ok().filter(|it| it.0 == DescribeHealth::KEY)?;
+    let mut writer = Writer::new();
+    encode_response(&mut writer, key, correlation_id, true);
+    DescribeHealthResponse::default().write(&mut writer, version);
+    Some(writer.into_bytes())
+}
+
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeHealthRequest, out: &mut Vec<Effect<'_>>) {
+    let shown = |text: &str| -> Str<'static> { text.chars().take(TEXT_CHARS_MAX).collect::<String>().into() };
+    let problems = broker.problems().into_iter().take(PROBLEMS_MAX).map(|problem| HealthProblem {
+        node_id: problem.node,
+        is_broker: broker.state.image.broker(problem.node).is_some(),
+        kind: problem.kind.into(),
+        is_warning: problem.is_warning,
+        cause: shown(&problem.cause),
+        hint: shown(&problem.hint),
+    });
+    cx.to.reply(&DescribeHealthResponse { error_code: 0, problems: problems.collect() }, out);
+}

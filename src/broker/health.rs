@@ -1,0 +1,196 @@
+//! Turns a node's evidence into problems, for DescribeHealth, the HTTP probes and the metrics.
+//!
+//! A cause keeps its words while it lasts, so that `kq cluster health --watch` prints only changes.
+
+use super::Broker;
+use crate::health::{DirHealth, Problem};
+use crate::log::DiskSpace;
+use crate::metrics::{self, Sink};
+use crate::types::{Millis, NodeId};
+use std::collections::BTreeMap;
+
+/// Less free space is a warning, as in the alert `KqDiskSpaceLow`.
+const FREE_PERCENT_MIN: u64 = 15;
+
+/// The evidence that no other component keeps.
+#[derive(Debug, Default)]
+pub(crate) struct Evidence {
+    /// The time of storage's first report, from which a directory's first synced write is awaited.
+    pub watched_since: Option<Millis>,
+    /// Why the schema registry has been unable to read its topic for longer than an election takes.
+    pub registry_error: Option<String>,
+}
+
+/// The most basic problem of a directory that is online.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DirProblem {
+    Stalled,
+    Full,
+    Unsynced,
+    NearlyFull,
+}
+
+impl DirProblem {
+    fn of(dir: &DirHealth, synced_age_ms: Millis, stall_timeout_ms: Millis) -> Option<DirProblem> {
+        let is_low = |space: DiskSpace| space.usable_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN;
+        if dir.stalled_since.is_some() {
+            Some(DirProblem::Stalled)
+        } else if dir.is_full {
+            Some(DirProblem::Full)
+        } else if synced_age_ms / 2 > stall_timeout_ms {
+            // The margin covers the intervals between probes and between reports.
+            Some(DirProblem::Unsynced)
+        } else {
+            dir.space.is_some_and(is_low).then_some(DirProblem::NearlyFull)
+        }
+    }
+}
+
+impl Broker {
+    /// This node's problems, and on the active controller those of demotion and healing. Warnings come last.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let mut problems = self.dir_problems();
+        if self.state.settings.cluster.is_cluster() && self.status().is_ready() {
+            problems.extend(self.contact_problems());
+        }
+        problems.extend(self.repairs.problems(&self.state, &self.replicas));
+        problems.extend(self.health.registry_error.iter().map(|error| {
+            let cause = format!("the schema registry cannot read its topic: {error}");
+            let hint = format!("run `kq topic describe {}`", self.state.internal.registry_topic);
+            self.problem("registry_unavailable", cause, &hint)
+        }));
+        problems.extend(self.metadata.controller_problems());
+        problems.sort_by_key(|problem| problem.is_warning);
+        problems
+    }
+
+    /// Whether a fault of this node's own should send clients to the others.
+    pub(crate) fn is_out_of_service(&self) -> bool {
+        let is_stalled = |dir: &DirHealth| dir.stalled_since.is_some();
+        let cannot_write = self.online_dirs().any(|dir| dir.has_metadata && is_stalled(dir))
+            || (self.online_dirs().next().is_some() && self.online_dirs().all(is_stalled));
+        self.replicas.is_isolated() || (cannot_write && self.last_in_service().is_some_and(|id| id != self.state.node))
+    }
+
+    pub(crate) fn collect_health_metrics(&self, sink: &mut dyn Sink) {
+        // Each metric always has a series, so that a sum is 0 and not absent.
+        let mut counts = BTreeMap::from([((false, "disk_stalled"), 0_u32), ((true, "disk_nearly_full"), 0)]);
+        for problem in self.problems() {
+            *counts.entry((problem.is_warning, problem.kind)).or_default() += 1;
+        }
+        for ((is_warning, kind), count) in counts {
+            let metric = if is_warning { &metrics::HEALTH_WARNINGS } else { &metrics::HEALTH_PROBLEMS };
+            sink.sample(metric, &[("kind", kind)], f64::from(count));
+        }
+        for dir in self.state.dir_health.values() {
+            let seconds = self.synced_age_ms(dir) as f64 / 1000.0;
+            sink.sample(&metrics::DIR_SYNCED_AGE, &[("dir", dir.path.as_str())], seconds);
+        }
+    }
+
+    /// The broker that stays in service with a stalled disk, because shared storage can stall all of them at once.
+    /// The controller is the best choice, since one with a stalled disk steps down. Without a controller, all stay.
+    fn last_in_service(&self) -> Option<NodeId> {
+        let controller = self.status().controller?;
+        let active = self.state.image.brokers().filter(|broker| broker.is_active());
+        active.map(|broker| broker.id).min_by_key(|id| (*id != controller, *id))
+    }
+
+    fn problem(&self, kind: &'static str, cause: String, hint: &str) -> Problem {
+        Problem { node: self.state.node, kind, is_warning: false, cause, hint: hint.to_owned() }
+    }
+
+    fn online_dirs(&self) -> impl Iterator<Item = &DirHealth> {
+        let offline = &self.replicas.dirs().offline;
+        self.state.dir_health.iter().filter(move |(index, _)| !offline.contains(*index)).map(|(_, dir)| dir)
+    }
+
+    fn synced_age_ms(&self, dir: &DirHealth) -> Millis {
+        dir.synced_at.or(self.health.watched_since).map_or(0, |at| self.state.now.saturating_sub(at).max(0))
+    }
+
+    fn dir_problems(&self) -> Vec<Problem> {
+        let (state, dirs, mut problems) = (&self.state, self.replicas.dirs(), Vec::new());
+        let repair = "`kq logs --level warn` shows the error; repair the disk and restart kqd";
+        if dirs.incomplete {
+            let cause = "a log directory has been offline since startup".to_owned();
+            problems.push(self.problem("disk_offline", cause, repair));
+        }
+        for index in &dirs.offline {
+            let name = state.dir_health.get(index).map_or_else(|| index.to_string(), |dir| dir.path.clone());
+            problems.push(self.problem("disk_offline", format!("log directory {name} is offline"), repair));
+        }
+        let (inspect, free) = match state.settings.cluster.roles.broker && state.settings.cluster.is_cluster() {
+            true => (
+                format!("check the disk with `dmesg`; `kq broker demote {}` keeps leaders away meanwhile", state.node),
+                "add space, lower the retention, or run `kq cluster rebalance` or `kq topic trim`",
+            ),
+            false => ("check the disk with `dmesg`".to_owned(), "add space, or see what uses it with `du`"),
+        };
+        for dir in self.online_dirs() {
+            let found = DirProblem::of(dir, self.synced_age_ms(dir), state.internal.healing.stall_timeout_ms);
+            let (kind, what, hint) = match found {
+                Some(DirProblem::Stalled) => ("disk_stalled", "has a write or sync that hangs", inspect.as_str()),
+                Some(DirProblem::Unsynced) => ("disk_unsynced", "has no recent synced write", inspect.as_str()),
+                Some(DirProblem::Full) => ("disk_full", "is full", free),
+                Some(DirProblem::NearlyFull) => ("disk_nearly_full", "is nearly full", free),
+                None => continue,
+            };
+            let problem = self.problem(kind, format!("log directory {} {what}", dir.path), hint);
+            problems.push(Problem { is_warning: found == Some(DirProblem::NearlyFull), ..problem });
+        }
+        problems
+    }
+
+    fn contact_problems(&self) -> Vec<Problem> {
+        let (state, cluster, mut problems) = (&self.state, &self.state.settings.cluster, Vec::new());
+        if self.replicas.is_isolated() {
+            let cause = "it is cut off from the controller and the other brokers".to_owned();
+            let hint = "`kq cluster status` shows whether they run, and `kq cluster check` tests the network";
+            return vec![self.problem("isolated", cause, hint)];
+        }
+        let silence_ms_max = cluster.broker_session_timeout_ms.saturating_add(cluster.broker_heartbeat_interval_ms);
+        // A dedicated controller sends no heartbeats, but forgets a leader that is silent.
+        let has_contact = match self.cluster.lifecycle.controller_contact_at().filter(|_| cluster.roles.broker) {
+            Some(at) => state.now.saturating_sub(at) <= silence_ms_max,
+            None => self.status().controller.is_some(),
+        };
+        if !has_contact {
+            let cause = "it has no contact with a controller".to_owned();
+            problems.push(self.problem("controller_unreachable", cause, "run `kq quorum status`"));
+        }
+        let own = state.image.broker(state.node).filter(|_| state.is_registered());
+        if own.is_some_and(|own| own.fenced && !own.shutting_down) {
+            let cause = "the controller has fenced it".to_owned();
+            problems.push(self.problem("fenced", cause, "`kq logs --grep fenced` shows why"));
+        }
+        let (unreachable, _) = self.fetch.fetcher.leader_contact(state);
+        for id in unreachable.into_iter().filter(|id| state.image.broker(*id).is_some_and(|it| it.is_active())) {
+            let hint = format!("`kq cluster check` tests the network, and `kq broker demote {id}` moves the leaders");
+            problems.push(self.problem(
+                "leader_unreachable",
+                format!("broker {id} answers none of its fetches"),
+                &hint,
+            ));
+        }
+        problems
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_reports_its_most_basic_problem() {
+        let mut dir = DirHealth::default();
+        assert_eq!(DirProblem::of(&dir, 2_000, 1_000), None);
+        dir.space = Some(DiskSpace { total_bytes: 1_000, usable_bytes: 149 });
+        assert_eq!(DirProblem::of(&dir, 0, 1_000), Some(DirProblem::NearlyFull));
+        assert_eq!(DirProblem::of(&dir, 3_000, 1_000), Some(DirProblem::Unsynced));
+        dir.is_full = true;
+        assert_eq!(DirProblem::of(&dir, 3_000, 1_000), Some(DirProblem::Full));
+        dir.stalled_since = Some(1);
+        assert_eq!(DirProblem::of(&dir, 3_000, 1_000), Some(DirProblem::Stalled));
+    }
+}
