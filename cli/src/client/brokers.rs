@@ -98,6 +98,7 @@ pub struct LogDir {
     pub bytes: i64,
     pub total_bytes: Option<i64>,
     pub usable_bytes: Option<i64>,
+    pub is_cordoned: bool,
     pub parts: Vec<ReplicaLog>,
 }
 
@@ -141,6 +142,7 @@ pub fn log_dirs(kafka: &mut Kafka, id: i32) -> Result<Vec<LogDir>, Failure> {
             bytes: parts.iter().map(|part| part.bytes).sum(),
             total_bytes: Some(dir.total_bytes).filter(|&bytes| bytes >= 0),
             usable_bytes: Some(dir.usable_bytes).filter(|&bytes| bytes >= 0),
+            is_cordoned: dir.is_cordoned,
             parts,
         }
     };

@@ -2,7 +2,7 @@
 
 use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::client::offsets::TopicPartition;
-use crate::client::placement::{Assignments, drain};
+use crate::client::placement::{Assignments, Storage};
 use crate::client::reassignment;
 use crate::client::reassignment::{Row, format_partitions};
 use crate::client::{Kafka, brokers, unknown_broker};
@@ -41,17 +41,28 @@ pub fn await_leaders(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Fa
 }
 
 /// Plans new replicas for the partitions that are not yet being moved off the broker.
-pub fn plan_remaining(kafka: &Kafka, state: &DecommissionState, id: i32) -> Result<Assignments, Failure> {
-    drain(&state.targets, id, &reassignment::live_brokers(kafka)).map_err(|stuck| {
+pub fn plan_remaining(
+    reporter: &dyn Reporter,
+    kafka: &mut Kafka,
+    state: &DecommissionState,
+    id: i32,
+) -> Result<Assignments, Failure> {
+    let storage = Storage::fetch(kafka, &state.moves);
+    let plan = storage.drain(&state.targets, id, &reassignment::live_brokers(kafka)).map_err(|stuck| {
+        let qualifier = if storage.cordoned.iter().any(|other| *other != id) { " without a cordon" } else { "" };
         Failure::new(
             "INVALID_REPLICATION_FACTOR",
-            format!("no other broker is available for {}", format_partitions(&stuck)),
+            format!("no other broker{qualifier} is available for {}", format_partitions(&stuck)),
         )
         .hint(
             "start another broker first, or reduce the replication factor of these partitions: kq topic move \
                  NAME -p 0:1,2",
         )
-    })
+    })?;
+    for warning in storage.warnings(&state.targets, &plan) {
+        reporter.warn(&warning);
+    }
+    Ok(plan)
 }
 
 /// Fetches the broker's replicas and the reassignments in progress.
@@ -111,7 +122,7 @@ pub fn move_replicas(
     let mut rows: BTreeMap<TopicPartition, Row> = BTreeMap::new();
     let mut failures = Vec::new();
     while !state.hosted.is_empty() && failures.is_empty() {
-        let plan = plan_remaining(kafka, state, id)?;
+        let plan = plan_remaining(reporter, kafka, state, id)?;
         let results = match plan.is_empty() {
             true => Results::new(),
             false => {

@@ -1,9 +1,9 @@
-//! Evens out bytes by swapping a large replica for a small one.
+//! Evens out bytes, relative to the brokers' capacities, by swapping a large replica for a small one.
 //!
 //! A swap trades leader for leader or follower for follower, so it keeps all counts, and it never makes a topic less
 //! even. The decisions do not depend on earlier moves, so a second plan finds no swap that the first one left out.
 
-use super::layout::Layout;
+use super::layout::{Layout, WEIGHT_UNIT};
 use std::collections::BTreeMap;
 
 /// A broker's bytes may differ from the mean by this much before replicas are swapped.
@@ -15,9 +15,9 @@ const COPY_RATIO_MAX: i128 = 2;
 
 /// Makes one pass over all pairs of brokers. Returns whether it swapped any replicas.
 pub fn swap_replicas(layout: &mut Layout<'_>) -> bool {
-    let mean = layout.bytes.iter().sum::<i128>() / layout.brokers as i128;
+    let mean = layout.bytes.iter().sum::<i128>() * WEIGHT_UNIT / layout.weights.iter().sum::<i128>();
     let mut ascending: Vec<usize> = (0..layout.brokers).collect();
-    ascending.sort_by_key(|broker| layout.bytes[*broker]);
+    ascending.sort_by_key(|broker| layout.weighted_bytes(*broker));
     let mut changed = false;
     for high in ascending.iter().rev() {
         for low in &ascending {
@@ -31,7 +31,8 @@ pub fn swap_replicas(layout: &mut Layout<'_>) -> bool {
 
 /// Whether `high` has clearly more bytes than `low`, and one of them is outside the tolerance.
 fn is_uneven(layout: &Layout<'_>, high: usize, low: usize, mean: i128) -> bool {
-    let (high, low, tolerance) = (layout.bytes[high], layout.bytes[low], mean * TOLERANCE_PERCENT / 100);
+    let (high, low, tolerance) =
+        (layout.weighted_bytes(high), layout.weighted_bytes(low), mean * TOLERANCE_PERCENT / 100);
     high - low > tolerance.max(GAIN_BYTES_MIN) && (high > mean + tolerance || low < mean - tolerance)
 }
 
@@ -44,10 +45,12 @@ fn swap_between(layout: &mut Layout<'_>, high: usize, low: usize, mean: i128) ->
             small.entry((layout.leads(partition, low), topic)).or_default().push(partition);
         }
     }
-    let above_mean = (layout.bytes[high] > mean, layout.bytes[low] > mean);
+    let above_mean = (layout.weighted_bytes(high) > mean, layout.weighted_bytes(low) > mean);
     let mut changed = false;
     for large in largest_first(layout, high, low) {
-        if !is_uneven(layout, high, low, mean) || above_mean != (layout.bytes[high] > mean, layout.bytes[low] > mean) {
+        if !is_uneven(layout, high, low, mean)
+            || above_mean != (layout.weighted_bytes(high) > mean, layout.weighted_bytes(low) > mean)
+        {
             break;
         }
         for topic in [None, Some(layout.partitions[large].topic)] {
@@ -59,9 +62,13 @@ fn swap_between(layout: &mut Layout<'_>, high: usize, low: usize, mean: i128) ->
             let usable = |other: &usize| layout.can_move(*other, low, high) && keeps_spread(*other, low, high);
             candidates.truncate(candidates.iter().rposition(usable).map_or(0, |last| last + 1));
             let Some(other) = candidates.last().copied() else { continue };
-            let gap = layout.bytes[high] - layout.bytes[low];
-            let gain = gap - (gap - 2 * (layout.size(large) - layout.size(other))).abs();
-            if gain >= GAIN_BYTES_MIN && gain * COPY_RATIO_MAX >= layout.size(large) + layout.size(other) {
+            let gap = layout.weighted_bytes(high) - layout.weighted_bytes(low);
+            let shifted = layout.size(large) - layout.size(other);
+            let gain = gap - (gap - layout.weighted(high, shifted) - layout.weighted(low, shifted)).abs();
+            if shifted <= layout.room(low)
+                && gain >= GAIN_BYTES_MIN
+                && gain * COPY_RATIO_MAX >= layout.size(large) + layout.size(other)
+            {
                 layout.transfer(large, high, low);
                 layout.transfer(other, low, high);
                 changed = true;

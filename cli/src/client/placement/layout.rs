@@ -15,6 +15,8 @@ const SAMPLE_BUDGET_REPLICAS: usize = 1_000_000;
 const SIZE_BYTES_MAX: u64 = 1 << 50;
 /// 2^64 divided by the golden ratio. Its multiples are spread evenly over all 64-bit values.
 const FIBONACCI_HASH: u64 = 0x9e37_79b9_7f4a_7c15;
+/// The weight of the largest broker.
+pub const WEIGHT_UNIT: i128 = 1024;
 
 pub struct Partition<'a> {
     pub name: &'a TopicPartition,
@@ -48,6 +50,11 @@ pub struct Layout<'a> {
     pub hosted: Vec<BTreeSet<usize>>,
     pub leaders: Vec<i64>,
     pub bytes: Vec<i128>,
+    /// The relative capacity of each broker that is not drained.
+    pub weights: Vec<i128>,
+    /// The limit on each broker's `bytes`.
+    pub bytes_max: Vec<i128>,
+    pub cordoned: Vec<bool>,
     ids: Vec<i32>,
     /// Each broker's rack, as the index of the rack's first broker. A broker without a rack is a rack of its own.
     racks: Vec<usize>,
@@ -99,6 +106,9 @@ impl<'a> Layout<'a> {
             hosted: vec![BTreeSet::new(); all],
             leaders: vec![0; all],
             bytes: vec![0; all],
+            weights: vec![WEIGHT_UNIT; brokers.len()],
+            bytes_max: vec![i128::MAX; all],
+            cordoned: vec![false; all],
             ids,
             racks,
             unreplicated: vec![0; all],
@@ -195,6 +205,20 @@ impl<'a> Layout<'a> {
         self.hosted[broker].len()
     }
 
+    /// Returns the bytes that a broker can still take. Negative if it is past its limit.
+    pub fn room(&self, broker: usize) -> i128 {
+        self.bytes_max[broker] - self.bytes[broker]
+    }
+
+    /// Scales an amount on a broker to the amount that fills the same fraction of the largest broker.
+    pub fn weighted(&self, broker: usize, amount: i128) -> i128 {
+        amount * WEIGHT_UNIT / self.weights[broker]
+    }
+
+    pub fn weighted_bytes(&self, broker: usize) -> i128 {
+        self.weighted(broker, self.bytes[broker])
+    }
+
     /// Returns the mean number of leaders, rounded down.
     pub fn leader_share(&self) -> i64 {
         (self.partitions.len() / self.brokers) as i64
@@ -230,7 +254,8 @@ impl<'a> Layout<'a> {
 
     /// Whether the replica on `from` can move to `to` without reducing the racks that the partition spans.
     pub fn can_move(&self, partition: usize, from: usize, to: usize) -> bool {
-        !self.replicas(partition).contains(&to)
+        !self.cordoned[to]
+            && !self.replicas(partition).contains(&to)
             && (!self.shares_rack(partition, from, to) || self.shares_rack(partition, from, from))
     }
 

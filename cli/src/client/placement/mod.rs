@@ -1,5 +1,5 @@
 //! Replica placement: balances a cluster, spreads topics over brokers, or drains one broker. Planning is deterministic
-//! and does no I/O.
+//! and does no I/O. Commands plan through [`Storage`], which adds the disk sizes and cordons that [`survey`] reads.
 //!
 //! The goals of [`balance`], in order of priority:
 //!
@@ -10,12 +10,18 @@
 //! 5. Bytes are even: by the same choice, and by swaps that are worth copying ([`bytes`]).
 
 mod bytes;
+mod capacity;
+#[cfg(test)]
+mod capacity_tests;
 mod exchange;
 mod flow;
 mod layout;
 mod leaders;
+mod survey;
 #[cfg(test)]
 mod tests;
+
+pub use capacity::{Disk, Storage};
 
 use crate::client::offsets::TopicPartition;
 use flow::{Flow, Unit};

@@ -8,7 +8,8 @@ mod snapshot;
 pub use snapshot::broker_down;
 
 use super::offsets::TopicPartition;
-use super::placement::{self, Assignments};
+use super::placement::Assignments;
+use super::reassignment::format_partitions;
 use super::{Kafka, throttle};
 use crate::failure::Failure;
 use kq::types::TopicId;
@@ -103,6 +104,8 @@ pub struct RebalancePlan {
     pub user_throttled: Vec<i32>,
     /// Whether the throttle of an earlier command is still set.
     pub leftover_throttle: bool,
+    /// About the brokers that get replicas although they are nearly full.
+    pub warnings: Vec<String>,
 }
 
 impl RebalancePlan {
@@ -130,7 +133,10 @@ impl RebalancePlan {
 /// remaining brokers, or a request fails.
 pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
     let snapshot = Snapshot::fetch(kafka, &goal.drain)?;
-    let targets = placement::balance(&snapshot.assignments, &snapshot.sizes, &snapshot.brokers);
+    let targets = snapshot.storage.balance(&snapshot.assignments, &snapshot.brokers).map_err(|stuck| {
+        let message = format!("only cordoned brokers could take {}", format_partitions(&stuck));
+        Failure::new("INVALID_REPLICATION_FACTOR", message).hint("add a broker, or unset cordoned.log.dirs on one")
+    })?;
     let throttles = throttle::inspect(kafka, goal.throttle.filter(|rate| *rate > 0), &goal.drain)?;
     let demoted = kafka.demotions()?;
     let mut plan = RebalancePlan {
@@ -140,12 +146,13 @@ pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
         leader_changes: 0,
         user_throttled: throttles.kept,
         leftover_throttle: throttles.leftover,
+        warnings: snapshot.storage.warnings(&snapshot.assignments, &targets),
     };
     let mut brokers: BTreeMap<i32, BrokerChange> =
         snapshot.brokers.iter().map(|broker| (broker.id, BrokerChange::default())).collect();
     for (partition, basis) in &snapshot.assignments {
         let target = targets.get(partition).unwrap_or(basis);
-        let size_bytes = snapshot.sizes.get(partition).copied().unwrap_or(0);
+        let size_bytes = snapshot.storage.sizes.get(partition).copied().unwrap_or(0);
         let leader = snapshot.leaders.get(partition);
         let add = |load: &mut BrokerLoad, leads: bool| {
             load.replicas += 1;

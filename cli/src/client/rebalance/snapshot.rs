@@ -2,7 +2,7 @@
 
 use crate::client::moves::Reassignments;
 use crate::client::offsets::TopicPartition;
-use crate::client::placement::{Assignments, CandidateBroker, Sizes};
+use crate::client::placement::{Assignments, CandidateBroker, Sizes, Storage};
 use crate::client::reassignment::{assignments, format_partitions, live_brokers};
 use crate::client::{Kafka, To, brokers};
 use crate::failure::Failure;
@@ -23,8 +23,7 @@ pub struct Snapshot {
     pub assignments: Assignments,
     pub moves: Reassignments,
     pub leaders: BTreeMap<TopicPartition, i32>,
-    /// The size of each partition's largest replica.
-    pub sizes: Sizes,
+    pub storage: Storage,
     /// Registered brokers that are down.
     fenced: Vec<i32>,
 }
@@ -48,18 +47,17 @@ impl Snapshot {
             }
         }
         snapshot.check(drain)?;
+        let mut dirs = BTreeMap::new();
         for broker in live_brokers(kafka) {
             kafka.reset_deadline();
-            let sizes = match replica_sizes(kafka, broker.id, None) {
+            let described = match brokers::log_dirs(kafka, broker.id) {
                 // A dead broker stays in the metadata until its session expires.
                 Err(_) if drain.contains(&broker.id) => continue,
-                sizes => sizes?,
+                described => described?,
             };
-            for (partition, size) in sizes {
-                let largest = snapshot.sizes.entry(partition).or_default();
-                *largest = size.max(*largest);
-            }
+            dirs.insert(broker.id, described);
         }
+        snapshot.storage = Storage::of(&dirs, &snapshot.moves);
         Ok(snapshot)
     }
 
@@ -81,7 +79,7 @@ impl Snapshot {
             }
         }
         let brokers = live_brokers(kafka).into_iter().filter(|broker| !drain.contains(&broker.id)).collect();
-        Ok(Snapshot { brokers, assignments: all, moves, leaders, sizes: Sizes::new(), fenced })
+        Ok(Snapshot { brokers, assignments: all, moves, leaders, storage: Storage::default(), fenced })
     }
 
     fn offline(&self) -> Vec<TopicPartition> {

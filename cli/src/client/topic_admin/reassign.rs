@@ -3,7 +3,7 @@
 use crate::client::Kafka;
 use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::client::offsets::TopicPartition;
-use crate::client::placement::{Assignments, spread};
+use crate::client::placement::{Assignments, Storage};
 use crate::client::reassignment;
 use crate::client::reassignment::Row;
 use crate::client::reassignment_file;
@@ -113,7 +113,7 @@ pub fn execute(
 ) -> Result<Option<MoveOutcome>, Failure> {
     let moves = kafka.moves()?;
     let (before, wanted) =
-        if request.cancel { cancel_targets(request, &moves) } else { targets(kafka, request, &moves)? };
+        if request.cancel { cancel_targets(request, &moves) } else { targets(reporter, kafka, request, &moves)? };
     if wanted.is_empty() {
         if request.cancel && request.yes {
             // A cancelled or interrupted command may have left a throttle.
@@ -222,6 +222,7 @@ fn cancel_targets(request: &MoveRequest<'_>, moves: &Reassignments) -> (Assignme
 /// Returns the current and the target replicas. A partition that is already being reassigned is planned from its
 /// target.
 fn targets(
+    reporter: &dyn Reporter,
     kafka: &mut Kafka,
     request: &MoveRequest<'_>,
     moves: &Reassignments,
@@ -250,7 +251,12 @@ fn targets(
         goes.extend(
             moves.iter().filter(|(partition, _)| now.contains_key(*partition)).map(|(p, m)| (p.clone(), m.target())),
         );
-        spread_all(kafka, request, &goes)?
+        let storage = Storage::fetch(kafka, moves);
+        let plan = spread_all(kafka, request, &storage, &goes)?;
+        for warning in storage.warnings(&goes, &plan) {
+            reporter.warn(&warning);
+        }
+        plan
     };
     if let Some((partition, _)) = wanted.iter().find(|(partition, _)| !now.contains_key(*partition)) {
         return Err(Failure::usage(format!("topic {} has no partition {}", partition.0, partition.1)));
@@ -267,15 +273,24 @@ fn broker_unavailable(id: i32) -> Failure {
     Failure::usage(format!("broker {id} does not exist or is down")).hint("see `kq broker list`")
 }
 
-fn spread_all(kafka: &Kafka, request: &MoveRequest<'_>, goes: &Assignments) -> Result<Assignments, Failure> {
+fn spread_all(
+    kafka: &Kafka,
+    request: &MoveRequest<'_>,
+    storage: &Storage,
+    goes: &Assignments,
+) -> Result<Assignments, Failure> {
     let sites = reassignment::live_brokers(kafka);
     let chosen: Vec<_> = sites.iter().filter(|site| request.brokers.contains(&site.id)).cloned().collect();
     if let Some(id) = request.brokers.iter().find(|id| !chosen.iter().any(|site| site.id == **id)) {
         return Err(broker_unavailable(*id));
     }
-    spread(goes, &chosen).map_err(|(name, most)| {
-        let (has, many) = (chosen.len(), if chosen.len() == 1 { "broker" } else { "brokers" });
-        Failure::usage(format!("topic {name} has a partition with {most} replicas, which do not fit on {has} {many}"))
+    storage.spread(goes, &chosen).map_err(|(name, most)| {
+        let has = chosen.iter().filter(|site| !storage.cordoned.contains(&site.id)).count();
+        let many = if has == 1 { "broker" } else { "brokers" };
+        let open = if has < chosen.len() { " without a cordon" } else { "" };
+        Failure::usage(format!(
+            "topic {name} has a partition with {most} replicas, which do not fit on {has} {many}{open}"
+        ))
     })
 }
 

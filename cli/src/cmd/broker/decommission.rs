@@ -70,7 +70,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ));
     }
     if !args.yes {
-        let plan = plan_remaining(&kafka, &state, args.id)?;
+        let plan = plan_remaining(ui, &mut kafka, &state, args.id)?;
         let mut all = leaves;
         all.extend(plan);
         show(ui, &state, &all, &Results::new(), "planned")?;

@@ -112,6 +112,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return show_result(ui, &plan, "balanced");
     }
     describe(ui, &plan, &goal);
+    for warning in &plan.warnings {
+        ui.warn(warning);
+    }
     if args.dry_run {
         ui.note("dry run: nothing was changed");
         return show_result(ui, &plan, "planned");

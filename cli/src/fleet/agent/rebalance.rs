@@ -23,10 +23,12 @@ pub struct Rebalance {
 }
 
 /// The size of a rebalance.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Moved {
     pub replicas: usize,
     pub bytes: u64,
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 impl AgentRequest for Rebalance {
@@ -74,6 +76,6 @@ impl Rebalance {
             };
             rebalance::execute(&mut kafka, &plan, &self.goal, &mut report)?;
         }
-        Ok(Moved { replicas: plan.replica_moves(), bytes: plan.bytes() })
+        Ok(Moved { replicas: plan.replica_moves(), bytes: plan.bytes(), warnings: plan.warnings })
     }
 }

@@ -57,12 +57,13 @@ impl Step for MoveReplicas {
         // Topics that were created during the drain may have replicas on the leaving brokers.
         if !self.goal.drain.is_empty() {
             let late = self.call(host, false)?;
-            moved = Moved { replicas: moved.replicas + late.replicas, bytes: moved.bytes + late.bytes };
+            moved = Moved { replicas: moved.replicas + late.replicas, bytes: moved.bytes + late.bytes, ..moved };
         }
         Ok(describe(moved))
     }
 }
 
 fn describe(moved: Moved) -> String {
-    format!("{} replicas, {}", moved.replicas, format_size(moved.bytes))
+    let size = format!("{} replicas, {}", moved.replicas, format_size(moved.bytes));
+    [vec![size], moved.warnings].concat().join("; warning: ")
 }

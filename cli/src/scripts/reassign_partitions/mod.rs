@@ -9,8 +9,8 @@ use super::options;
 use super::partition_lists::{join, partition_name, reason, topics_of};
 use crate::client::configs::Bootstrap;
 use crate::client::log_dir_moves::{self, Replica, ReplicaDirs, brokers_of, locate};
-use crate::client::moves::{ReplicationFactorPolicy, Results};
-use crate::client::placement::{Assignments, spread};
+use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
+use crate::client::placement::{Assignments, Storage};
 use crate::client::reassignment_file::{self, Plan};
 use crate::client::topic_admin::reassign;
 use crate::client::{Kafka, json_files, reassignment, throttle};
@@ -131,9 +131,14 @@ fn generate(ui: &mut Ui, kafka: &mut Kafka, options: &Options, topics: &Path) ->
     if brokers.iter().any(|broker| broker.rack.is_some()) && brokers.iter().any(|broker| broker.rack.is_none()) {
         return Err(Failure::usage("not all brokers have a rack").hint("add --disable-rack-aware"));
     }
-    let proposed = spread(&current, &brokers).map_err(|(topic, factor)| {
-        Failure::usage(format!("topic {topic} has {factor} replicas, so --broker-list needs as many live brokers"))
+    let storage = Storage::fetch(kafka, &Reassignments::new());
+    let proposed = storage.spread(&current, &brokers).map_err(|(topic, factor)| {
+        let usable = if factor > brokers.len() { "live" } else { "uncordoned" };
+        Failure::usage(format!("topic {topic} has {factor} replicas, so --broker-list needs as many {usable} brokers"))
     })?;
+    for warning in storage.warnings(&current, &proposed) {
+        ui.warn(warning);
+    }
     let proposed = reassignment_file::format(&proposed, &ReplicaDirs::new());
     let current = rollback_plan(kafka, &current)?;
     print_lines(ui, &["Current partition replica assignment", &current, ""])?;
