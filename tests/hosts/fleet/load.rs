@@ -71,7 +71,7 @@ impl Load {
     }
 
     /// Returns the numbers that were acknowledged.
-    fn acknowledged(&self) -> Vec<u64> {
+    pub fn acknowledged(&self) -> Vec<u64> {
         let lines = self.lines("producer_send_success");
         lines.iter().filter_map(|line| line["value"].as_str()?.parse().ok()).collect()
     }

@@ -6,6 +6,9 @@
 //! on request, and those named `soak_…` or listed in [`SOAK_ONLY`] on request or with `KQ_SOAK=1`.
 //! `KQ_FLEET_KEEP=1` keeps the files of a failed story.
 
+#[allow(dead_code, reason = "the stories only freeze disks")]
+#[path = "../drive.rs"]
+mod drive;
 #[path = "../net.rs"]
 mod net;
 #[path = "../private.rs"]
@@ -40,6 +43,7 @@ mod restore;
 mod rolling;
 mod scale;
 mod secure;
+mod self_healing;
 mod server;
 mod stage;
 mod sudo;
@@ -65,6 +69,7 @@ type Story = (&'static str, u8, fn(&mut Stage));
 const STORIES: &[&[Story]] = &[
     // The longest first.
     zookeeper_cluster::STORIES,
+    self_healing::STORIES,
     restore::STORIES,
     upgrade::STORIES,
     scale::STORIES,
@@ -120,6 +125,7 @@ const ALONE: &[&str] = &[
     "dist_limit",
     "logs_followed",
     "reach_trouble",
+    "self_healing",
     "xcall_ends",
     "xcall_many",
     "xcall_outcomes",
