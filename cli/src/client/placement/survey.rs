@@ -19,6 +19,7 @@ impl Storage {
     pub fn fetch(kafka: &mut Kafka, moves: &Reassignments) -> Storage {
         let mut dirs = BTreeMap::new();
         for broker in live_brokers(kafka) {
+            kafka.reset_deadline();
             let described = kafka.with_timeout(RESPONSE_WAIT, |kafka| log_dirs(kafka, broker.id));
             dirs.insert(broker.id, described.unwrap_or_default());
         }
