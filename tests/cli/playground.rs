@@ -154,7 +154,10 @@ pub fn run(home: &str, line: &str) -> String {
 pub fn run_unchecked(home: &str, line: &str) -> (Option<i32>, String, String) {
     let output = kq(home).args(line.split_whitespace()).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    (output.status.code(), text(output.stdout), text(output.stderr))
+    // This warning depends on the free space of the machine that runs the tests.
+    let stderr = text(output.stderr);
+    let stderr = stderr.split_inclusive('\n').filter(|line| !line.contains("gets replicas although its disks"));
+    (output.status.code(), text(output.stdout), stderr.collect())
 }
 
 pub fn partitions(home: &str, topic: &str) -> Vec<serde_json::Value> {
