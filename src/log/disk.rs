@@ -96,6 +96,12 @@ pub trait Disk: Clone + Send + 'static {
         0
     }
 
+    /// The free space that only privileged users may use. `df` counts it neither as used nor as available.
+    #[doc(hidden)]
+    fn privileged_bytes(&self) -> u64 {
+        0
+    }
+
     /// A monotonic microsecond counter for timing syncs. It is constant on a disk whose operations take no time.
     fn elapsed_us(&self) -> u64 {
         0
@@ -107,6 +113,13 @@ pub struct DiskSpace {
     pub total_bytes: u64,
     /// Free space that this process may use.
     pub usable_bytes: u64,
+}
+
+impl DiskSpace {
+    /// Leaves out [`Disk::privileged_bytes`], so that the used fraction is the one that `df` shows.
+    pub(crate) fn without(self, privileged_bytes: u64) -> DiskSpace {
+        DiskSpace { total_bytes: self.total_bytes.saturating_sub(privileged_bytes).max(self.usable_bytes), ..self }
+    }
 }
 
 /// An open file.

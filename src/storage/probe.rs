@@ -5,6 +5,7 @@ use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 const PROBE_FILE: &str = ".kq_probe";
 
 pub(super) struct Probe {
+    pub privileged_bytes: u64,
     /// The duration of the write and its sync.
     pub elapsed_us: DiskResult<u64>,
     pub space: DiskResult<Option<DiskSpace>>,
@@ -14,7 +15,12 @@ pub(super) struct Probe {
 impl Probe {
     /// Blocks.
     pub fn run<D: Disk>(disk: &D) -> Probe {
-        Probe { elapsed_us: write(disk), space: disk.space(), file_system: disk.file_system() }
+        Probe {
+            elapsed_us: write(disk),
+            space: disk.space(),
+            privileged_bytes: disk.privileged_bytes(),
+            file_system: disk.file_system(),
+        }
     }
 }
 

@@ -50,7 +50,7 @@ pub(super) struct SpaceSample {
 impl<D: Disk> SpaceJob<D> {
     /// Errors are left to the directory's other work, and the next sample tries again.
     pub fn run(self) -> SpaceSample {
-        let sample = || self.disk.space().ok().flatten();
+        let sample = || self.disk.space().ok().flatten().map(|space| space.without(self.disk.privileged_bytes()));
         let (mut space, mut file_bytes) = (sample(), self.file_bytes);
         if let Some(bytes) = space.and_then(|space| due_file_bytes(space, self.reserve_bytes, file_bytes)) {
             let resized = if bytes == 0 { release_file(&self.disk) } else { allocate_file(&self.disk, bytes) };

@@ -62,6 +62,8 @@ struct DirWatch {
     is_probing: bool,
     /// Whether the last probe could ask for the file system's size. `None` before the first.
     is_accessible: Option<bool>,
+    /// As Kafka reports it, with the space for privileged users.
+    total_bytes: u64,
     probes_us: VecDeque<u64>,
 }
 
@@ -203,7 +205,7 @@ impl<D: Disk> StorageManager<D> {
         for (usage, (dir, watch)) in usages.iter_mut().zip(dirs()) {
             usage.online &= watch.is_accessible != Some(false);
             if let Some(space) = dir.health.space {
-                usage.total_bytes = i64::try_from(space.total_bytes).unwrap_or(i64::MAX);
+                usage.total_bytes = i64::try_from(watch.total_bytes).unwrap_or(i64::MAX);
                 usage.usable_bytes = i64::try_from(space.usable_bytes).unwrap_or(i64::MAX);
             }
         }
@@ -278,7 +280,9 @@ impl<D: Disk> StorageManager<D> {
     fn probed(&mut self, now: Millis, dir: usize, probe: Probe) {
         let (watch, health) = (&mut self.watch.dirs[dir], &mut self.dirs[dir].health);
         (watch.is_probing, watch.is_accessible) = (false, Some(probe.space.is_ok()));
-        health.space = probe.space.ok().flatten();
+        let space = probe.space.ok().flatten();
+        watch.total_bytes = space.map_or(0, |space| space.total_bytes);
+        health.space = space.map(|space| space.without(probe.privileged_bytes));
         health.file_system = probe.file_system.unwrap_or(health.file_system);
         match probe.elapsed_us {
             Ok(us) => {

@@ -181,6 +181,11 @@ impl Disk for RealDisk {
         self.progress().value()
     }
 
+    fn privileged_bytes(&self) -> u64 {
+        let stat = rustix::fs::statvfs(&self.dir.path);
+        stat.map_or(0, |stat| stat.f_bfree.saturating_sub(stat.f_bavail).saturating_mul(stat.f_frsize))
+    }
+
     fn elapsed_us(&self) -> u64 {
         self.opened.elapsed().as_micros() as u64
     }

@@ -10,8 +10,6 @@ use super::contact::LeaderContact;
 use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::{Cx, NodeState};
-use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, State, bytes_per_second};
-use crate::broker::context::Cx;
 use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, State};
 use crate::error::ErrorCode;
 use crate::event::{Level, PeerChannel};

@@ -24,6 +24,8 @@ impl MetadataLog {
             quorum.set_stalled(is_stalled);
             cx.emit(Event::DriveQuorum);
         }
+    }
+
     /// Replaces the log with a snapshot of the image as soon as one can be taken.
     pub(crate) fn request_snapshot(&mut self, cx: &mut Cx<'_, '_>) {
         self.bytes = self.bytes.max(cx.settings.cluster.metadata_snapshot_bytes);

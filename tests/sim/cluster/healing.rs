@@ -113,7 +113,7 @@ impl Cluster {
         self.await_state("the cluster does not start", |cluster| {
             cluster.acks().iter().all(|acks| *acks > 30) && cluster.is_in_sync() && cluster.problems().is_empty()
         })?;
-        let id = self.first_leader().ok_or("the partition has no leader")?;
+        let id = self.watched_leader().ok_or("the partition has no leader")?;
         let host = id as usize - 1;
         match fault {
             Fault::None | Fault::Random => return self.stay_calm(id),
@@ -144,7 +144,7 @@ impl Cluster {
         self.oracle.trace(|| format!("{} fault: {fault:?}, leader n{id}", self.now));
         self.watch_health(WATCH_MS)?;
         if fault != Fault::CutPort(CONTROLLER_PORT) {
-            let has_moved = |cluster: &mut Cluster| cluster.first_leader().is_some_and(|leader| leader != id);
+            let has_moved = |cluster: &mut Cluster| cluster.watched_leader().is_some_and(|leader| leader != id);
             self.await_state("the sick broker keeps leading", has_moved)?;
             if fault != Fault::DestroyedHost && !self.problems().iter().any(|problem| problem.node == id) {
                 return Err(format!("no problem names broker {id}: {:?}", self.problems()));
@@ -184,7 +184,7 @@ impl Cluster {
 
     fn stay_calm(&mut self, leader: NodeId) -> Result<(), String> {
         let is_disturbed =
-            |cluster: &mut Cluster| !cluster.problems().is_empty() || cluster.first_leader() != Some(leader);
+            |cluster: &mut Cluster| !cluster.problems().is_empty() || cluster.watched_leader() != Some(leader);
         if self.advance_until(1_500, is_disturbed) { Err(format!("{:?}", self.problems())) } else { Ok(()) }
     }
 
@@ -222,7 +222,7 @@ impl Cluster {
         if self.advance_until(SERVICE_MS, done) { Ok(()) } else { Err(format!("{failure}: {:?}", self.problems())) }
     }
 
-    fn first_leader(&self) -> Option<NodeId> {
+    fn watched_leader(&self) -> Option<NodeId> {
         self.invariants.leader((self.topics[0].id?, 0)).filter(|leader| *leader > 0)
     }
 

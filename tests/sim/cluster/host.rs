@@ -551,7 +551,7 @@ fn serves(effect: &Effect<'_>, served: LogId) -> bool {
     }
 }
 
-/// Corrupts one batch below the recovery point in every partition's log.
+/// Corrupts every partition's log from a batch below the recovery point to its end, which recovery must truncate.
 fn damage(disk: &MemoryDisk, rng: &mut Rng) {
     let files = disk.image();
     for ((topic, partition), point) in read_offsets(disk, RECOVERY_POINTS).expect("working disks") {
@@ -567,7 +567,10 @@ fn damage(disk: &MemoryDisk, rng: &mut Rng) {
         }
         if !ends.is_empty() {
             let end = ends[rng.below(ends.len() as i64) as usize];
-            disk.tamper(path, |bytes| bytes[end - 1] ^= 1);
+            disk.tamper(path, |bytes| bytes[end - 1..].iter_mut().for_each(|byte| *byte ^= 1));
+            for later in files.keys().filter(|other| base(other) > base(path)) {
+                disk.take_away(later);
+            }
         }
     }
 }

@@ -58,6 +58,7 @@ impl InvariantChecker {
     pub fn new(mut compacted: Vec<String>) -> InvariantChecker {
         compacted.extend([METADATA_TOPIC, OFFSETS_TOPIC, STATE_TOPIC].map(str::to_owned));
         InvariantChecker {
+            replicated_on: None,
             compacted,
             leaders: BTreeMap::new(),
             written: BTreeMap::new(),
