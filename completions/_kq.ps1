@@ -34,7 +34,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('group', 'group', [CompletionResultType]::ParameterValue, 'List and describe consumer groups, monitor their lag and reset their offsets')
             [CompletionResult]::new('txn', 'txn', [CompletionResultType]::ParameterValue, 'List, describe and abort transactions, and find hanging ones')
             [CompletionResult]::new('cluster', 'cluster', [CompletionResultType]::ParameterValue, 'Deploy, start, stop, restart and monitor a cluster')
-            [CompletionResult]::new('broker', 'broker', [CompletionResultType]::ParameterValue, 'List, describe and decommission brokers')
+            [CompletionResult]::new('broker', 'broker', [CompletionResultType]::ParameterValue, 'List, describe, demote and decommission brokers')
             [CompletionResult]::new('mirror', 'mirror', [CompletionResultType]::ParameterValue, 'Copy topics from another cluster with the same offsets, to migrate or to keep a standby')
             [CompletionResult]::new('backup', 'backup', [CompletionResultType]::ParameterValue, 'Show, update and check the backup in the remote store')
             [CompletionResult]::new('quorum', 'quorum', [CompletionResultType]::ParameterValue, 'Show the metadata quorum and change its voters')
@@ -976,10 +976,12 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('replace', 'replace', [CompletionResultType]::ParameterValue, 'Give the node of a dead host to a new host. No replica is reassigned, and no other broker restarts')
             [CompletionResult]::new('recover', 'recover', [CompletionResultType]::ParameterValue, 'Rebuild the metadata quorum from the surviving nodes, after a majority of the voters has lost its data')
             [CompletionResult]::new('rebalance', 'rebalance', [CompletionResultType]::ParameterValue, 'Even out replicas, leaders and bytes over all brokers')
+            [CompletionResult]::new('heal', 'heal', [CompletionResultType]::ParameterValue, 'Show, pause or resume the automatic moves of replicas')
             [CompletionResult]::new('rotate-certs', 'rotate-certs', [CompletionResultType]::ParameterValue, 'Give the hosts new keys and certificates, without a restart')
             [CompletionResult]::new('rotate-ca', 'rotate-ca', [CompletionResultType]::ParameterValue, 'Replace the cluster''s CA in three steps, without downtime')
             [CompletionResult]::new('status', 'status', [CompletionResultType]::ParameterValue, 'Show each node''s state, uptime, release and load')
             [CompletionResult]::new('health', 'health', [CompletionResultType]::ParameterValue, 'Check that all brokers are up, all replicas are in sync and the remote store works; exit with 10 if not')
+            [CompletionResult]::new('scrub', 'scrub', [CompletionResultType]::ParameterValue, 'Check stored records for damage now, and repair it from other replicas or the bucket')
             [CompletionResult]::new('enable', 'enable', [CompletionResultType]::ParameterValue, 'Start kqd automatically when the host boots')
             [CompletionResult]::new('disable', 'disable', [CompletionResultType]::ParameterValue, 'Do not start kqd automatically when the host boots')
             [CompletionResult]::new('destroy', 'destroy', [CompletionResultType]::ParameterValue, 'Stop the cluster and remove it from its hosts, including all data')
@@ -1469,6 +1471,25 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
             break
         }
+        'kq;cluster;heal' {
+            [CompletionResult]::new('--topology', '--topology', [CompletionResultType]::ParameterName, 'Connect to the brokers in this topology file')
+            [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('--cluster', '--cluster', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('-X', '-X ', [CompletionResultType]::ParameterName, 'Set a client setting by its Kafka name; `-X list` lists the settings')
+            [CompletionResult]::new('--command-config', '--command-config', [CompletionResultType]::ParameterName, 'Read client settings from a Kafka properties file')
+            [CompletionResult]::new('--timeout', '--timeout', [CompletionResultType]::ParameterName, 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]')
+            [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
+            [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
+            [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
+            [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Print progress details; repeat (-vv) to print every request')
+            [CompletionResult]::new('-q', '-q', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('-h', '-h', [CompletionResultType]::ParameterName, 'Print help')
+            [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
+            break
+        }
         'kq;cluster;rotate-certs' {
             [CompletionResult]::new('--wait', '--wait', [CompletionResultType]::ParameterName, 'Timeout for each step that waits for kqd or the cluster')
             [CompletionResult]::new('-N', '-N ', [CompletionResultType]::ParameterName, 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations')
@@ -1578,6 +1599,29 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
             break
         }
+        'kq;cluster;scrub' {
+            [CompletionResult]::new('--topic', '--topic', [CompletionResultType]::ParameterName, 'Check only this topic')
+            [CompletionResult]::new('--broker', '--broker', [CompletionResultType]::ParameterName, 'Check only this broker')
+            [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('--cluster', '--cluster', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('-X', '-X ', [CompletionResultType]::ParameterName, 'Set a client setting by its Kafka name; `-X list` lists the settings')
+            [CompletionResult]::new('--command-config', '--command-config', [CompletionResultType]::ParameterName, 'Read client settings from a Kafka properties file')
+            [CompletionResult]::new('--timeout', '--timeout', [CompletionResultType]::ParameterName, 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]')
+            [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
+            [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
+            [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
+            [CompletionResult]::new('--give-up', '--give-up', [CompletionResultType]::ParameterName, 'Accept the loss of records that no source can repair, so that readers get past them')
+            [CompletionResult]::new('-y', '-y', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
+            [CompletionResult]::new('--yes', '--yes', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
+            [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Print progress details; repeat (-vv) to print every request')
+            [CompletionResult]::new('-q', '-q', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('-h', '-h', [CompletionResultType]::ParameterName, 'Print help')
+            [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
+            break
+        }
         'kq;cluster;enable' {
             [CompletionResult]::new('-N', '-N ', [CompletionResultType]::ParameterName, 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations')
             [CompletionResult]::new('--node', '--node', [CompletionResultType]::ParameterName, 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations')
@@ -1674,6 +1718,8 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('list', 'list', [CompletionResultType]::ParameterValue, 'List the cluster''s brokers')
             [CompletionResult]::new('describe', 'describe', [CompletionResultType]::ParameterValue, 'Show a broker''s address, load, log directories and settings')
             [CompletionResult]::new('logdirs', 'logdirs', [CompletionResultType]::ParameterValue, 'Show log directories and their disk usage')
+            [CompletionResult]::new('demote', 'demote', [CompletionResultType]::ParameterValue, 'Move leadership off a broker, and keep it off until the broker is promoted')
+            [CompletionResult]::new('promote', 'promote', [CompletionResultType]::ParameterValue, 'End a broker''s demotion, and move leadership back to it')
             [CompletionResult]::new('decommission', 'decommission', [CompletionResultType]::ParameterValue, 'Move all replicas off a broker and unregister it. Shows the plan; -y runs it')
             [CompletionResult]::new('api-versions', 'api-versions', [CompletionResultType]::ParameterValue, 'Show the APIs and versions that a broker supports')
             break
@@ -1717,6 +1763,42 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
         'kq;broker;logdirs' {
             [CompletionResult]::new('--by', '--by', [CompletionResultType]::ParameterName, 'Group rows by dir, partition or topic')
             [CompletionResult]::new('--sort', '--sort', [CompletionResultType]::ParameterName, 'Sort by name or size')
+            [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('--cluster', '--cluster', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('-X', '-X ', [CompletionResultType]::ParameterName, 'Set a client setting by its Kafka name; `-X list` lists the settings')
+            [CompletionResult]::new('--command-config', '--command-config', [CompletionResultType]::ParameterName, 'Read client settings from a Kafka properties file')
+            [CompletionResult]::new('--timeout', '--timeout', [CompletionResultType]::ParameterName, 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]')
+            [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
+            [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
+            [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
+            [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Print progress details; repeat (-vv) to print every request')
+            [CompletionResult]::new('-q', '-q', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('-h', '-h', [CompletionResultType]::ParameterName, 'Print help')
+            [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
+            break
+        }
+        'kq;broker;demote' {
+            [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
+            [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('--cluster', '--cluster', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
+            [CompletionResult]::new('-X', '-X ', [CompletionResultType]::ParameterName, 'Set a client setting by its Kafka name; `-X list` lists the settings')
+            [CompletionResult]::new('--command-config', '--command-config', [CompletionResultType]::ParameterName, 'Read client settings from a Kafka properties file')
+            [CompletionResult]::new('--timeout', '--timeout', [CompletionResultType]::ParameterName, 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]')
+            [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
+            [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
+            [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
+            [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Print progress details; repeat (-vv) to print every request')
+            [CompletionResult]::new('-q', '-q', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Print only errors')
+            [CompletionResult]::new('-h', '-h', [CompletionResultType]::ParameterName, 'Print help')
+            [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
+            break
+        }
+        'kq;broker;promote' {
             [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
             [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
             [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
