@@ -69,8 +69,6 @@ flaws! {
     BucketIgnoredByUncleanLeader,
     /// A streams group gives an active task to its new owner before the previous one has revoked it.
     TaskAssignedBeforeRelease,
-    /// Reads ignore the marks of damaged batches.
-    DamageServed,
 }
 
 #[cfg(feature = "flaws")]

@@ -111,6 +111,7 @@ mod read;
 mod read_positions;
 mod recent_batches;
 mod recover;
+mod replay;
 mod retain;
 mod retained_batches;
 mod roll;

@@ -46,6 +46,7 @@ impl<D: Disk> Log<D> {
             Log::with_segments(self.disk.clone(), &self.name, self.config.clone(), segments, self.active.clone());
         (snapshot.start, snapshot.end, snapshot.is_snapshot) = (self.start, self.end, true);
         snapshot.damage.marks.clone_from(&self.damage.marks);
+        (snapshot.damage.is_kept, snapshot.cleaned_to) = (self.damage.is_kept, self.cleaned_to);
         snapshot.dir.clone_from(&self.dir);
         snapshot.open_files.clone_from(&self.open_files);
         snapshot.read_positions.clone_from(&self.read_positions);

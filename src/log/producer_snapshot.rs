@@ -14,6 +14,9 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn save_producers(&mut self, offset: Offset, bytes: &[u8]) -> DiskResult<()> {
+        if self.has_state_gap() {
+            return Ok(());
+        }
         self.queue_txn_checkpoint();
         self.write_side_files()?;
         let files = write_snapshot(&self.disk, &self.dir, offset, bytes, self.recovery_point)?;
@@ -25,6 +28,9 @@ impl<D: Disk> Log<D> {
     /// Like [`Log::save_producers`], but leaves the snapshot files to a worker. The caller has written the transaction
     /// checkpoint.
     pub(crate) fn defer_save_producers(&mut self, offset: Offset, bytes: Vec<u8>) -> DeferredIo<D> {
+        if self.has_state_gap() {
+            return self.defer(|_, _| Ok(Vec::new()));
+        }
         let recovery_point = self.recovery_point;
         self.defer(move |disk, dir| write_snapshot(disk, dir, offset, &bytes, recovery_point))
     }

@@ -90,6 +90,7 @@ impl<D: Disk> Log<D> {
                 let message = format!("the batch at byte {stopped} of segment {} cannot be read", segment.base);
                 return Err(self.corruption_error(&message));
             }
+            self.check_segment_end(i, offset)?;
             i += 1;
         }
         Ok(None)
@@ -330,7 +331,7 @@ impl<D: Disk> Log<D> {
         };
         let size = self.segments[i].size;
         let file = self.segment_file(self.segments[i].base)?;
-        let marks = self.barriers().iter().filter(|mark| mark.segment == self.segments[i].base).cloned().collect();
+        let marks = self.marks_of(self.segments[i].base);
         let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), chunk).skipping(marks);
         while let Some((at, head)) = walk.next()? {
             if head.last_offset >= offset {
@@ -354,7 +355,7 @@ impl<D: Disk> Log<D> {
         let size = u64::from(segment.size);
         let limit = (position + u64::from(max_bytes.max(first.size))).min(size);
         // A damaged header may claim any offset, so `upto` alone does not exclude it.
-        let mark = self.barriers().iter().find(|mark| mark.segment == segment.base && mark.bytes.start > position);
+        let mark = self.damage.marks.iter().find(|mark| mark.segment == segment.base && mark.bytes.start > position);
         let limit = mark.map_or(limit, |mark| limit.min(mark.bytes.start));
         if limit == size && upto >= self.segment_end(i) {
             return Ok(((size - position) as u32, Some(self.segment_end(i))));

@@ -6,7 +6,7 @@ use super::checkpoint::parse_epochs;
 use super::config::LogConfig;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{
-    CLEANED, DELETED, EPOCHS_FILE, INDEX, LOG, METADATA_FILE, SNAPSHOT, SWAP, TIME_INDEX, is_txn_file, parse_file_name,
+    CLEANED, DELETED, EPOCHS_FILE, INDEX, LOG, METADATA_FILE, SNAPSHOT, SWAP, TIME_INDEX, parse_file_name,
     read_optional, remove_optional, segment_path,
 };
 use super::partition::{Log, create_segment};
@@ -15,7 +15,7 @@ use super::segment::{SEGMENT_BYTES_MAX, Segment, open_optional};
 use crate::event::LogName;
 use crate::record::batch;
 use crate::record::producer::Producers;
-use crate::types::{Epoch, Millis, Offset, promotion_offset};
+use crate::types::{Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -23,11 +23,6 @@ use std::sync::Arc;
 const SIDE_FILE_BYTES_MAX: usize = 256 << 20;
 /// Maximum size of a producer snapshot that is read.
 pub(super) const SNAPSHOT_BYTES_MAX: usize = 16 << 30;
-
-/// How far before a producer snapshot replay starts after a crash, to cover batches that clients may retry.
-const LOOK_BACK_BYTES: u64 = 8 << 20;
-/// The same after a clean shutdown, in which pending requests were answered.
-const LOOK_BACK_CLEAN_BYTES: u64 = 32 << 10;
 
 /// A log's state according to its directory's checkpoints, used to open it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -129,7 +124,11 @@ impl<D: Disk> Log<D> {
         log.preallocated = log.config.preallocate;
         if let Some(suspects) = suspects {
             log.load_marks(suspects, end, opening.recovery_point)?;
+        } else if name.topic_id.is_zero() && log.start < opening.log_start {
+            // The metadata log stores no marks, and the damage that a snapshot has replaced must not end it.
+            log.mark_segment(0, end, &|damage| damage.end <= opening.log_start)?;
         }
+        log.start = log.start.max(opening.log_start);
         match end {
             Some(end) => log.end = end,
             None => {
@@ -141,14 +140,14 @@ impl<D: Disk> Log<D> {
         for range in log.damaged_ranges() {
             found.notes.push(format!("{dir}: offsets {} to {} are damaged", range.start, range.end - 1));
         }
-        if log.end < opening.recovery_point {
+        let is_trimmed = log.damage.is_kept && opening.recovery_point <= opening.log_start;
+        if log.end < opening.recovery_point && !is_trimmed {
             found.damaged = true;
             found.notes.push(format!(
                 "{dir}: the log ends at offset {}, below its recovery point {}: the disk is damaged",
                 log.end, opening.recovery_point
             ));
         }
-        log.start = log.start.max(opening.log_start);
         if log.start > log.end {
             found.notes.push(format!(
                 "{dir}: log end offset {} is below log start offset {}: truncating the whole log",
@@ -169,6 +168,8 @@ impl<D: Disk> Log<D> {
     fn scan(&mut self, recovery_point: Offset, now: Millis, found: &mut Recovered) -> DiskResult<()> {
         // Include a segment that ends at the recovery point: if it rolled after the sync, its indexes are unsynced.
         let first = self.segment_floor(recovery_point.saturating_sub(1));
+        // Invalid bytes below the log start offset must not cost the batches after them.
+        let kept_to = recovery_point.max(self.start);
         let mut first_dropped = None;
         let mut files = Vec::new();
         for i in first..self.segments.len() {
@@ -184,10 +185,10 @@ impl<D: Disk> Log<D> {
             let next_base = self.segments.get(i + 1).map(|next| next.base);
             let epochs = found.epochs.clone();
             let mut segment = self.scan_segment(&file, base, next_base, now, found)?;
-            let is_suspect = u64::from(segment.size) < length && self.end < recovery_point;
+            let is_suspect = u64::from(segment.size) < length && self.end < kept_to;
             if self.damage.is_kept
                 && (is_suspect || self.has_unknown_epoch(&found.epochs[epochs.len()..], recovery_point)?)
-                && self.mark_segment(i, None, &|damage| damage.end <= recovery_point)?
+                && self.mark_segment(i, None, &|damage| damage.end <= kept_to)?
             {
                 found.epochs = epochs;
                 segment = self.scan_segment(&file, base, next_base, now, found)?;
@@ -347,82 +348,6 @@ impl<D: Disk> Log<D> {
         Ok(epochs)
     }
 
-    /// Rebuilds producer state from the newest valid snapshot and all later batches. Returns the offset from which
-    /// it replayed them: the state has no earlier aborts.
-    pub(super) fn load_producers(&mut self, found: &mut Recovered) -> DiskResult<Offset> {
-        let names = self.disk.list(&self.dir)?;
-        if names.iter().any(|name| is_txn_file(name)) {
-            self.transactions.get_or_insert_default();
-        }
-        let mut snapshots = snapshot_offsets(&names);
-        let mut from = self.segments[0].base;
-        while let Some(offset) = snapshots.pop() {
-            let path = segment_path(&self.dir, offset, SNAPSHOT);
-            if offset > self.end {
-                remove_optional(&self.disk, &path)?;
-                continue;
-            }
-            let bytes = read_optional(&self.disk, &path, SNAPSHOT_BYTES_MAX)?.unwrap_or_default();
-            match Producers::decode(&bytes) {
-                Ok(producers) => {
-                    (found.producers, from) = (producers, offset);
-                    break;
-                }
-                Err(why) => {
-                    found.notes.push(format!("deleting invalid producer snapshot {path}: {why}"));
-                    remove_optional(&self.disk, &path)?;
-                }
-            }
-        }
-        if from < self.segments[0].base && found.producers.first_open_txn().is_some() {
-            // Their markers may have been in the deleted segments. The replay reopens those that have batches left.
-            found.producers = found.producers.without_transactions();
-        }
-        // An Apache Kafka snapshot has only each producer's last batch, but earlier ones may still be retried.
-        let look_back = if found.scanned { LOOK_BACK_BYTES } else { LOOK_BACK_CLEAN_BYTES };
-        let (first, mut position) = self.position_before(from, look_back)?;
-        let mut older = Producers::new();
-        let mut promoted_at = promotion_offset(&self.epochs.entries);
-        for i in first..self.segments.len() {
-            let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
-            let mut walk = BatchScanner::new(&file, std::mem::take(&mut position), size, HEADER_SCAN_BYTES)
-                .salvaging(self.marks_of(self.segments[i].base));
-            while let Some((at, head)) = walk.next()? {
-                found.replayed_batches += u64::from(head.base_offset >= from);
-                if let Some(offset) = promoted_at.take_if(|offset| head.last_offset >= *offset) {
-                    older.forget_mirrored();
-                    if offset >= from {
-                        found.producers.forget_mirrored();
-                    }
-                }
-                if head.producer_id < 0 {
-                    continue;
-                }
-                if let Some((header, bytes)) = walk.header_and_control_batch(at, &head)? {
-                    let producers = if head.base_offset < from { &mut older } else { &mut found.producers };
-                    producers.apply_batch(&header, bytes, header.base_offset, header.max_timestamp);
-                }
-            }
-        }
-        // Expired producers are kept here: the broker expires them, because it must know which they are.
-        found.producers.remember_earlier(&older);
-        Ok(from)
-    }
-
-    /// The segment index and position of a batch at least `bytes` before `offset`, or of the log's first batch.
-    fn position_before(&mut self, offset: Offset, mut bytes: u64) -> DiskResult<(usize, u64)> {
-        let mut i = self.segment_floor(offset);
-        let mut position = self.first_batch(i, offset)?.map_or(u64::from(self.segments[i].size), |(at, _)| at);
-        while position < bytes && i > 0 {
-            bytes -= position;
-            i -= 1;
-            position = u64::from(self.segments[i].size);
-        }
-        self.ensure_indexed(i)?;
-        let wanted = position.saturating_sub(bytes) as u32;
-        Ok((i, u64::from(self.segments[i].indexed_before(&self.disk, &self.dir, wanted, Offset::MAX)?)))
-    }
-
     /// The offsets of the producer snapshots, ascending.
     pub(super) fn snapshots(&self) -> DiskResult<Vec<Offset>> {
         Ok(snapshot_offsets(&self.disk.list(&self.dir)?))
@@ -436,7 +361,7 @@ impl<D: Disk> Log<D> {
     }
 }
 
-fn snapshot_offsets(names: &[String]) -> Vec<Offset> {
+pub(super) fn snapshot_offsets(names: &[String]) -> Vec<Offset> {
     let files = names.iter().filter_map(|name| parse_file_name(name));
     let mut offsets: Vec<Offset> = files.filter(|(_, ext)| *ext == SNAPSHOT).map(|(offset, _)| offset).collect();
     offsets.sort_unstable();

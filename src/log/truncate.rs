@@ -87,8 +87,14 @@ impl<D: Disk> Log<D> {
     /// Any disk error.
     pub fn reload_state(&mut self) -> DiskResult<Recovered> {
         let mut found = Recovered { start: self.start, end: self.end, ..Recovered::default() };
-        self.load_producers(&mut found)?;
-        self.reload_transactions(&mut found.producers);
+        let had_gap = self.has_state_gap();
+        let replayed_from = self.load_producers(&mut found)?;
+        if had_gap {
+            // The aborts in memory are incomplete.
+            self.load_transactions(replayed_from, &mut found)?;
+        } else {
+            self.reload_transactions(&mut found.producers);
+        }
         found.epochs = self.epochs.entries.clone();
         Ok(found)
     }

@@ -119,7 +119,8 @@ impl<D: Disk> Log<D> {
             return;
         }
         let indexes = self.encode_txn_indexes().map(|(base, bytes)| (base, (bytes.len() as u32, crc32c(&bytes))));
-        let checkpoint = TxnCheckpoint { from: self.segments[0].base, upto: self.end, indexes: indexes.collect() };
+        let upto = self.damage.gap.as_ref().map_or(self.end, |gap| gap.offsets.start.min(self.end));
+        let checkpoint = TxnCheckpoint { from: self.segments[0].base, upto, indexes: indexes.collect() };
         let path = self.txn_checkpoint_path();
         self.side_writes.push(SideWrite::Replace { path, bytes: checkpoint.encode() });
     }
@@ -197,6 +198,7 @@ impl<D: Disk> Log<D> {
     fn set_transactions(&mut self, aborted: Vec<AbortedTxn>, producers: &mut Producers) {
         let transactions = producers.transactions_mut();
         transactions.set_aborts(aborted);
+        transactions.set_unknown_from(self.damage.gap.as_ref().map(|gap| gap.stable));
         self.transactions = Some(Box::new(transactions.clone()));
         producers.trim(self.start);
     }
@@ -224,7 +226,7 @@ impl<D: Disk> Log<D> {
                     aborted.extend(AbortedTxn::decode_all(entries));
                 }
                 _ => {
-                    verified_to = segment_base;
+                    verified_to = verified_to.min(segment_base);
                     break;
                 }
             }
@@ -240,14 +242,26 @@ impl<D: Disk> Log<D> {
             let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
             let file = self.segment_file(base)?;
             let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).salvaging(self.marks_of(base));
+            let (mut next, mut is_suspect) = (base, false);
             while let Some((at, head)) = walk.next()? {
+                let after = head.last_offset.saturating_add(1);
+                self.note_state_gap(next.max(start)..after.min(upto), |offset| transactions.last_stable_offset(offset));
+                next = after;
                 if head.is_transactional()
                     && head.base_offset >= start
                     && let Some((header, batch)) = walk.header_and_control_batch(at, &head)?
                 {
+                    is_suspect |= head.is_control() && crate::record::check(batch).is_err();
                     transactions.apply(&header, batch, head.base_offset);
                 }
             }
+            is_suspect |= walk.position() < size || (next < self.segment_end(i) && self.must_reach_next_segment(i));
+            if is_suspect && self.mark_for_replay(i)? {
+                return self.scan_aborts(from, upto, notes);
+            }
+            self.note_state_gap(next.max(start)..self.segment_end(i).min(upto), |offset| {
+                transactions.last_stable_offset(offset)
+            });
             if walk.position() < size {
                 let at = walk.position();
                 notes.push(format!("{}: segment {base} is corrupt at byte {at}: its later aborts are lost", self.dir));

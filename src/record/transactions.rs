@@ -94,6 +94,8 @@ pub(crate) struct Transactions {
     ended: VecDeque<EndedTxn>,
     /// In marker order.
     aborted: Vec<AbortedTxn>,
+    /// Damage in the log hides the outcome of transactions from this offset on.
+    unknown_from: Option<Offset>,
 }
 
 impl Transactions {
@@ -143,7 +145,12 @@ impl Transactions {
     pub(crate) fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         let replicated = self.ended.partition_point(|ended| ended.marker_offset < high_watermark);
         let unreplicated = self.ended.get(replicated).map(|ended| ended.first_offset);
-        unreplicated.into_iter().chain(self.first_open()).fold(high_watermark, Offset::min)
+        unreplicated.into_iter().chain(self.first_open()).chain(self.unknown_from).fold(high_watermark, Offset::min)
+    }
+
+    /// Keeps the last stable offset at or below `offset`.
+    pub(crate) fn set_unknown_from(&mut self, offset: Option<Offset>) {
+        self.unknown_from = offset;
     }
 
     /// Stops tracking the ended transactions whose marker is below `high_watermark`. Their aborts stay listed.

@@ -42,6 +42,11 @@ pub enum ScrubEvent {
         log: LogId,
         result: Result<(), RepairError>,
     },
+    /// The producer state of this generation was rebuilt around damage that is gone. Reopening the log completes it.
+    StateOutdated {
+        log: LogId,
+        generation: u32,
+    },
     Progress(ScrubProgress),
 }
 

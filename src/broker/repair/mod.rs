@@ -127,6 +127,7 @@ impl Repairs {
                 }
                 _ => {}
             },
+            ScrubEvent::StateOutdated { log, generation } => replicas.reload_producers(cx, log, generation),
             ScrubEvent::Progress(progress) => self.progress = progress,
         }
     }

@@ -85,9 +85,8 @@ impl Repairs {
                 count => format!(" ({count} ranges in all)"),
             };
             let (detail, hint) = if *log == META_LOG {
-                let hint = "do not restart this node until a snapshot has replaced the log; a metadata change, such as \
-                            `kq topic create`, causes one";
-                ("the metadata in memory is intact", hint.to_owned())
+                let (detail, hint) = metadata_advice(state.settings.cluster.zookeeper.is_some());
+                (detail, hint.to_owned())
             } else {
                 let command = format!("kq cluster scrub --topic {}", replicas.hosted(*log)?.name.topic);
                 let hint = match worst.state {
@@ -127,6 +126,17 @@ impl Repairs {
     }
 }
 
+/// What a damaged metadata log means, and what to do.
+fn metadata_advice(has_zookeeper: bool) -> (&'static str, &'static str) {
+    if has_zookeeper {
+        let hint = "stop this node, delete its __cluster_metadata-0 directory, and start it to write a new marker";
+        return ("it holds only a marker, and the metadata is in ZooKeeper", hint);
+    }
+    let hint = "do not restart this node until a snapshot has replaced the log; a metadata change, such as \
+                `kq topic create`, causes one";
+    ("the metadata in memory is intact", hint)
+}
+
 pub(super) fn log_name(replicas: &ReplicaManager, log: LogId) -> String {
     let other = if log == META_LOG { "the metadata log" } else { "a deleted log" };
     replicas.hosted(log).map_or_else(|| other.to_owned(), |hosted| hosted.name.dir_name())
@@ -148,4 +158,15 @@ pub(super) fn log_state(
     cx.state.log_change(Change { level, text, subject: &name, reason: state.describe().1 }, |line| {
         line.field("log", &name).field("first_offset", range.start).field("last_offset", range.end - 1)
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_quorum_is_promised_a_snapshot() {
+        assert!(metadata_advice(false).1.contains("snapshot"));
+        assert!(!metadata_advice(true).1.contains("snapshot"));
+    }
 }

@@ -34,6 +34,16 @@ impl ReplicaManager {
         }
     }
 
+    /// Reopens a log, so that its producer state includes the repaired batches.
+    pub(crate) fn reload_producers(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
+        if self.hosted(log).is_some_and(|hosted| hosted.generation == generation && hosted.open_replica().is_some()) {
+            let generation = self.prepare_reopen(log);
+            self.request_open(cx, log, generation);
+            self.update_role_index(cx, log);
+            self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
+        }
+    }
+
     pub(crate) fn is_recopying(&self, log: LogId) -> bool {
         self.hosted(log).is_some_and(|hosted| matches!(hosted.damage, Damage::Leaving(_) | Damage::Emptied))
     }

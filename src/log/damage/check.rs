@@ -97,7 +97,7 @@ impl<D: Disk> Log<D> {
             }
         }
         let (at, end) = (verifier.at, verifier.end);
-        let is_at_end = at.position >= end.position || at.offset >= end.offset;
+        let is_at_end = (at.position >= end.position && !verifier.must_reach_end) || at.offset >= end.offset;
         if let Indexes::Matched(offsets, times) = indexes {
             indexes = match marks.is_empty() && self.segments[i].indexed {
                 true => self.match_indexes(i, (offsets, times), &heads, is_at_end).unwrap_or(Indexes::Bad),
@@ -229,7 +229,8 @@ impl<D: Disk> Log<D> {
         let (segment, size) = (self.segments[i].base, u64::from(self.segments[i].size));
         let window = Window::new(self.segment_file(segment)?, size, chunk_bytes, bypasses_cache);
         let (at, end) = (Boundary::new(0, segment), Boundary::new(size, self.segment_end(i)));
-        Ok(Verifier { window, segment, at, end, marks: self.marks_of(segment), epochs })
+        let must_reach_end = self.must_reach_next_segment(i);
+        Ok(Verifier { window, segment, at, end, must_reach_end, marks: self.marks_of(segment), epochs })
     }
 
     /// Moves a new verifier to an indexed batch below `offset`, if the entry and the batch confirm each other.

@@ -8,7 +8,7 @@ use crate::log::deferred::DeferredIo;
 use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::log::names::{LOG, segment_path};
 use crate::log::partition::Log;
-use crate::log::segment::open_optional;
+use crate::log::segment::{SEGMENT_BYTES_MAX, open_optional};
 use crate::record::batch::{self, BatchHeader, HEADER_BYTES, LENGTH_OVERHEAD_BYTES};
 use crate::record::compact::filler;
 use crate::types::{Epoch, Offset};
@@ -51,11 +51,18 @@ impl<D: Disk> Log<D> {
         let outcome = Arc::new(OnceLock::new());
         let pending = PendingMend { mark: mark.clone(), outcome: Arc::clone(&outcome) };
         let is_compacted = self.config.compact || offsets.start < self.cleaned_to;
+        let i = self.segment_floor(mark.segment);
+        // The file may have been cut short, so the mark's size says nothing about its batches.
+        let may_grow = self.must_reach_next_segment(i) && mark.bytes.end == u64::from(self.segments[i].size);
         let (epochs, tail) = (self.batch_epochs(), self.unsynced_tail());
         let io = self.defer(move |disk: &D, dir: &str| {
             let result = disk.open(&segment_path(dir, mark.segment, LOG)).and_then(|file| {
                 let mended = match &mend {
-                    Mend::Repair(batches) => repair(&file, &mark, batches, &epochs, is_compacted)?,
+                    Mend::Repair(batches) => repair(&file, &mark, batches, &epochs, is_compacted, may_grow)?,
+                    Mend::GiveUp if may_grow => {
+                        let bytes = mark.bytes.start..mark.bytes.end.max(mark.bytes.start + PADDING_BYTES_MIN);
+                        give_up(disk, dir, &file, &Mark { bytes, ..mark.clone() }, &epochs)?
+                    }
                     Mend::GiveUp => give_up(disk, dir, &file, &mark, &epochs)?,
                 };
                 if mended.is_some() {
@@ -75,14 +82,19 @@ impl<D: Disk> Log<D> {
     pub(crate) fn commit_mend(&mut self, mark: &Mark, (position, offset): (u64, Offset), is_moving: bool) {
         let damage = &mut self.damage;
         let Some(at) = damage.marks.iter().position(|other| other == mark) else { return };
-        if position == mark.bytes.end {
+        if offset == mark.offsets.end {
             damage.marks.remove(at);
         } else {
             let left = &mut damage.marks[at];
-            (left.bytes.start, left.offsets.start) = (position, offset);
+            (left.bytes, left.offsets.start) = (position..position.max(mark.bytes.end), offset);
         }
         damage.mended.extend(is_moving.then_some(mark.segment));
         damage.is_due = true;
+        if let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == mark.segment) {
+            let grown = position.saturating_sub(u64::from(segment.size));
+            segment.size += grown as u32;
+            self.sizes_bytes += grown;
+        }
         self.read_positions.clear();
     }
 
@@ -92,7 +104,14 @@ impl<D: Disk> Log<D> {
     }
 }
 
-fn repair<F: DiskFile>(file: &F, mark: &Mark, bytes: &[u8], epochs: &[(Epoch, Offset)], is_compacted: bool) -> Mended {
+fn repair<F: DiskFile>(
+    file: &F,
+    mark: &Mark,
+    bytes: &[u8],
+    epochs: &[(Epoch, Offset)],
+    is_compacted: bool,
+    may_grow: bool,
+) -> Mended {
     let (mut offered, mut next) = (Vec::new(), mark.offsets.start);
     for (header, bytes) in batch::batches(bytes).map_while(Result::ok) {
         // Another epoch at the same offset means other records.
@@ -107,6 +126,15 @@ fn repair<F: DiskFile>(file: &F, mark: &Mark, bytes: &[u8], epochs: &[(Epoch, Of
         }
     }
     let mut chosen = contiguous(mark, &offered);
+    let position = mark.bytes.start + size_of_all(&chosen);
+    if may_grow
+        && position <= SEGMENT_BYTES_MAX
+        && (position >= mark.bytes.end || !reaches_end(mark, &chosen))
+        && let Some((last, _)) = chosen.last()
+    {
+        write_batches(file, mark, &chosen)?;
+        return Ok(Some((position, last.next_offset())));
+    }
     if end_of(mark, &chosen).is_none_or(|end| is_compacted && end != (mark.bytes.end, mark.offsets.end))
         || (size_of_all(&chosen) == mark.bytes.end - mark.bytes.start && !reaches_end(mark, &chosen))
     {
@@ -122,9 +150,14 @@ fn repair<F: DiskFile>(file: &F, mark: &Mark, bytes: &[u8], epochs: &[(Epoch, Of
         }
     }
     let Some(end) = end_of(mark, &chosen) else { return Ok(None) };
-    let parts: Vec<&[u8]> = chosen.iter().map(|(_, bytes)| *bytes).collect();
-    file.write_at(&parts, mark.bytes.start)?;
-    Ok(Some(end))
+    write_batches(file, mark, &chosen)?;
+    // Compaction has removed the offsets for which no bytes are left.
+    Ok(Some(if end.0 == mark.bytes.end { (end.0, mark.offsets.end) } else { end }))
+}
+
+fn write_batches<F: DiskFile>(file: &F, mark: &Mark, batches: &[Batch<'_>]) -> DiskResult<()> {
+    let parts: Vec<&[u8]> = batches.iter().map(|(_, bytes)| *bytes).collect();
+    file.write_at(&parts, mark.bytes.start)
 }
 
 fn size_of_all(batches: &[Batch<'_>]) -> u64 {

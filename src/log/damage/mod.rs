@@ -4,6 +4,7 @@
 //! stale line, or a file that an operator has restored, cannot make a mark cover the wrong bytes.
 
 mod check;
+mod gap;
 mod mend;
 mod verifier;
 
@@ -16,7 +17,6 @@ use super::names::{read_optional, remove_optional, replace_file};
 use super::partition::Log;
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
 use super::segment::Segment;
-use crate::planted::Flaw;
 use crate::types::Offset;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -24,7 +24,7 @@ use std::ops::Range;
 pub(super) const MARKS_FILE: &str = ".kq_damage";
 const MARKS_FILE_BYTES_MAX: usize = 256 << 20;
 
-/// Everything between two intact batches of a segment, or its ends. Neither range is empty.
+/// Everything between two intact batches of a segment, or its ends. `bytes` is empty if the file was cut there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub segment: Offset,
@@ -40,6 +40,7 @@ pub(super) struct Damage {
     pub is_kept: bool,
     /// Damage was found since the last compaction was planned.
     pub is_new: bool,
+    pub gap: Option<gap::StateGap>,
     /// The file is out of date.
     is_due: bool,
     /// Segments that were mended during a move, whose copy may have the damaged bytes.
@@ -58,7 +59,11 @@ impl<D: Disk> Log<D> {
 
     /// The marks that end after the log start offset.
     pub(crate) fn damaged_ranges(&self) -> impl Iterator<Item = Range<Offset>> {
-        self.damage.marks.iter().map(|mark| mark.offsets.clone()).filter(|offsets| offsets.end > self.start)
+        self.damaged_ranges_from(self.start)
+    }
+
+    pub(crate) fn damaged_ranges_from(&self, start: Offset) -> impl Iterator<Item = Range<Offset>> {
+        self.damage.marks.iter().map(|mark| mark.offsets.clone()).filter(move |offsets| offsets.end > start)
     }
 
     /// The segments to check in a copy of this log.
@@ -143,14 +148,27 @@ impl<D: Disk> Log<D> {
         self.damage.marks.iter().find(|mark| mark.segment == segment && mark.bytes.start == position)
     }
 
-    /// The marks that a reader must respect.
-    pub(super) fn barriers(&self) -> &[Mark] {
-        if Flaw::DamageServed.is_planted() { &[] } else { &self.damage.marks }
+    /// Whether segment `i` is closed and not known to be compacted, so that missing offsets at its end are damage.
+    pub(super) fn must_reach_next_segment(&self, i: usize) -> bool {
+        let is_compacted = self.config.compact || self.segments[i].base < self.cleaned_to;
+        self.damage.is_kept && !is_compacted && i + 1 < self.segments.len()
+    }
+
+    /// Fails if segment `i`, which has no batch at or after `offset`, was cut short.
+    pub(super) fn check_segment_end(&mut self, i: usize, offset: Offset) -> DiskResult<()> {
+        let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+        if offset.max(self.start) < self.segment_end(i)
+            && self.must_reach_next_segment(i)
+            && !verifier::looks_compacted(&self.segment_file(base)?, base, size)?
+        {
+            return Err(self.corruption_error(&format!("segment {base} ends before offset {offset}")));
+        }
+        Ok(())
     }
 
     /// The first mark that overlaps `offsets`.
     pub(super) fn first_barrier(&self, offsets: Range<Offset>) -> Option<&Mark> {
-        let mark = self.barriers().iter().find(|mark| mark.offsets.end > offsets.start)?;
+        let mark = self.damage.marks.iter().find(|mark| mark.offsets.end > offsets.start)?;
         (mark.offsets.start < offsets.end && !offsets.is_empty()).then_some(mark)
     }
 
@@ -167,6 +185,9 @@ impl<D: Disk> Log<D> {
         while let Some(mark) = self.mark_at(segment.base, u64::from(segment.size)).filter(|mark| mark.offsets.end <= to)
         {
             (segment.size, end) = (mark.bytes.end as u32, Some(mark.offsets.end));
+            if mark.bytes.is_empty() {
+                break;
+            }
         }
         end
     }

@@ -5,13 +5,15 @@
 
 use super::Mark;
 use crate::log::disk::{DiskFile, DiskResult};
-use crate::log::scanner::{BatchSummary, HEADER_BYTES};
+use crate::log::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
 use crate::record::batch;
 use crate::types::{Epoch, Offset};
 
 const HEADER: u64 = HEADER_BYTES as u64;
 /// A larger batch is read only if a header follows it, because a damaged length can claim a gigabyte.
 const TRUSTED_LENGTH_MAX: u32 = 16 << 20;
+/// The number of batches in which [`looks_compacted`] searches for a gap.
+const SAMPLED_BATCHES: usize = 256;
 
 /// The place between two batches.
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +71,8 @@ pub(super) struct Verifier<'a, F> {
     pub segment: Offset,
     pub at: Boundary,
     pub end: Boundary,
+    /// Offsets between the last batch and `end` are damage.
+    pub must_reach_end: bool,
     /// The segment's marks, which are not read again.
     pub marks: Vec<Mark>,
     /// Empty if the log has no leader epoch cache.
@@ -77,6 +81,20 @@ pub(super) struct Verifier<'a, F> {
 
 pub(super) fn epoch_at(epochs: &[(Epoch, Offset)], offset: Offset) -> Option<Epoch> {
     epochs[..epochs.partition_point(|(_, start)| *start <= offset)].last().map(|(epoch, _)| *epoch)
+}
+
+/// Whether a segment's first batches have gaps. Apache Kafka's compaction also leaves them between segments, and the
+/// topic's cleanup policy may have changed since.
+pub(super) fn looks_compacted<F: DiskFile>(file: &F, base: Offset, size: u64) -> DiskResult<bool> {
+    let (mut walk, mut next) = (BatchScanner::new(file, 0, size, HEADER_SCAN_BYTES), base);
+    for _ in 0..SAMPLED_BATCHES {
+        let Some((_, head)) = walk.next()? else { break };
+        if head.base_offset > next {
+            return Ok(true);
+        }
+        next = head.last_offset.saturating_add(1);
+    }
+    Ok(false)
 }
 
 impl<F: DiskFile> Verifier<'_, F> {
@@ -104,6 +122,13 @@ impl<F: DiskFile> Verifier<'_, F> {
             self.at = self.next_intact(from, limit)?;
             let (bytes, offsets) = (from.position..self.at.position, from.offset..self.at.offset);
             return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes, offsets })));
+        }
+        if self.must_reach_end && self.at.offset < self.end.offset {
+            let (size, offsets) = (self.end.position, self.at.offset..self.end.offset);
+            self.at = self.end;
+            if !looks_compacted(&self.window.file, self.segment, size)? {
+                return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes: size..size, offsets })));
+            }
         }
         Ok(None)
     }

@@ -4,6 +4,7 @@ mod compaction;
 mod crash;
 mod damage;
 mod lookup;
+mod repair;
 mod retention;
 mod seed;
 mod transactions;

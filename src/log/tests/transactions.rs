@@ -15,7 +15,7 @@ struct Replica {
     producers: Producers,
 }
 
-fn data(id: ProducerId, epoch: i16, key: &str) -> Vec<u8> {
+pub(super) fn data(id: ProducerId, epoch: i16, key: &str) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     builder.set_producer(id, epoch, 0);
     builder.set_transactional();
@@ -23,11 +23,11 @@ fn data(id: ProducerId, epoch: i16, key: &str) -> Vec<u8> {
     builder.finish()
 }
 
-fn commit(producer_id: ProducerId, producer_epoch: i16) -> Vec<u8> {
+pub(super) fn commit(producer_id: ProducerId, producer_epoch: i16) -> Vec<u8> {
     Marker { producer_id, producer_epoch, coordinator_epoch: 1, commit: true }.encode(0)
 }
 
-fn abort(producer_id: ProducerId, producer_epoch: i16) -> Vec<u8> {
+pub(super) fn abort(producer_id: ProducerId, producer_epoch: i16) -> Vec<u8> {
     Marker { producer_id, producer_epoch, coordinator_epoch: 1, commit: false }.encode(0)
 }
 

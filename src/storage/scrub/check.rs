@@ -39,6 +39,10 @@ impl Check {
     pub fn new(log: LogId, left: Range<Offset>, purpose: Purpose) -> Check {
         Check { log, purpose, left, cursor: None, is_complete: true }
     }
+
+    pub fn confirms_repair_of(&self, log: LogId) -> bool {
+        self.log == log && self.purpose == Purpose::Mended
+    }
 }
 
 impl<D: Disk> StorageManager<D> {

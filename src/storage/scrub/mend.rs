@@ -61,7 +61,7 @@ impl<D: Disk> StorageManager<D> {
                     let is_moving = self.move_targets.contains_key(&log);
                     self.log_mut(log).expect("a log with a layout is open").commit_mend(&mark, end, is_moving);
                     self.publish_damage(log);
-                    if end.0 == mark.bytes.end {
+                    if end.1 == mark.offsets.end {
                         self.queue_check(log, &mark.offsets, Purpose::Mended);
                         self.scrubber.wake(now);
                     }

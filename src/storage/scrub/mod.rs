@@ -38,6 +38,8 @@ pub(super) struct Scrubber {
     reported: BTreeMap<LogId, Option<Vec<DamagedRange>>>,
     /// When a failed read last caused a check, by log and segment.
     suspected: BTreeMap<(LogId, Offset), Millis>,
+    /// The logs whose producer state was rebuilt around damage, with the generation that has this state.
+    incomplete: BTreeMap<LogId, u32>,
     mends: Vec<mend::RunningMend>,
     progress: ScrubProgress,
 }
@@ -102,6 +104,9 @@ impl<D: Disk> StorageManager<D> {
             let logs: Vec<LogId> = self.scrubber.reported.keys().copied().collect();
             logs.into_iter().for_each(|log| self.publish_damage(log));
         }
+        if !self.scrubber.incomplete.is_empty() {
+            self.request_replays();
+        }
         if self.scrubber.wake_at.take_if(|at| *at <= now).is_some() {
             (0..self.dirs.len()).for_each(|dir| self.start_scrub_job(now, dir));
         }
@@ -113,8 +118,29 @@ impl<D: Disk> StorageManager<D> {
         if log != META_LOG {
             open.keep_damage();
         }
+        let has_gap = open.has_state_gap();
         if open.has_marks() || self.scrubber.reported.contains_key(&log) {
             self.scrubber.reported.insert(log, None);
+        }
+        if has_gap && let Some(generation) = self.entry(log).map(|entry| entry.generation) {
+            self.scrubber.incomplete.insert(log, generation);
+        }
+    }
+
+    /// Asks the node to reopen the logs whose producer state can now be completed.
+    fn request_replays(&mut self) {
+        for (log, generation) in std::mem::take(&mut self.scrubber.incomplete) {
+            let Some(entry) = self.entry(log).filter(|entry| entry.generation == generation) else { continue };
+            let is_ready = entry.unsynced_recovery.is_none()
+                && entry.log.as_ref().is_some_and(|open| !open.is_state_gap_damaged());
+            let dir = entry.dir;
+            // Reopening would end the check that indexes the repaired batches.
+            let DirScrubber { has_job, checks, .. } = &self.scrubber.dirs[dir];
+            if is_ready && !*has_job && !checks.iter().any(|check| check.confirms_repair_of(log)) {
+                self.send_scrub_event(ScrubEvent::StateOutdated { log, generation });
+            } else {
+                self.scrubber.incomplete.insert(log, generation);
+            }
         }
     }
 
@@ -125,7 +151,9 @@ impl<D: Disk> StorageManager<D> {
             // The node must learn first that the log is open.
             let (Some(open), None) = (&mut entry.log, &entry.unsynced_recovery) else { return };
             self.dirs[entry.dir].tasks.extend(open.defer_save_marks().map(Task::Deferred));
-            ranges.extend(open.damaged_ranges());
+            // A restart needs the damaged metadata until the new log start offset is checkpointed.
+            let start = entry.start.filter(|_| log == META_LOG).unwrap_or(open.start());
+            ranges.extend(open.damaged_ranges_from(start));
             has_marks = open.has_marks();
         }
         if self.scrubber.reported.remove(&log).flatten().as_ref() != Some(&ranges) {

@@ -140,6 +140,18 @@ fn recovery_and_truncation_keep_the_batches_after_unmarked_damage() {
 }
 
 #[test]
+fn the_repair_of_damage_that_a_replay_has_passed_outdates_the_state() {
+    let (mut h, intact) = Harness::filled();
+    h.disk.tamper(SEGMENT, |bytes| bytes[300..400].fill(0));
+    h.command(ScrubCommand::Verify { log: LOG, offsets: 3..4 });
+    let mut h = Harness::open(h.disk.power_cut_all_lost());
+    assert_eq!(h.answer, None);
+    h.repair(3..4, &intact[300..400]);
+    h.submit(Effect::Sync { log: LOG, generation: 0 });
+    assert_eq!(h.answer, Some(ScrubEvent::StateOutdated { log: LOG, generation: 0 }));
+}
+
+#[test]
 fn a_bad_index_is_rebuilt() {
     let (h, _) = Harness::filled();
     h.manager.close().unwrap();

@@ -1,0 +1,123 @@
+//! Rebuilds producer state from a snapshot and the batches after it.
+
+use super::disk::{Disk, DiskResult};
+use super::names::{SNAPSHOT, is_txn_file, read_optional, remove_optional, segment_path};
+use super::partition::Log;
+use super::recover::{Recovered, SNAPSHOT_BYTES_MAX, snapshot_offsets};
+use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use crate::record::batch;
+use crate::record::producer::Producers;
+use crate::types::{Offset, promotion_offset};
+use std::ops::Range;
+
+/// How far before a producer snapshot replay starts after a crash, to cover batches that clients may retry.
+const LOOK_BACK_BYTES: u64 = 8 << 20;
+/// The same after a clean shutdown, in which pending requests were answered.
+const LOOK_BACK_CLEAN_BYTES: u64 = 32 << 10;
+
+impl<D: Disk> Log<D> {
+    /// Rebuilds producer state from the newest valid snapshot and all later batches. Returns the offset from which
+    /// it replayed them: the state has no earlier aborts.
+    pub(super) fn load_producers(&mut self, found: &mut Recovered) -> DiskResult<Offset> {
+        loop {
+            if let Some(from) = self.replay_producers(found)? {
+                return Ok(from);
+            }
+            (found.producers, found.replayed_batches) = (Producers::new(), 0);
+        }
+    }
+
+    /// Returns `None` if it has marked new damage, and must start again.
+    fn replay_producers(&mut self, found: &mut Recovered) -> DiskResult<Option<Offset>> {
+        self.damage.gap = None;
+        let names = self.disk.list(&self.dir)?;
+        if names.iter().any(|name| is_txn_file(name)) {
+            self.transactions.get_or_insert_default();
+        }
+        let mut snapshots = snapshot_offsets(&names);
+        let mut from = self.segments[0].base;
+        while let Some(offset) = snapshots.pop() {
+            let path = segment_path(&self.dir, offset, SNAPSHOT);
+            if offset > self.end {
+                remove_optional(&self.disk, &path)?;
+                continue;
+            }
+            let bytes = read_optional(&self.disk, &path, SNAPSHOT_BYTES_MAX)?.unwrap_or_default();
+            match Producers::decode(&bytes) {
+                Ok(producers) => {
+                    (found.producers, from) = (producers, offset);
+                    break;
+                }
+                Err(why) => {
+                    found.notes.push(format!("deleting invalid producer snapshot {path}: {why}"));
+                    remove_optional(&self.disk, &path)?;
+                }
+            }
+        }
+        if from < self.segments[0].base && found.producers.first_open_txn().is_some() {
+            // Their markers may have been in the deleted segments. The replay reopens those that have batches left.
+            found.producers = found.producers.without_transactions();
+        }
+        // An Apache Kafka snapshot has only each producer's last batch, but earlier ones may still be retried.
+        let look_back = if found.scanned { LOOK_BACK_BYTES } else { LOOK_BACK_CLEAN_BYTES };
+        let (first, mut position) = self.position_before(from, look_back)?;
+        let mut older = Producers::new();
+        let mut promoted_at = promotion_offset(&self.epochs.entries);
+        for i in first..self.segments.len() {
+            let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
+            let mut walk = BatchScanner::new(&file, std::mem::take(&mut position), size, HEADER_SCAN_BYTES)
+                .salvaging(self.marks_of(self.segments[i].base));
+            let (mut next, mut is_suspect) = (self.segments[i].base, false);
+            while let Some((at, head)) = walk.next()? {
+                let after = head.last_offset.saturating_add(1);
+                self.replay_marks(next.max(from)..after, &mut found.producers);
+                next = after;
+                found.replayed_batches += u64::from(head.base_offset >= from);
+                if let Some(offset) = promoted_at.take_if(|offset| head.last_offset >= *offset) {
+                    older.forget_mirrored();
+                    if offset >= from {
+                        found.producers.forget_mirrored();
+                    }
+                }
+                if head.producer_id < 0 {
+                    continue;
+                }
+                if let Some((header, bytes)) = walk.header_and_control_batch(at, &head)? {
+                    is_suspect |= head.is_control() && batch::check(bytes).is_err();
+                    let producers = if head.base_offset < from { &mut older } else { &mut found.producers };
+                    producers.apply_batch(&header, bytes, header.base_offset, header.max_timestamp);
+                }
+            }
+            is_suspect |= walk.position() < size || (next < self.segment_end(i) && self.must_reach_next_segment(i));
+            if is_suspect && self.mark_for_replay(i)? {
+                return Ok(None);
+            }
+            self.replay_marks(next.max(from)..self.segment_end(i), &mut found.producers);
+        }
+        // Expired producers are kept here: the broker expires them, because it must know which they are.
+        found.producers.remember_earlier(&older);
+        Ok(Some(from))
+    }
+
+    fn replay_marks(&mut self, offsets: Range<Offset>, producers: &mut Producers) {
+        if self.note_state_gap(offsets, |offset| producers.last_stable_offset(offset)) {
+            // Their markers may be in the damage. The replay reopens those that have batches left.
+            *producers = producers.without_transactions();
+        }
+    }
+
+    /// The segment index and position of a batch at least `bytes` before `offset`, or of the log's first batch.
+    fn position_before(&mut self, offset: Offset, mut bytes: u64) -> DiskResult<(usize, u64)> {
+        let mut i = self.segment_floor(offset);
+        self.index_for_replay(i)?;
+        let mut position = self.first_batch(i, offset)?.map_or(u64::from(self.segments[i].size), |(at, _)| at);
+        while position < bytes && i > 0 {
+            bytes -= position;
+            i -= 1;
+            position = u64::from(self.segments[i].size);
+        }
+        self.index_for_replay(i)?;
+        let wanted = position.saturating_sub(bytes) as u32;
+        Ok((i, u64::from(self.segments[i].indexed_before(&self.disk, &self.dir, wanted, Offset::MAX)?)))
+    }
+}

@@ -1,0 +1,94 @@
+//! Logs that are opened with damage: their producer state, short segments, and damage below the log start offset.
+
+use super::transactions::{abort, commit, data};
+use super::*;
+use crate::log::{CheckStep, Mend};
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+const FIRST: &str = "topic-0/00000000000000000000.log";
+
+/// A log that was closed cleanly, with a snapshot at its end if `has_snapshot`.
+fn closed(batches: &[Vec<u8>], has_snapshot: bool) -> Model {
+    let mut model = Model::new(small());
+    model.append(batches).unwrap();
+    let producers = model.restart().producers;
+    if has_snapshot {
+        model.log.save_producers(model.log.end(), &producers.encode()).unwrap();
+    }
+    model
+}
+
+fn plain() -> Vec<u8> {
+    batch_of(&[(1, None, Some(&"v".repeat(400)))])
+}
+
+/// Opens the log as storage does, which keeps no marks for the metadata log.
+fn open(model: &mut Model, name: &LogName, opening: Opening) -> Recovered {
+    model.disk = model.disk.kill();
+    let suspects = (!name.topic_id.is_zero()).then(BTreeSet::new);
+    let (log, found) =
+        Log::open_with_marks(model.disk.clone(), name, model.config.clone(), opening, 0, suspects).unwrap();
+    model.log = log;
+    found
+}
+
+/// Repairs the first batch of a range.
+fn repair_first(model: &mut Model, range: Range<Offset>) {
+    let batch = model.batches[range.start as usize].1.clone();
+    let (pending, _io) = model.log.defer_mend(&range, Mend::Repair(batch)).unwrap();
+    model.log.run_deferred().unwrap();
+    model.log.commit_mend(&pending.mark, pending.outcome().unwrap().unwrap().unwrap(), false);
+}
+
+#[test]
+fn a_zeroed_abort_marker_holds_the_last_stable_offset_until_it_is_repaired() {
+    for clean in [true, false] {
+        let batches = [data(1, 0, "a"), abort(1, 0), data(1, 0, "b"), commit(1, 0)];
+        let mut model = closed(&batches, false);
+        assert!(model.disk.tamper(FIRST, |file| file[batches[0].len()..][..batches[1].len()].fill(0)));
+        let found = open(&mut model, &name(), Opening { clean, recovery_point: 4, log_start: 0 });
+        assert_eq!((found.end, found.producers.last_stable_offset(4)), (4, 0));
+        model.log.save_producers(4, &found.producers.encode()).unwrap();
+        assert!(model.log.snapshots().unwrap().is_empty());
+        repair_first(&mut model, 1..2);
+        let producers = model.log.reload_state().unwrap().producers;
+        assert_eq!((producers.last_stable_offset(4), producers.aborted(0, 4)), (4, vec![(1, 0)]));
+    }
+}
+
+#[test]
+fn a_closed_segment_that_was_cut_short_is_found_and_repaired() {
+    let size = plain().len();
+    for length in [0, size, size + 20, 2 * size + 100, 4 * size - 1] {
+        let mut model = closed(&vec![plain(); 100], true);
+        assert!(model.disk.tamper(FIRST, |file| file.truncate(length)));
+        open(&mut model, &name(), Opening { clean: true, recovery_point: 100, log_start: 0 });
+        let lost = Read { log: LogId(0), offset: 3, upto: 100, max_bytes: 1, at_least_one: true, skip_empty: false };
+        assert!(model.log.locate(&lost).is_err(), "{length}");
+        let step =
+            CheckStep { offsets: 0..4, cursor: None, bytes: 1 << 20, bypasses_cache: true, rebuilds_indexes: false };
+        for mark in model.log.read_snapshot(0).check_step(&step, &[]).unwrap().marks {
+            assert!(model.log.add_mark(mark));
+        }
+        for offset in (length / size) as Offset..4 {
+            repair_first(&mut model, offset..4);
+        }
+        assert_eq!(model.log.size_bytes(), 100 * size as u64);
+        model.check(&mut Rng(1));
+    }
+}
+
+#[test]
+fn damage_below_the_log_start_offset_is_harmless() {
+    let size = plain().len();
+    for name in [name(), LogName { topic_id: TopicId::ZERO, ..name() }] {
+        for (clean, recovery_point) in [(true, 4), (false, 4), (false, 0)] {
+            let mut model = closed(&vec![plain(); 4], false);
+            assert!(model.disk.tamper(FIRST, |file| file[size..2 * size].fill(0)));
+            let found = open(&mut model, &name, Opening { clean, recovery_point, log_start: 2 });
+            assert_eq!((found.end, found.damaged, model.log.damaged_ranges().count()), (4, false, 0));
+            assert_eq!(model.log.read_all().unwrap(), model.disk.image()[FIRST][2 * size..]);
+        }
+    }
+}
