@@ -62,7 +62,7 @@ pub(super) fn empty_response(request: &[u8]) -> Option<Vec<u8>> {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeHealthRequest, out: &mut Vec<Effect<'_>>) {
     let shown = |text: &str| -> Str<'static> { text.chars().take(TEXT_CHARS_MAX).collect::<String>().into() };
-    let problems = broker.problems().into_iter().take(PROBLEMS_MAX).map(|problem| HealthProblem {
+    let problems = broker.health_view().problems().into_iter().take(PROBLEMS_MAX).map(|problem| HealthProblem {
         node_id: problem.node,
         is_broker: broker.state.image.broker(problem.node).is_some(),
         kind: problem.kind.into(),

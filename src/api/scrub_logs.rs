@@ -87,9 +87,9 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ScrubLogsReq
     let response = ScrubLogsResponse {
         error_code: 0,
         incarnation_id: state.incarnation,
-        is_running: repairs.progress.is_running,
-        checked_bytes: repairs.progress.checked_bytes as i64,
-        total_bytes: repairs.progress.total_bytes as i64,
+        is_running: repairs.progress().is_running,
+        checked_bytes: repairs.progress().checked_bytes as i64,
+        total_bytes: repairs.progress().total_bytes as i64,
         ranges: ranges.take(RANGES_MAX).collect(),
     };
     cx.to.reply(&response, out);

@@ -5,6 +5,7 @@ use super::cluster::{ControllerRequest, NodeView};
 use super::coordinator::ShardRead;
 use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
 use super::remote::RemoteLogManager;
+use super::repair::{Repairs, ReplicaResult};
 use super::replica_manager::ReplicaManager;
 use super::share::dead_letter::DeadLetterJob;
 use super::share::{Attempt, CallResult, SharePartitionCall};
@@ -186,6 +187,20 @@ pub fn remote_call<T>(
         }
     }
     Box::new(RemoteCall(resume))
+}
+
+/// An operation that continues in [`Repairs`].
+pub(super) fn repair_call(
+    resume: impl FnOnce(&mut Repairs, &mut Cx<'_, '_>, &mut ReplicaManager, ReplicaResult) + Send + 'static,
+) -> Callback<ReplicaResult> {
+    struct RepairCall<F>(F);
+    impl<T, F: FnOnce(&mut Repairs, &mut Cx<'_, '_>, &mut ReplicaManager, T) + Send> Delayed<T> for RepairCall<F> {
+        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
+            let cx = cx!(broker, out);
+            (self.0)(&mut broker.repairs, cx, &mut broker.replicas, result);
+        }
+    }
+    Box::new(RepairCall(resume))
 }
 
 /// An operation whose result goes to the backups.

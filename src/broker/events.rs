@@ -8,7 +8,7 @@ use super::{Broker, ShareCoordinator, cx, write_markers};
 use crate::event::{DisconnectReason, Level, PeerChannel, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
 use crate::step::Effect;
-use crate::types::{Millis, NodeId, Offset};
+use crate::types::{ConnId, Millis, NodeId, Offset};
 
 impl Broker {
     /// Routes all pending events, and those that they cause.
@@ -132,6 +132,20 @@ impl Broker {
         }
     }
 
+    fn on_dir_health(&mut self, dir: usize, out: &mut Vec<Effect<'_>>) {
+        for leader in self.replicas.update_stalled_replicas(cx!(self, out)) {
+            // A new fetch session omits the stalled replicas, whose positions would bring them back into the ISR.
+            self.reset_channel(leader, PeerChannel::Fetch, out);
+        }
+        self.step_aside.on_dir_health(cx!(self, out), &mut self.metadata);
+        self.replicas.on_dir_space(cx!(self, out), dir);
+    }
+
+    /// Closes a connection whose client should ask another broker. Returns whether so.
+    pub(crate) fn close_if_stale(&mut self, conn: ConnId, out: &mut Vec<Effect<'_>>) -> bool {
+        self.step_aside.close_if_stale(&self.state, &self.replicas, conn, out)
+    }
+
     pub(crate) fn query_storage(
         &mut self,
         question: StorageQuery,
@@ -144,7 +158,12 @@ impl Broker {
 
     /// Submits a command to the local controller.
     pub(crate) fn command(&mut self, command: Command, operation: Callback<Option<Reply>>, out: &mut Vec<Effect<'_>>) {
-        self.deliver_health_report(&command, out);
+        if let Command::Heartbeat(heartbeat) = &command
+            && heartbeat.id == self.state.node
+        {
+            let report = self.cluster.reporter.report().clone();
+            self.metadata.on_health_report(cx!(self, out), heartbeat.id, heartbeat.epoch, report);
+        }
         self.metadata.submit(cx!(self, out), command, operation);
     }
 
@@ -156,7 +175,10 @@ impl Broker {
         operation: Callback<Option<Reply>>,
         out: &mut Vec<Effect<'_>>,
     ) {
-        self.prepare_health_report(&command);
+        if matches!(command, Command::Heartbeat(_)) {
+            let cx = cx!(self, out);
+            self.cluster.reporter.renew(cx, &self.replicas, &self.fetch, &self.repairs);
+        }
         if !self.state.settings.cluster.is_cluster() {
             return self.command(command, operation, out);
         }
@@ -219,7 +241,7 @@ impl Broker {
             PeerChannel::DeadLetters => {
                 let cx = cx!(self, out);
                 self.dead_letters.peers().on_disconnect(cx, node);
-                self.repairs.peers.on_disconnect(cx, node);
+                self.repairs.peers_mut().on_disconnect(cx, node);
             }
             PeerChannel::Markers => {
                 self.end_offsets.on_disconnect(node);

@@ -2,7 +2,11 @@
 //!
 //! A cause keeps its words while it lasts, so that `kq cluster health --watch` prints only changes.
 
-use super::Broker;
+use super::cluster::BrokerLifecycle;
+use super::context::Status;
+use super::fetch::Fetch;
+use super::repair::Repairs;
+use super::{MetadataLog, NodeState, ReplicaManager};
 use crate::health::{DirHealth, Problem};
 use crate::log::DiskSpace;
 use crate::metrics::{self, Sink};
@@ -46,15 +50,27 @@ impl DirProblem {
     }
 }
 
-impl Broker {
+/// The components whose state shows a node's health.
+pub(crate) struct HealthView<'a> {
+    pub state: &'a NodeState,
+    pub status: Status,
+    pub evidence: &'a Evidence,
+    pub lifecycle: &'a BrokerLifecycle,
+    pub replicas: &'a ReplicaManager,
+    pub metadata: &'a MetadataLog,
+    pub fetch: &'a Fetch,
+    pub repairs: &'a Repairs,
+}
+
+impl HealthView<'_> {
     /// This node's problems, and on the active controller those of demotion and healing. Warnings come last.
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let mut problems = self.dir_problems();
-        if self.state.settings.cluster.is_cluster() && self.status().is_ready() {
+        if self.state.settings.cluster.is_cluster() && self.status.is_ready() {
             problems.extend(self.contact_problems());
         }
-        problems.extend(self.repairs.problems(&self.state, &self.replicas));
-        problems.extend(self.health.registry_error.iter().map(|error| {
+        problems.extend(self.repairs.problems(self.state, self.replicas));
+        problems.extend(self.evidence.registry_error.iter().map(|error| {
             let cause = format!("the schema registry cannot read its topic: {error}");
             let hint = format!("run `kq topic describe {}`", self.state.internal.registry_topic);
             self.problem("registry_unavailable", cause, &hint)
@@ -72,7 +88,7 @@ impl Broker {
         self.replicas.is_isolated() || (cannot_write && self.last_in_service().is_some_and(|id| id != self.state.node))
     }
 
-    pub(crate) fn collect_health_metrics(&self, sink: &mut dyn Sink) {
+    pub(crate) fn collect_metrics(&self, sink: &mut dyn Sink) {
         // Each metric always has a series, so that a sum is 0 and not absent.
         let mut counts = BTreeMap::from([((false, "disk_stalled"), 0_u32), ((true, "disk_nearly_full"), 0)]);
         for problem in self.problems() {
@@ -91,7 +107,7 @@ impl Broker {
     /// The broker that stays in service with a stalled disk, because shared storage can stall all of them at once.
     /// The controller is the best choice, since one with a stalled disk steps down. Without a controller, all stay.
     fn last_in_service(&self) -> Option<NodeId> {
-        let controller = self.status().controller?;
+        let controller = self.status.controller?;
         let active = self.state.image.brokers().filter(|broker| broker.is_active());
         active.map(|broker| broker.id).min_by_key(|id| (*id != controller, *id))
     }
@@ -106,11 +122,11 @@ impl Broker {
     }
 
     fn synced_age_ms(&self, dir: &DirHealth) -> Millis {
-        dir.synced_at.or(self.health.watched_since).map_or(0, |at| self.state.now.saturating_sub(at).max(0))
+        dir.synced_at.or(self.evidence.watched_since).map_or(0, |at| self.state.now.saturating_sub(at).max(0))
     }
 
     fn dir_problems(&self) -> Vec<Problem> {
-        let (state, dirs, mut problems) = (&self.state, self.replicas.dirs(), Vec::new());
+        let (state, dirs, mut problems) = (self.state, self.replicas.dirs(), Vec::new());
         let repair = "`kq logs --level warn` shows the error; repair the disk and restart kqd";
         if dirs.incomplete {
             let cause = "a log directory has been offline since startup".to_owned();
@@ -143,7 +159,7 @@ impl Broker {
     }
 
     fn contact_problems(&self) -> Vec<Problem> {
-        let (state, cluster, mut problems) = (&self.state, &self.state.settings.cluster, Vec::new());
+        let (state, cluster, mut problems) = (self.state, &self.state.settings.cluster, Vec::new());
         if self.replicas.is_isolated() {
             let cause = "it is cut off from the controller and the other brokers".to_owned();
             let hint = "`kq cluster status` shows whether they run, and `kq cluster check` tests the network";
@@ -151,9 +167,9 @@ impl Broker {
         }
         let silence_ms_max = cluster.broker_session_timeout_ms.saturating_add(cluster.broker_heartbeat_interval_ms);
         // A dedicated controller sends no heartbeats, but forgets a leader that is silent.
-        let has_contact = match self.cluster.lifecycle.controller_contact_at().filter(|_| cluster.roles.broker) {
+        let has_contact = match self.lifecycle.controller_contact_at().filter(|_| cluster.roles.broker) {
             Some(at) => state.now.saturating_sub(at) <= silence_ms_max,
-            None => self.status().controller.is_some(),
+            None => self.status.controller.is_some(),
         };
         if !has_contact {
             let cause = "it has no contact with a controller".to_owned();

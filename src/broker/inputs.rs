@@ -105,9 +105,9 @@ timers! {
             let stalled = broker.dead_letters.stalled(cx!(broker, out), has_address);
             broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
         };
-        broker.repairs.peers.deadline() => if broker.repairs.peers.deadline().is_some() {
+        broker.repairs.peers().deadline() => if broker.repairs.peers().deadline().is_some() {
             let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
-            let stalled = broker.repairs.peers.stalled(cx!(broker, out), has_address);
+            let stalled = broker.repairs.peers().stalled(cx!(broker, out), has_address);
             broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
         };
         broker.end_offsets.next_destination().map(|_| broker.state.now) => {
@@ -243,6 +243,34 @@ impl Broker {
             self.cluster.channel.count_forwarding_failure(cx!(self, out), node);
         }
         self.on_channel_closed(node, channel, reason, out);
+    }
+
+    /// Reports at once that a directory has stalled, filled or recovered.
+    fn report_dir_changes(&mut self, out: &mut Vec<Effect<'_>>) {
+        let (node, epoch) = (self.state.node, self.cluster.lifecycle.broker_epoch());
+        if epoch < 0 {
+            return;
+        }
+        if !self.state.settings.cluster.is_cluster() {
+            // A standalone node sends no heartbeats.
+            let cx = cx!(self, out);
+            let report = self.cluster.reporter.build(cx, &self.replicas, &self.fetch, &self.repairs);
+            self.metadata.on_health_report(cx, node, epoch, report);
+        } else if self.cluster.reporter.has_dir_changes(&self.state, &self.replicas) {
+            self.cluster.lifecycle.expedite_heartbeat(self.state.now);
+        }
+    }
+
+    /// Checks the contact with the controller, the leaders and the followers, if that is due.
+    fn check_contact(&mut self, out: &mut Vec<Effect<'_>>) {
+        if !self.step_aside.is_due(self.state.now) || !self.step_aside.schedule_check(cx!(self, out)) {
+            return;
+        }
+        self.fetch.followers.check_contact();
+        let silent = self.fetch.fetcher.check_contact(&self.state.image, &self.replicas);
+        self.reset_channels(silent, PeerChannel::Fetch, out);
+        let cx = cx!(self, out);
+        self.step_aside.check_contact(cx, &mut self.replicas, &self.cluster.lifecycle, &self.metadata, &self.fetch);
     }
 
     fn fetch_timeout_ms(&self) -> Millis {

@@ -270,6 +270,19 @@ impl Broker {
         cursor.collect(&mut sources, sink)
     }
 
+    pub(crate) fn health_view(&self) -> health::HealthView<'_> {
+        health::HealthView {
+            state: &self.state,
+            status: self.status(),
+            evidence: &self.health,
+            lifecycle: &self.cluster.lifecycle,
+            replicas: &self.replicas,
+            metadata: &self.metadata,
+            fetch: &self.fetch,
+            repairs: &self.repairs,
+        }
+    }
+
     pub(crate) fn cache(&self) -> MetadataCache<'_> {
         MetadataCache { state: &self.state, replicas: &self.replicas, metadata: &self.metadata }
     }

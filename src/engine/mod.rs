@@ -111,7 +111,7 @@ impl Engine {
         let next = self.broker.collect_metrics(cursor, sink);
         if next.is_none() {
             self.mirrors.collect_metrics(&self.broker.state, &self.broker.replicas, sink);
-            self.broker.collect_health_metrics(sink);
+            self.broker.health_view().collect_metrics(sink);
         }
         next
     }

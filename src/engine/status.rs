@@ -44,12 +44,12 @@ impl<'e> Status<'e> {
 
     /// The problems that this node knows, with the warnings last.
     pub fn problems(&self) -> Vec<Problem> {
-        self.broker.problems()
+        self.broker.health_view().problems()
     }
 
     /// Whether the node is isolated or cannot write, so that clients should use the others.
     pub fn is_out_of_service(&self) -> bool {
-        self.broker.is_out_of_service()
+        self.broker.health_view().is_out_of_service()
     }
 
     /// Whether all logs are open. The broker may still be fenced.

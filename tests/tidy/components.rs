@@ -10,7 +10,7 @@ const ROUTING: [&str; 4] =
 /// Files that define how a delayed operation continues, which it does with the whole broker.
 const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
 
-const COMPONENTS: [&str; 24] = [
+const COMPONENTS: [&str; 27] = [
     "Backups",
     "BrokerLifecycle",
     "ClientMetricsManager",
@@ -22,6 +22,7 @@ const COMPONENTS: [&str; 24] = [
     "EndOffsetWaiters",
     "FollowerFetchSessions",
     "GroupCoordinator",
+    "HealthReporter",
     "LeadershipChecks",
     "MetadataLog",
     "Mirrors",
@@ -29,10 +30,12 @@ const COMPONENTS: [&str; 24] = [
     "Persister",
     "Purgatory",
     "RemoteLogManager",
+    "Repairs",
     "ReplicaFetcher",
     "ReplicaManager",
     "ShareCoordinator",
     "SharePartitionManager",
+    "StepAside",
     "TxnCoordinator",
     "TxnPeers",
 ];

@@ -56,7 +56,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         let mut frame = match &pending.body {
             RequestBody::Forwarded(frame) => frame.bytes.clone(),
             RequestBody::Command(command) => {
-                encode(command, &broker.state.cluster_id, &broker.cluster.reporter.report, pending.correlation_id)
+                encode(command, &broker.state.cluster_id, broker.cluster.reporter.report(), pending.correlation_id)
             }
             RequestBody::BackupReport(report) => {
                 request::<ReportBackup>(pending.correlation_id, &report_backup::request(report))

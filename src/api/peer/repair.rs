@@ -12,7 +12,7 @@ use crate::wire::Reader;
 const CHANNEL: PeerChannel = PeerChannel::DeadLetters;
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
-    while let Some((node, correlation_id, mut calls)) = broker.repairs.peers.next_request(broker.state.now) {
+    while let Some((node, correlation_id, mut calls)) = broker.repairs.peers_mut().next_request(broker.state.now) {
         let call = calls.next().expect("a request has one call");
         let body = RepairReplicaRequest {
             broker_id: call.caller,
@@ -31,16 +31,15 @@ pub(super) fn is_response(bytes: &[u8]) -> bool {
 }
 
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    let expected = broker.repairs.peers.expected(node).ok_or_else(|| "no request is in flight".to_owned());
+    let expected = broker.repairs.peers().expected(node).ok_or_else(|| "no request is in flight".to_owned());
     let decoded = match expected.and_then(|correlation_id| response::<RepairReplica>(!correlation_id, bytes)) {
         Ok(decoded) => decoded,
         Err(reason) => return broker.on_invalid_response(node, CHANNEL, &reason, out),
     };
     let code = ErrorCode::from_code(decoded.error_code);
     let cx = cx!(broker, out);
-    broker.repairs.peers.on_response(
-        cx,
-        node,
-        |_| if code.is_none() { Ok(decoded.batches.to_vec()) } else { Err(code) },
-    );
+    broker
+        .repairs
+        .peers_mut()
+        .on_response(cx, node, |_| if code.is_none() { Ok(decoded.batches.to_vec()) } else { Err(code) });
 }

@@ -88,7 +88,7 @@ struct FollowerSession {
 pub struct FollowerFetchSessions {
     by_node: BTreeMap<NodeId, FollowerSession>,
     last_session_id: i32,
-    pub(crate) contact: FollowerContact,
+    contact: FollowerContact,
 }
 
 impl FollowerFetchSessions {
@@ -134,6 +134,15 @@ impl FollowerFetchSessions {
     pub(crate) fn check_contact(&mut self) {
         let sessions = self.by_node.iter().map(|(node, follower)| (*node, (follower.session, follower.next_epoch)));
         self.contact.check(sessions.collect());
+    }
+
+    /// Whether a follower has recently sent a fetch.
+    pub(crate) fn is_fetching(&self, node: NodeId) -> bool {
+        self.contact.is_fetching(node)
+    }
+
+    pub(super) fn is_any_fetching(&self) -> bool {
+        self.contact.is_any_fetching()
     }
 
     /// Whether a follower waits for records of a log.

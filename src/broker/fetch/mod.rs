@@ -22,6 +22,6 @@ pub struct Fetch {
 impl Fetch {
     /// Whether any broker has recently sent a fetch or answered one.
     pub(crate) fn has_contact(&self) -> bool {
-        self.followers.contact.is_any_fetching() || self.fetcher.reaches_any_leader()
+        self.followers.is_any_fetching() || self.fetcher.reaches_any_leader()
     }
 }

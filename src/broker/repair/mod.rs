@@ -10,8 +10,8 @@ mod status;
 pub(crate) use serve::{Action, ReplicaCall, ReplicaResult};
 pub use status::RangeState;
 
-use super::purgatory::{Callback, Delayed};
-use super::{Broker, Cx, META_LOG, MetadataLog, PeerQueue, RemoteLogManager, ReplicaManager, cx};
+use super::continuation::repair_call;
+use super::{Cx, META_LOG, MetadataLog, PeerQueue, RemoteLogManager, ReplicaManager};
 use crate::event::Level;
 use crate::health::DamagedRange;
 use crate::step::{Effect, RepairError, ScrubCommand, ScrubEvent, ScrubProgress};
@@ -30,9 +30,9 @@ pub(crate) struct Repairs {
     due: BTreeSet<(Millis, LogId)>,
     running: BTreeMap<LogId, Operation>,
     /// Shares the dead-letter channel, which also carries records.
-    pub peers: PeerQueue<ReplicaCall>,
+    peers: PeerQueue<ReplicaCall>,
     server: serve::Server,
-    pub progress: ScrubProgress,
+    progress: ScrubProgress,
     /// The ranges whose damage has ended since an operator last started a pass.
     resolved: VecDeque<(LogId, DamagedRange, RangeState)>,
     repaired_ranges: u64,
@@ -87,6 +87,18 @@ enum Operation {
 }
 
 impl Repairs {
+    pub fn peers(&self) -> &PeerQueue<ReplicaCall> {
+        &self.peers
+    }
+
+    pub fn peers_mut(&mut self) -> &mut PeerQueue<ReplicaCall> {
+        &mut self.peers
+    }
+
+    pub fn progress(&self) -> ScrubProgress {
+        self.progress
+    }
+
     #[inline]
     pub fn deadline(&self) -> Option<Millis> {
         self.due.first().filter(|_| self.running.len() < RUNNING_MAX).map(|(at, _)| *at)
@@ -229,18 +241,4 @@ fn send(cx: &mut Cx<'_, '_>, command: ScrubCommand) {
 /// The longest pause between two rounds, and the time that passing obstacles are given.
 fn patience_ms(cx: &Cx<'_, '_>) -> Millis {
     cx.settings.cluster.broker_session_timeout_ms.max(1)
-}
-
-/// An operation that continues in [`Repairs`].
-fn repair_call(
-    resume: impl FnOnce(&mut Repairs, &mut Cx<'_, '_>, &mut ReplicaManager, ReplicaResult) + Send + 'static,
-) -> Callback<ReplicaResult> {
-    struct RepairCall<F>(F);
-    impl<T, F: FnOnce(&mut Repairs, &mut Cx<'_, '_>, &mut ReplicaManager, T) + Send> Delayed<T> for RepairCall<F> {
-        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
-            let cx = cx!(broker, out);
-            (self.0)(&mut broker.repairs, cx, &mut broker.replicas, result);
-        }
-    }
-    Box::new(RepairCall(resume))
 }

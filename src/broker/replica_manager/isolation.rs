@@ -46,7 +46,7 @@ impl ReplicaManager {
             let Some(hosted) = self.hosted(log) else { continue };
             // A follower does not repeat its position in an idle partition.
             let is_fetching = |(node, at): (NodeId, Millis)| {
-                fetch.followers.contact.is_fetching(node) && (at >= since || fetch.followers.is_pending(node, log))
+                fetch.followers.is_fetching(node) && (at >= since || fetch.followers.is_pending(node, log))
             };
             let is_cut_off = match &hosted.state {
                 State::Online(leader) if contact != MetadataContact::Current => {
