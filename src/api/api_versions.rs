@@ -144,6 +144,7 @@ fn send_response(
     };
     // Java clients 3.3 to 3.8 fail on a minimum level of 0 (KAFKA-17011). Clients that support it send v4.
     let is_advertised = |f: &Feature| to.version >= 4 || f.min > 0;
+    let stale = broker.may_mislead_clients().then_some(STALE_METADATA);
     let supported = |f: Feature| SupportedFeatureKey { name: f.name.into(), min_version: f.min, max_version: f.max };
     let finalized = |f: Feature| {
         let level = f.level(&broker.state.image);
@@ -152,13 +153,16 @@ fn send_response(
     let response = ApiVersionsResponse {
         error_code: code.code(),
         api_keys,
-        supported_features: SUPPORTED.iter().copied().filter(is_advertised).map(supported).collect(),
+        supported_features: SUPPORTED.iter().copied().filter(is_advertised).chain(stale).map(supported).collect(),
         finalized_features_epoch: broker.metadata.metadata_end(),
         finalized_features: SUPPORTED.iter().copied().map(finalized).filter(|f| f.max_version_level > 0).collect(),
         ..Default::default()
     };
     to.reply(&response, out);
 }
+
+/// Advertised while this broker's metadata may be stale, so that kq's client asks another broker.
+pub(crate) const STALE_METADATA: Feature = Feature { name: "kq.metadata.stale", min: 1, max: 1 };
 
 /// KIP-511's rule for client software names and versions: letters and digits, with dashes and dots only inside.
 fn is_valid_software_name(name: &str) -> bool {

@@ -105,7 +105,7 @@ timers! {
             let stalled = broker.dead_letters.stalled(cx!(broker, out), has_address);
             broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
         };
-        broker.repairs.peers().deadline() => if broker.repairs.peers().deadline().is_some() {
+        broker.repairs.peers().deadline() => {
             let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
             let stalled = broker.repairs.peers().stalled(cx!(broker, out), has_address);
             broker.reset_channels(stalled, PeerChannel::DeadLetters, out);

@@ -283,6 +283,10 @@ impl Broker {
         }
     }
 
+    pub(crate) fn may_mislead_clients(&self) -> bool {
+        self.step_aside.may_mislead_clients(&self.state, &self.replicas)
+    }
+
     pub(crate) fn cache(&self) -> MetadataCache<'_> {
         MetadataCache { state: &self.state, replicas: &self.replicas, metadata: &self.metadata }
     }

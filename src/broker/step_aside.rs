@@ -99,7 +99,7 @@ impl StepAside {
         is_stuck
     }
 
-    fn may_mislead_clients(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
+    pub fn may_mislead_clients(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
         (self.is_metadata_stalled || replicas.is_cut_off())
             && state.image.brokers().any(|broker| broker.id != state.node)
     }

@@ -1,7 +1,7 @@
 //! Protocol state of one connection: version negotiation and matching of responses to requests.
 
 use super::ClientError;
-use crate::api::api_versions::{ApiVersionsV5, v5::ApiVersionsRequest};
+use crate::api::api_versions::{ApiVersionsV5, STALE_METADATA, v5::ApiVersionsRequest};
 use crate::api::{Api, read_throttle_time_ms};
 use crate::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response};
@@ -42,6 +42,7 @@ pub struct Connection {
     software: (String, String),
     next_correlation_id: i32,
     versions: Option<BTreeMap<i16, Version>>,
+    has_stale_metadata: bool,
     pending: VecDeque<Pending>,
 }
 
@@ -89,6 +90,7 @@ impl Connection {
             software: (software.0.into(), software.1.into()),
             next_correlation_id: 0,
             versions: None,
+            has_stale_metadata: false,
             pending: VecDeque::new(),
         }
     }
@@ -128,6 +130,7 @@ impl Connection {
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {
                 self.versions = Some(versions);
+                self.has_stale_metadata = response.supported_features.iter().any(|f| f.name == STALE_METADATA.name);
                 Ok(Handshake::Ready)
             }
             ErrorCode::UnsupportedVersion if request_version > 0 => {
@@ -136,6 +139,12 @@ impl Connection {
             }
             code => Err(ClientError::Refused(code)),
         }
+    }
+
+    /// Whether the broker has said that its metadata may be stale.
+    #[doc(hidden)]
+    pub fn has_stale_metadata(&self) -> bool {
+        self.has_stale_metadata
     }
 
     /// The broker's supported versions by API key, or `None` before negotiation.

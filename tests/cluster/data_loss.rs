@@ -93,7 +93,7 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
         let log = dir.join(format!("node{damaged}/data/{TOPIC}-0/{:020}.log", 0));
         let mut bytes = std::fs::read(&log).unwrap();
         let middle = bytes.len() / 2;
-        bytes[middle] ^= 1;
+        bytes[middle..].fill(0);
         std::fs::write(&log, bytes).unwrap();
         brokers = start_all(&dir, at);
         let read = wait_for_full_isr(&brokers).client().read_all(TOPIC, 0);

@@ -454,6 +454,20 @@ impl Kafka {
         }
     }
 
+    /// Connects to a broker whose metadata is current, among a few that a stale one names.
+    fn open_other_than(&self, mut stale: Link) -> Option<Link> {
+        let until = || {
+            Instant::now() + (self.deadline.saturating_duration_since(Instant::now()) / 8).min(Duration::from_secs(1))
+        };
+        let answer = stale
+            .call::<Metadata>(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }, until())
+            .ok()?;
+        answer.read().ok()?.brokers.iter().take(FALLBACK_BROKERS_MAX).find_map(|broker| {
+            let link = Link::open(&broker.host, u16::try_from(broker.port).ok()?, &self.settings, until()).ok()?;
+            (!link.connection().has_stale_metadata()).then_some(link)
+        })
+    }
+
     fn open_seed(&self) -> Result<Link, Failure> {
         let mut failures: Vec<Failure> = Vec::new();
         // A long-running command may outlive its bootstrap servers, so also try a few known brokers, different ones
@@ -470,6 +484,11 @@ impl Kafka {
             let share = self.deadline.saturating_duration_since(now) / (behind + 1);
             let until = if behind == 0 { self.deadline } else { now + share.min(self.settings.connect_timeout) };
             match Link::open(host, *port, &self.settings, until) {
+                Ok(link) if link.connection().has_stale_metadata() => {
+                    return self
+                        .open_other_than(link)
+                        .map_or_else(|| Link::open(host, *port, &self.settings, self.deadline), Ok);
+                }
                 Ok(link) => return Ok(link),
                 Err(failure) if failure.is_authentication() => return Err(failure),
                 Err(failure) => failures.push(failure),

@@ -258,7 +258,7 @@ impl MetadataLog {
 
     pub fn tick_quorum(&mut self, cx: &mut Cx<'_, '_>) {
         if self.controller.deadline().is_some_and(|at| at <= cx.now) {
-            self.controller.tick(cx.now);
+            self.tick_controller(cx);
             cx.emit(Event::DriveQuorum);
         }
         if self.controller.token_deadline().is_some_and(|at| at <= cx.now) {

@@ -102,6 +102,16 @@ impl Controller {
         UNCLEAN_INTERVAL_MS
     }
 
+    /// Whether a session has just timed out, and all other brokers are silent too. This node is more likely at fault.
+    pub(crate) fn is_unreached(&self, now: Millis) -> bool {
+        let timeout_ms = self.settings.cluster.broker_session_timeout_ms;
+        let others = self.live_sessions().filter(|(id, _)| *id != self.node);
+        let silences: Vec<Millis> = others.map(|(_, session)| now.saturating_sub(session.last_contact)).collect();
+        silences.len() > 1
+            && silences.iter().all(|ms| (timeout_ms / 2..=timeout_ms + PAUSE_THRESHOLD_MS).contains(ms))
+            && silences.iter().any(|ms| *ms >= timeout_ms)
+    }
+
     /// Fences brokers whose sessions have expired.
     pub(super) fn expire_sessions(&mut self, now: Millis) {
         let Some(earliest) = self.session_deadline().filter(|at| *at <= now) else { return };

@@ -41,7 +41,7 @@ pub(super) struct ReceivedReport {
 pub(super) struct FaultHistory {
     /// Since when its followers have failed to reach it while its heartbeats arrived.
     pub suspected_since: Option<Millis>,
-    /// Outlasts the reports, because no follower contacts a broker that leads nothing.
+    /// Lasts until a follower reaches it again, or its mark ends.
     pub is_unreachable: bool,
     pub slow_since: Option<Millis>,
     pub good_since: Option<Millis>,

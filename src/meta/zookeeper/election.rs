@@ -3,6 +3,10 @@
 use super::znodes;
 use super::{Candidacy, Claim, Level, NodeId, Purpose, Term, ZkMetadataLog, ZkResponse, term_of};
 use crate::event::{ZkCreateMode, ZkOp};
+use crate::types::Millis;
+
+/// The least time between two abstentions, as a multiple of their duration.
+const ABSTENTION_INTERVAL: Millis = 10;
 
 impl ZkMetadataLog {
     /// The current controller, if known.
@@ -34,13 +38,25 @@ impl ZkMetadataLog {
 
     /// Resigns as controller and stops being a candidate, before this node stops.
     pub fn hand_over(&mut self) {
-        self.candidacy = Candidacy::Leaving;
+        (self.candidacy, self.abstains_until) = (Candidacy::Leaving, None);
         if let Some(claim) = self.claim.filter(|claim| claim.verified) {
             self.stop_writing();
             let check = ZkOp::Check { path: znodes::EPOCH.to_owned(), version: claim.version };
             let delete = ZkOp::Remove { path: znodes::CONTROLLER.to_owned() };
             self.write(Purpose::Resign, vec![check, delete]);
         }
+    }
+
+    /// Resigns, and leaves the next election to the others for `wait_ms`. Returns false if it has done so recently: they
+    /// are then really down.
+    pub(crate) fn abstain(&mut self, now: Millis, wait_ms: Millis) -> bool {
+        if self.active().is_none() || self.abstained_at.is_some_and(|at| now - at < wait_ms * ABSTENTION_INTERVAL) {
+            return false;
+        }
+        self.log(Level::Warn, "resigning as controller: no other broker reaches this node (hint: check its listener)");
+        self.hand_over();
+        (self.abstained_at, self.abstains_until) = (Some(now), Some(now + wait_ms));
+        true
     }
 
     /// On the active controller, watches the znodes of these active brokers for deletion.

@@ -60,6 +60,8 @@ pub struct ZkMetadataLog {
     /// When the connection to ZooKeeper was lost.
     disconnected_since: Option<Millis>,
     candidacy: Candidacy,
+    abstained_at: Option<Millis>,
+    abstains_until: Option<Millis>,
     /// The last seen holder of `/controller`.
     controller: Option<NodeId>,
     claim: Option<Claim>,
@@ -151,6 +153,8 @@ impl ZkMetadataLog {
             session: None,
             disconnected_since: None,
             candidacy: Candidacy::NotYet,
+            abstained_at: None,
+            abstains_until: None,
             controller: None,
             claim: None,
             resync_at: None,
@@ -198,12 +202,18 @@ impl ZkMetadataLog {
 
     /// When [`ZkMetadataLog::tick`] is next due.
     pub fn deadline(&self) -> Option<Millis> {
-        self.resync_at
+        self.resync_at.into_iter().chain(self.abstains_until).min()
     }
 
-    /// Fires the retry timer if it is due.
+    /// Fires the timers that are due.
     pub fn tick(&mut self, now: Millis) {
         self.now = now;
+        if self.abstains_until.take_if(|at| *at <= now).is_some() {
+            // The resignation may still be under way, so the old claim must not become active again.
+            self.step_down();
+            self.candidacy = Candidacy::NotYet;
+            self.become_candidate();
+        }
         if self.resync_at.is_some_and(|at| at <= now) {
             self.resync_at = None;
             if let Some(session) = self.session {
@@ -365,6 +375,9 @@ impl ZkMetadataLog {
                 self.check_controller();
             }
             (Purpose::Resign, Ok(_) | Err(Missing | Version)) => {
+                if self.abstains_until.is_some() {
+                    self.step_down();
+                }
                 self.claim = None;
                 self.check_controller();
             }

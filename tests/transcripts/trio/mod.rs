@@ -30,7 +30,14 @@ const IDS: [NodeId; 3] = [1, 2, 3];
 
 /// Starts three nodes and waits until they are ready.
 fn cluster() -> World {
-    let mut world = World::new(&IDS);
+    cluster_with("")
+}
+
+/// A broker that is left alone keeps serving for a whole test.
+const LONG_SESSIONS: &str = "broker.session.timeout.ms=600000\n";
+
+fn cluster_with(properties: &str) -> World {
+    let mut world = World::with_properties(&IDS, properties);
     let up = world.run(10_000, |world| IDS.iter().all(|id| world.is_ready(*id)));
     assert!(up, "{:#?}", world.log_lines);
     world
@@ -302,7 +309,7 @@ fn acknowledged_records_survive_a_leader_failure() {
 #[test]
 fn unreplicated_offset_commits_are_limited() {
     const PARTITIONS: i32 = 2_000;
-    let mut world = cluster();
+    let mut world = cluster_with(LONG_SESSIONS);
     assert_eq!(world.create(1, "t", PARTITIONS, 1), ErrorCode::None);
     world.await_leader(1, "t", 1);
     world.commit(1, "g", "t", 1);

@@ -141,7 +141,7 @@ fn rule_9_the_latest_offset_does_not_go_back() {
 #[test]
 fn a_possibly_stale_leader_does_not_make_consumers_reset_their_offsets() {
     // The consumer has read further on a newer leader and then fetches from the old one again.
-    let mut world = cluster();
+    let mut world = super::cluster_with(super::LONG_SESSIONS);
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.await_leader(1, "t", 3);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
