@@ -1,7 +1,7 @@
 //! Rolls the active segment, in two steps so that a worker can create the files.
 
 use super::deferred::Deferred;
-use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
+use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, TIME_INDEX, segment_path};
 use super::partition::{Log, create_segment};
 use super::scanner::{BatchScanner, HEADER_BYTES};
@@ -89,6 +89,14 @@ impl<D: Disk> Log<D> {
 
     /// Returns the work that creates the next segment's files. Call [`Log::finish_roll`] before the next append.
     pub(crate) fn begin_roll(&mut self) -> PendingRoll<D> {
+        self.begin_roll_with(|_, _| false)
+    }
+
+    /// Like [`Log::begin_roll`]. A failure to create the files is retried while `remedy` returns true.
+    pub(crate) fn begin_roll_with(
+        &mut self,
+        remedy: impl Fn(&D, &DiskError) -> bool + Send + 'static,
+    ) -> PendingRoll<D> {
         if let Some(roll) = &self.pending_roll {
             return Arc::clone(roll);
         }
@@ -103,11 +111,19 @@ impl<D: Disk> Log<D> {
             if let Some(file) = oversized {
                 file.set_len(u64::from(old_size))?;
             }
-            let index = open_or_create(&disk, &segment_path(&dir, old_base, INDEX))?;
-            let time_index = open_or_create(&disk, &segment_path(&dir, old_base, TIME_INDEX))?;
-            // This is the last fallible step: once the new file exists, further appends must go to it.
-            let next = create_segment(&disk, &dir, base, &config)?;
-            Ok(RollFiles { index, time_index, next, preallocated: config.preallocate })
+            let create = || -> DiskResult<RollFiles<D::File>> {
+                let index = open_or_create(&disk, &segment_path(&dir, old_base, INDEX))?;
+                let time_index = open_or_create(&disk, &segment_path(&dir, old_base, TIME_INDEX))?;
+                // This is the last fallible step: once the new file exists, further appends must go to it.
+                let next = create_segment(&disk, &dir, base, &config)?;
+                Ok(RollFiles { index, time_index, next, preallocated: config.preallocate })
+            };
+            loop {
+                match create() {
+                    Err(error) if remedy(&disk, &error) => {}
+                    created => break created,
+                }
+            }
         });
         self.pending_roll = Some(Arc::clone(&roll));
         roll

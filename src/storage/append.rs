@@ -119,7 +119,7 @@ impl<D: Disk> StorageManager<D> {
         if error.kind != DiskErrorKind::Full {
             self.disk_failed(dir, error);
         }
-        self.sample_space_after(dir, error);
+        self.make_room_after(dir, error);
         storage_error(error)
     }
 

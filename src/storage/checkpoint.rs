@@ -78,6 +78,10 @@ impl<D: Disk> StorageManager<D> {
         if result.is_watch_only && !self.dirs[dir].online {
             return;
         }
+        if !result.advanced_starts.is_empty() || !result.released.is_empty() {
+            // Freeing the space may have taken a part of the reserve file.
+            self.sample_space(dir);
+        }
         let sync_error = result.failure.as_ref().map(storage_error);
         let checkpoint_error = result.failure.clone().or_else(|| result.checkpoint_failure.clone());
         for error in &result.deferred_errors {

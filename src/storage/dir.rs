@@ -4,7 +4,7 @@ use super::delete::Removal;
 use super::flush::{Flusher, LogOffset, Task};
 use super::ignore_missing;
 use super::recover::OpenJob;
-use super::reserve::{Reserve, release_file};
+use super::reserve::{Purpose, Reserve, make_room, release_file};
 use super::wal::{self, Background};
 use crate::event::StorageError;
 use crate::log::checkpoint::{
@@ -103,6 +103,7 @@ impl<D: Disk> LogDir<D> {
         new_meta: Option<MetaProperties>,
         accepts_damage: bool,
     ) -> DiskResult<Self> {
+        make_room(&disk, Purpose::Writing);
         drop_untrusted_cache(&disk)?;
         let replayed = match wal::replay(&disk, accepts_damage) {
             Err(error) if error.kind == DiskErrorKind::Full && release_file(&disk).is_ok() => {

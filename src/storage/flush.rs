@@ -11,6 +11,7 @@ use super::ignore_missing;
 use super::job::SharedJob;
 use super::probe::Probe;
 use super::recover::OpenJob;
+use super::reserve::{Purpose, make_room, release_part};
 use super::truncate::TruncatedLog;
 use super::wal::{Limits, Request, RoundReport, WriteAheadLog};
 use super::write::WriteJob;
@@ -181,6 +182,14 @@ impl<D: Disk> FlushJob<D> {
         if result.failure.is_none() {
             result.failure = self.in_use.ensure(disk).err();
         }
+        let frees_space = self.tasks.iter().any(|task| match task {
+            Task::LogStarts { advanced, .. } => !advanced.is_empty(),
+            _ => matches!(task, Task::Delete(..)),
+        });
+        if frees_space && result.failure.is_none() {
+            // Producer snapshots and renames get only one attempt.
+            make_room(disk, Purpose::Freeing);
+        }
         let mut has_probe = false;
         for task in self.tasks {
             match task {
@@ -242,7 +251,13 @@ impl<D: Disk> FlushJob<D> {
         if result.failure.is_none() {
             let starts = log_starts.map(|starts| (LOG_STARTS, starts));
             let mut files = starts.iter().chain(&checkpoints);
-            result.checkpoint_failure = files.try_for_each(|(name, offsets)| write_offsets(disk, name, offsets)).err();
+            let write = |name: &str, offsets: &Offsets| loop {
+                match write_offsets(disk, name, offsets) {
+                    Err(error) if frees_space && release_part(disk, &error) => {}
+                    written => break written,
+                }
+            };
+            result.checkpoint_failure = files.try_for_each(|(name, offsets)| write(name, offsets)).err();
         }
         truncations.into_iter().for_each(|log| result.truncate(log));
         // Writing a checkpoint syncs the log directory, so its IO errors are reported only once as well.

@@ -217,6 +217,7 @@ impl<D: Disk> StorageManager<D> {
                 }
                 Ok((open, opened)) => self.install(log, generation, dir, open, opened),
                 Err(error) => {
+                    self.make_room_after(dir, &error);
                     self.disk_failed(dir, &error);
                     self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_error(&error)) });
                 }

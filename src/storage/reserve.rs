@@ -1,7 +1,8 @@
 //! Keeps the space that freeing a full disk needs.
 //!
 //! A directory counts as full below `log.dir.reserve.bytes`, and the node then refuses producers. Other programs ignore
-//! that, so each directory also has a preallocated file, which is released when almost nothing is left.
+//! that, so each directory also has a preallocated file, which is released in parts as operations need them: whatever
+//! is released early goes to the program that fills the disk.
 
 use super::StorageManager;
 use super::batch::PendingAppend;
@@ -13,6 +14,10 @@ use crate::types::Millis;
 const RESERVE_FILE: &str = ".kq_reserve";
 const FILE_BYTES_MIN: u64 = 2 << 20;
 const FILE_BYTES_MAX: u64 = 8 << 20;
+/// The free space that XFS may need to create a file.
+const WORKING_BYTES: u64 = 1 << 20;
+/// What is released before an operation is tried again.
+const PART_BYTES: u64 = 512 << 10;
 /// The least that is appended between two samples.
 const SAMPLE_BYTES_MIN: u64 = 64 << 10;
 /// How often a full directory is sampled within `log.dir.stall.timeout.ms`.
@@ -27,6 +32,8 @@ pub(super) struct Reserve {
     file_bytes: Option<u64>,
     /// Less than half of the reserve is left.
     is_low: bool,
+    /// A write that may use the first half of the file has failed since the last job began.
+    is_needed: bool,
     is_sampling: bool,
     /// The running sample may be outdated.
     samples_again: bool,
@@ -38,6 +45,7 @@ pub(super) struct SpaceJob<D: Disk> {
     dir: usize,
     disk: D,
     reserve_bytes: u64,
+    is_needed: bool,
     file_bytes: Option<u64>,
 }
 
@@ -50,24 +58,36 @@ pub(super) struct SpaceSample {
 impl<D: Disk> SpaceJob<D> {
     /// Errors are left to the directory's other work, and the next sample tries again.
     pub fn run(self) -> SpaceSample {
-        let sample = || self.disk.space().ok().flatten().map(|space| space.without(self.disk.privileged_bytes()));
-        let (mut space, mut file_bytes) = (sample(), self.file_bytes);
+        if self.is_needed {
+            make_room(&self.disk, Purpose::Writing);
+        }
+        // Other workers shorten the file. The length of one that an earlier process left proves no allocation.
+        let length = |known| self.disk.open(RESERVE_FILE).and_then(|file| file.len()).unwrap_or(known);
+        let (mut space, mut file_bytes) = (sample(&self.disk), self.file_bytes.map(length));
         if let Some(bytes) = space.and_then(|space| due_file_bytes(space, self.reserve_bytes, file_bytes)) {
             let resized = if bytes == 0 { release_file(&self.disk) } else { allocate_file(&self.disk, bytes) };
-            (space, file_bytes) = (sample(), resized.is_ok().then_some(bytes));
+            (space, file_bytes) = (sample(&self.disk), resized.is_ok().then_some(bytes));
         }
         SpaceSample { dir: self.dir, space, file_bytes }
     }
 }
 
+fn sample<D: Disk>(disk: &D) -> Option<DiskSpace> {
+    disk.space().ok().flatten().map(|space| space.without(disk.privileged_bytes()))
+}
+
+fn default_file_bytes(space: DiskSpace) -> u64 {
+    (space.total_bytes / 100).clamp(FILE_BYTES_MIN, FILE_BYTES_MAX)
+}
+
 /// The size that the file has to be given, if any. It is at most half of the reserve, so that its release admits no
 /// producers.
 fn due_file_bytes(space: DiskSpace, reserve_bytes: u64, current: Option<u64>) -> Option<u64> {
-    let bytes = (space.total_bytes / 100).clamp(FILE_BYTES_MIN, FILE_BYTES_MAX).min(reserve_bytes / 2);
-    if space.usable_bytes < bytes / 2 || bytes == 0 {
+    let bytes = default_file_bytes(space).min(reserve_bytes / 2);
+    if bytes == 0 {
         (current != Some(0)).then_some(0)
     } else {
-        (space.usable_bytes >= 4 * bytes && current.is_none_or(|current| current == 0)).then_some(bytes)
+        (space.usable_bytes >= 4 * bytes && current.is_none_or(|current| current < bytes)).then_some(bytes)
     }
 }
 
@@ -81,6 +101,39 @@ fn allocate_file<D: Disk>(disk: &D, bytes: u64) -> DiskResult<()> {
 /// Truncates the file, because XFS frees the blocks of a removed one only later. ext4 needs the sync to reuse them.
 pub(super) fn release_file<D: Disk>(disk: &D) -> DiskResult<()> {
     super::ignore_missing(disk.open(RESERVE_FILE).and_then(|file| file.set_len(0).and_then(|()| file.sync())))
+}
+
+/// What a part of the file is released for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Leaves half of the file.
+    Writing,
+    /// A trim, retention or a deletion, which may use all of it.
+    Freeing,
+}
+
+/// Releases as much as is missing to create a file.
+pub(super) fn make_room<D: Disk>(disk: &D, purpose: Purpose) {
+    if let Some(space) = sample(disk).filter(|space| space.usable_bytes < WORKING_BYTES) {
+        let kept_bytes = if purpose == Purpose::Writing { default_file_bytes(space) / 2 } else { 0 };
+        shorten_file(disk, WORKING_BYTES - space.usable_bytes, kept_bytes);
+    }
+}
+
+/// Releases a part after an operation that frees space has failed. Returns whether to try it again.
+pub(super) fn release_part<D: Disk>(disk: &D, error: &DiskError) -> bool {
+    // A lack of file descriptors has the same kind.
+    error.kind == DiskErrorKind::Full
+        && sample(disk).is_some_and(|space| space.usable_bytes < FILE_BYTES_MAX)
+        && shorten_file(disk, PART_BYTES, 0)
+}
+
+/// Returns whether anything was released. Errors are left to the operation that needs the space.
+fn shorten_file<D: Disk>(disk: &D, by_bytes: u64, kept_bytes: u64) -> bool {
+    let Ok(file) = disk.open(RESERVE_FILE) else { return false };
+    let Ok(before) = file.len() else { return false };
+    let after = before.saturating_sub(by_bytes).max(kept_bytes);
+    after < before && file.set_len(after).and_then(|()| file.sync()).is_ok()
 }
 
 impl<D: Disk> StorageManager<D> {
@@ -117,6 +170,14 @@ impl<D: Disk> StorageManager<D> {
         }
     }
 
+    /// Makes room for the next attempt of a failed write. A directory that counts as full gets only those that may use
+    /// the reserve, such as the writes of internal topics.
+    pub(super) fn make_room_after(&mut self, dir: usize, error: &DiskError) {
+        let state = &mut self.dirs[dir];
+        state.reserve.is_needed |= state.health.is_full && error.kind == DiskErrorKind::Full;
+        self.sample_space_after(dir, error);
+    }
+
     pub(super) fn sample_due_space(&mut self, now: Millis) {
         for dir in 0..self.dirs.len() {
             if self.dirs[dir].reserve.sample_at.take_if(|at| *at <= now).is_some() {
@@ -125,27 +186,29 @@ impl<D: Disk> StorageManager<D> {
         }
     }
 
-    fn sample_space(&mut self, dir: usize) {
+    pub(super) fn sample_space(&mut self, dir: usize) {
         let state = &mut self.dirs[dir];
         let Some(space) = state.health.space.filter(|_| state.online) else { return };
         state.reserve.samples_again = std::mem::replace(&mut state.reserve.is_sampling, true);
         if !state.reserve.samples_again {
             let reserve_bytes = self.healing.reserve_of(space.total_bytes);
-            let job = SpaceJob { dir, disk: state.disk.clone(), reserve_bytes, file_bytes: state.reserve.file_bytes };
+            let (is_needed, file_bytes) = (std::mem::take(&mut state.reserve.is_needed), state.reserve.file_bytes);
+            let job = SpaceJob { dir, disk: state.disk.clone(), reserve_bytes, is_needed, file_bytes };
             self.spawn(Worker::Roller(dir), Work::Space(job));
         }
     }
 
     pub(super) fn space_job_done(&mut self, now: Millis, SpaceSample { dir, space, file_bytes }: SpaceSample) {
         let state = &mut self.dirs[dir];
-        let is_released = file_bytes == Some(0) && state.reserve.file_bytes > Some(0);
+        let is_released = file_bytes.is_some() && file_bytes < state.reserve.file_bytes;
         (state.reserve.is_sampling, state.reserve.file_bytes) = (false, file_bytes);
         if let Some(space) = space.or(state.health.space) {
             self.apply_sample(now, dir, space);
         }
         if is_released && self.dirs[dir].health.is_full {
             let path = self.dirs[dir].path.display();
-            self.report(Level::Warn, format!("released {path}/{RESERVE_FILE}, because the disk has no other space"));
+            let message = format!("released a part of {path}/{RESERVE_FILE}, because the disk has no other space");
+            self.report(Level::Warn, message);
         }
         if self.dirs[dir].reserve.samples_again {
             self.sample_space(dir);
@@ -192,15 +255,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_is_released_on_a_full_disk_and_returns_with_space() {
+    fn the_file_is_kept_on_a_full_disk_and_returns_with_space() {
         const MIB: u64 = 1 << 20;
         let due = |free: u64, reserve: u64, current| {
             due_file_bytes(DiskSpace { total_bytes: 100 * MIB, usable_bytes: free * MIB }, reserve * MIB, current)
         };
         assert_eq!(due(50, 4, None), Some(2 * MIB));
         assert_eq!(due(3, 4, Some(2 * MIB)), None);
-        assert_eq!(due(0, 4, Some(2 * MIB)), Some(0));
-        assert_eq!(due(0, 4, None), Some(0), "an earlier process may have left it");
+        assert_eq!(due(0, 4, Some(2 * MIB)), None);
+        assert_eq!(due(8, 4, Some(MIB)), Some(2 * MIB));
         assert_eq!(due(5, 4, Some(0)), None);
         assert_eq!(due(8, 4, Some(0)), Some(2 * MIB));
         assert_eq!(due(50, 0, Some(2 * MIB)), Some(0));

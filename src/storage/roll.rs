@@ -3,9 +3,10 @@
 
 use super::hold::{Awaited, Held};
 use super::job::{Work, Worker};
+use super::reserve::release_part;
 use super::{StorageManager, storage_error};
 use crate::event::Appended;
-use crate::log::{Disk, DiskErrorKind};
+use crate::log::{Disk, DiskError, DiskErrorKind};
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::collections::VecDeque;
@@ -18,17 +19,23 @@ impl<D: Disk> StorageManager<D> {
         }
         let clock = self.record_clock;
         let Ok((dir, open)) = self.open_log(log, generation) else { return };
+        // A roll for compaction alone frees nothing.
+        let frees_space = open.config().delete || !open.config().compact;
         match open.must_roll_for_cleaning(now, clock, upto) {
             // Cleaning reports a failed mark.
-            Ok(true) if self.dirs[dir].mark_in_use().is_ok() => self.start_roll(log, generation),
+            Ok(true) if self.dirs[dir].mark_in_use().is_ok() => self.spawn_roll(log, generation, frees_space),
             Ok(_) => {}
             Err(error) => self.disk_failed(dir, &error),
         }
     }
 
     pub(super) fn start_roll(&mut self, log: LogId, generation: u32) {
+        self.spawn_roll(log, generation, false);
+    }
+
+    fn spawn_roll(&mut self, log: LogId, generation: u32, frees_space: bool) {
         let Ok((dir, open)) = self.open_log(log, generation) else { return };
-        let files = open.begin_roll();
+        let files = open.begin_roll_with(move |disk: &D, error: &DiskError| frees_space && release_part(disk, error));
         let id = self.holds.begin(log, generation, Awaited::Roll);
         self.spawn(Worker::Roller(dir), Work::Roll { log, id, files });
     }
@@ -50,6 +57,7 @@ impl<D: Disk> StorageManager<D> {
                 // Later appends then fail too, because they do not start at the log end offset.
                 if let Some(Held::Appends(failed)) = held.pop_front_if(|first| matches!(first, Held::Appends(_))) {
                     self.holds.forget(&failed);
+                    self.make_room_after(dir, &error);
                     self.out.inputs.push(Input::Appended { log, generation, result: Err(storage_error(&error)) });
                 }
                 // The node itself logs an append that failed for lack of space, and cleaning tries again.

@@ -1,10 +1,11 @@
 //! The log manager with one stalled log directory, whose jobs run only when a test lets them.
 
+use super::reserve::{Purpose, make_room};
 use super::{Job, LogDir, Pass, StorageManager, Worker};
 use crate::config::BrokerSettings;
 use crate::event::{LogName, Tombstones};
 use crate::log::memory::MemoryDisk;
-use crate::log::{DiskErrorKind, LogConfig};
+use crate::log::{Disk, DiskErrorKind, DiskFile, LogConfig};
 use crate::record::builder::Builder;
 use crate::record::compress::Codec;
 use crate::step::{Effect, Input};
@@ -152,6 +153,39 @@ fn a_failed_roll_fails_the_appends_that_wait_for_it() {
     harness.produce(SLOW, 1);
     while harness.run_stalled_job() {}
     assert_eq!(harness.synced(SLOW), 2);
+}
+
+#[test]
+fn the_first_trim_frees_a_disk_that_another_program_keeps_filling() {
+    let mut harness = Harness::new();
+    harness.produce(SLOW, 0);
+    harness.drain();
+    let disk = harness.slow_disk.clone();
+    let reserve = disk.create(".kq_reserve").unwrap();
+    reserve.set_len(8 << 20).unwrap();
+    let fill = || {
+        disk.set_capacity(Some(1 << 30));
+        let free = disk.space().unwrap().unwrap().usable_bytes;
+        disk.set_capacity(Some((1 << 30) - free));
+    };
+
+    fill();
+    harness.submit(Effect::Trim { log: SLOW, generation: 0, start: 1 });
+    harness.drain();
+    assert!(harness.inputs.iter().any(|input| matches!(input, Input::Trimmed { result: Ok(1), .. })));
+    assert_eq!(reserve.len().unwrap(), 7 << 20);
+
+    for _ in 0..10 {
+        fill();
+        make_room(&disk, Purpose::Writing);
+    }
+    assert_eq!(reserve.len().unwrap(), 1 << 20, "other writes leave the last part");
+
+    harness.submit(Effect::Retain { log: SLOW, generation: 0, upto: 1, tombstones: Tombstones::Stay });
+    // As on XFS, the roll cannot create a file.
+    disk.fail_change(1, DiskErrorKind::Full);
+    harness.drain();
+    assert_eq!(harness.offsets_of(".log"), [1]);
 }
 
 #[test]

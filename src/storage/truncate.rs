@@ -90,6 +90,7 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn truncated(&mut self, truncated: Box<TruncatedLog<D>>, outcome: DiskResult<()>) {
         let TruncatedLog { log, generation, dir, ref open, truncation, .. } = *truncated;
         if let Err(error) = outcome {
+            self.make_room_after(dir, &error);
             self.disk_failed(dir, &error);
             if self.deleting.contains_key(&open.name().dir_name()) {
                 return self.discard(dir, open.name().clone());
