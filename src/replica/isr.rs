@@ -13,6 +13,8 @@ use crate::types::{Epoch, Millis, NodeId, Offset};
 
 /// A follower that fetches less often than this is not considered nearly caught up.
 const NEARLY_CAUGHT_UP_MS: Millis = 1_000;
+/// The wait before a refused follower is proposed again. It doubles with each refusal.
+const BACKOFF_MS: Millis = 50;
 
 /// The partition state from the controller, as needed by the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,6 +64,9 @@ pub(super) struct Progress {
     /// another change is in flight, or it has yet to reach the high watermark, which would otherwise always stay ahead
     /// of it.
     joining: bool,
+    /// The wait after the controller's latest refusal to add it, or 0.
+    backoff_ms: Millis,
+    may_join_at: Millis,
 }
 
 impl Progress {
@@ -75,11 +80,16 @@ impl Progress {
             leader_end_at_fetch: (-1, Millis::MIN),
             nearly_caught_up: false,
             joining: false,
+            backoff_ms: 0,
+            may_join_at: Millis::MIN,
         }
     }
 
     /// Records a fetch at `offset`. `end` is the leader's log end offset.
     fn fetched(&mut self, now: Millis, broker_epoch: i64, offset: Offset, end: Offset) {
+        if broker_epoch > self.broker_epoch {
+            self.end_backoff();
+        }
         // It has reached the leader's log end as of its previous fetch.
         let reached_previous_end = offset >= self.leader_end_at_fetch.0 && self.leader_end_at_fetch.0 >= 0;
         if offset >= end || reached_previous_end {
@@ -90,6 +100,10 @@ impl Progress {
             || (reached_previous_end && now.saturating_sub(self.leader_end_at_fetch.1) <= NEARLY_CAUGHT_UP_MS);
         (self.leader_end_at_fetch, self.fetched, self.broker_epoch) = ((end, now), offset, broker_epoch);
         self.start = self.start.max(0);
+    }
+
+    fn end_backoff(&mut self) {
+        (self.backoff_ms, self.may_join_at) = (0, Millis::MIN);
     }
 
     fn is_behind(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {
@@ -306,13 +320,19 @@ impl Isr {
                 isr.push((*node, follower.map_or(-1, |f| f.broker_epoch)));
             }
         }
+        // A refusal does not name the replica, so a refused one is proposed alone and cannot keep another out.
+        let (kept, mut has_refused) = (isr.len(), false);
         for follower in self.followers.iter_mut().filter(|f| !members.contains(&f.node)) {
             let may = follower.start >= at.start
+                && at.now >= follower.may_join_at
+                && !has_refused
+                && (follower.backoff_ms == 0 || isr.len() == kept)
                 && !follower.is_behind(at.now, at.lag_max_ms, at.end)
                 && may_join(follower.node, follower.broker_epoch);
             let joins = may && follower.fetched >= floor;
             follower.joining = if joins { busy } else { may && follower.nearly_caught_up };
             if joins {
+                has_refused = follower.backoff_ms > 0;
                 isr.push((follower.node, follower.broker_epoch));
             }
         }
@@ -336,6 +356,7 @@ impl Isr {
                 *follower = Progress { joining: false, ..*known };
             }
             if members.contains(&follower.node) && !self.members.contains(&follower.node) {
+                follower.end_backoff();
                 // It may have removed itself from the ISR, so its earlier progress must not hold back the high
                 // watermark.
                 (follower.nearly_caught_up, follower.leader_end_at_fetch, follower.caught_up_at) =
@@ -353,6 +374,20 @@ impl Isr {
         (self.partition_epoch, self.members, self.pending) = (partition_epoch, isr, None);
         self.followers.iter_mut().for_each(|follower| follower.joining = false);
         true
+    }
+
+    /// Makes the followers that a refused proposal would have added wait and fetch again. Returns when each wait ends.
+    pub(super) fn back_off(&mut self, now: Millis, proposal: &IsrChange, max_ms: Millis) -> Vec<Millis> {
+        let mut ends = Vec::new();
+        for f in &mut self.followers {
+            if !self.members.contains(&f.node) && proposal.isr.contains(&(f.node, f.broker_epoch)) {
+                (f.fetched, f.nearly_caught_up, f.joining) = (-1, false, false);
+                f.backoff_ms = f.backoff_ms.saturating_mul(2).min(max_ms).max(BACKOFF_MS);
+                f.may_join_at = now.saturating_add(f.backoff_ms);
+                ends.push(f.may_join_at);
+            }
+        }
+        ends
     }
 
     /// Handles a proposal that was rejected or whose outcome is unknown.

@@ -455,6 +455,11 @@ impl Leader {
         (refused, self.advance())
     }
 
+    /// Delays the followers that the controller has refused to add. Returns when each may be proposed again.
+    pub(crate) fn back_off(&mut self, now: Millis, proposal: &IsrChange, max_ms: Millis) -> Vec<Millis> {
+        if proposal.leader_epoch == self.epoch { self.isr.back_off(now, proposal, max_ms) } else { Vec::new() }
+    }
+
     /// Applies new partition metadata in which this node is still the leader, possibly in a new leader epoch. Stale
     /// metadata is ignored.
     pub fn assigned(&mut self, now: Millis, assignment: &Assignment) -> Moved {

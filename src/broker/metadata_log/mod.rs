@@ -504,6 +504,7 @@ impl MetadataLog {
                 continue;
             }
             let data = meta::encode_records(cx.now, records);
+            self.controller.begin_commit_wait(cx.now);
             let proposed = self.log.as_mut().and_then(|log| log.propose(data).ok());
             match proposed {
                 Some(at) => self.in_flight = Some(at),
@@ -554,6 +555,7 @@ impl MetadataLog {
         let decoded = match self.backlog.pop_front_if(|_| cx.status.logs_loaded())? {
             CommittedItem::Entry(entry) if self.in_flight == Some((entry.index, entry.term)) => {
                 self.in_flight = None;
+                self.controller.end_commit_wait(cx.now);
                 let committed = self.controller.commit_batch(entry.index as Offset + 1);
                 let (records, replies) = committed.expect("the batch in flight belongs to the controller");
                 Ok((entry.index, Committed::Records { records, replies }))

@@ -128,6 +128,15 @@ impl ReplicaManager {
                 leader.isr_accepted(leader_epoch, partition_epoch, isr)
             }
             Err(code) => {
+                // Each such refusal writes a metadata record, which may arrive first and end the proposal.
+                if code == ErrorCode::IneligibleReplica {
+                    let ends = leader.back_off(cx.now, proposed, cx.settings.cluster.broker_session_timeout_ms);
+                    if !ends.is_empty() {
+                        // The rest of the change need not wait.
+                        self.proposals.due.insert(log);
+                    }
+                    self.proposals.retries.extend(ends.into_iter().map(|at| (at, log)));
+                }
                 let (refused, moved) = leader.isr_rejected(proposed, code);
                 match refused {
                     Refused::Late => {}

@@ -76,6 +76,15 @@ impl Controller {
         self.sessions = self.state.brokers().map(|broker| (broker.id, session(broker))).collect();
     }
 
+    pub(super) fn extend_sessions(&mut self, now: Millis, ms: Millis) {
+        for session in self.sessions.values_mut() {
+            session.last_contact = session.last_contact.saturating_add(ms).min(now);
+            if let Some(at) = &mut session.reconnect_deadline {
+                *at = at.saturating_add(ms).min(now.saturating_add(RECONNECT_GRACE_MS));
+            }
+        }
+    }
+
     fn expires(&self, session: &Session) -> Millis {
         let silent = session.last_contact.saturating_add(self.settings.cluster.broker_session_timeout_ms.max(1));
         session.reconnect_deadline.map_or(silent, |reconnect| reconnect.min(silent))

@@ -11,6 +11,7 @@ mod alter;
 mod backup;
 mod brokers;
 mod command;
+mod commit_wait;
 pub(crate) mod cordon;
 mod demotion;
 mod dirs;
@@ -116,6 +117,8 @@ pub struct Controller {
 struct InFlightBatch {
     records: Vec<MetadataRecord>,
     replies: Vec<(u64, Reply)>,
+    /// When the timers stop, unless the batch is committed first.
+    overdue_at: Option<Millis>,
 }
 
 impl Controller {
@@ -237,6 +240,9 @@ impl Controller {
             return;
         }
         self.now = now;
+        if self.is_commit_overdue(now) {
+            return;
+        }
         self.expire_sessions(now);
         self.apply_initial_users();
         if self.unclean_at.is_some_and(|at| at <= now) {
@@ -255,7 +261,7 @@ impl Controller {
 
     /// When [`Controller::tick`] is due next.
     pub fn deadline(&self) -> Option<Millis> {
-        if !self.active {
+        if !self.active || self.is_commit_overdue(self.now) {
             return None;
         }
         [self.session_deadline(), self.balance_at, self.unclean_at, self.healer.due_at].into_iter().flatten().min()
@@ -268,7 +274,7 @@ impl Controller {
             return None;
         }
         let records = std::mem::take(&mut self.pending_records);
-        let flight = InFlightBatch { records, replies: std::mem::take(&mut self.pending_replies) };
+        let flight = InFlightBatch { records, replies: std::mem::take(&mut self.pending_replies), overdue_at: None };
         Some(&self.in_flight.insert(flight).records)
     }
 

@@ -188,6 +188,25 @@ fn rule_11_proposals_carry_the_broker_epochs_of_the_fetches() {
 }
 
 #[test]
+fn a_refused_follower_waits_longer_each_time_and_keeps_no_other_out() {
+    let alone = |partition_epoch| assignment(3, partition_epoch, &[1, 2, 3], &[1]);
+    let mut leader = Leader::new(0, LogId(1), 1, &alone(5), opened(0, &[]), 0, Durability::Disk);
+    let propose = |leader: &mut Leader, now| {
+        leader.fetched_by(now, 2, 7, 0).expect("a replica");
+        leader.fetched_by(now, 3, 7, 0).expect("a replica");
+        leader.isr_change(now, LAG_MS, &all_eligible)
+    };
+    let both = propose(&mut leader, 0).expect("both have caught up");
+    leader.assigned(0, &alone(6));
+    assert_eq!(leader.back_off(0, &both, 1_000), [50, 50]);
+    assert_eq!(propose(&mut leader, 49), None);
+    let first = propose(&mut leader, 50).expect("the wait is over");
+    leader.assigned(50, &alone(7));
+    assert_eq!(leader.back_off(50, &first, 1_000), [150]);
+    assert_eq!(propose(&mut leader, 50).expect("3 is next").isr, [(1, -1), (3, 7)]);
+}
+
+#[test]
 fn measured_only_fetches_in_the_current_epoch_count() {
     let mut leader = leader_of_three(0);
     write(&mut leader, 10);

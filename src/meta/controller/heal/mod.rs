@@ -88,6 +88,12 @@ impl Controller {
         }
     }
 
+    /// Keeps the last `ms` from counting towards the delay.
+    pub(super) fn postpone_healing(&mut self, now: Millis, ms: Millis) {
+        self.healer.faults.values_mut().for_each(|since| *since = since.saturating_add(ms).min(now));
+        self.healer.due_at = self.healer.due_at.map(|at| at.max(now));
+    }
+
     /// Runs one slice of a pass if it is due. Returns the amount of work.
     pub(super) fn tick_healer(&mut self, now: Millis) -> usize {
         let Some(due_at) = self.healer.due_at.filter(|at| *at <= now) else { return 0 };
@@ -97,7 +103,7 @@ impl Controller {
         let late_ms = now.saturating_sub(due_at);
         if late_ms > session_ms {
             // This process was paused, and a broker could not come back meanwhile.
-            self.healer.faults.values_mut().for_each(|since| *since = since.saturating_add(late_ms).min(now));
+            self.postpone_healing(now, late_ms);
         }
         if !settings.is_enabled {
             self.healer = Healer::default();
