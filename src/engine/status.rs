@@ -90,6 +90,12 @@ impl<'e> Status<'e> {
         Some((leader.epoch, leader.generation))
     }
 
+    /// The end offset of the metadata that this node has applied.
+    #[doc(hidden)]
+    pub fn metadata_end(&self) -> i64 {
+        self.broker.metadata.metadata_end()
+    }
+
     /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.
     pub fn deferred_request_bytes(&self) -> usize {
         self.broker.connections.bytes()

@@ -117,7 +117,9 @@ impl ReplicaManager {
             return Ok(());
         }
         let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch, protocol };
-        let checked = verified.transpose().and_then(|guard| self.check_transactional(cx, log, producer, guard));
+        // A suspended leader may have asked a former coordinator. That error would keep the producer retrying here.
+        let verified = self.check_not_suspended(log).and(verified.transpose());
+        let checked = verified.and_then(|guard| self.check_transactional(cx, log, producer, guard));
         let Some(Ok(leader)) = self.hosted_mut(log).map(|hosted| hosted.leader_mut()) else { return checked };
         if checked.is_err_and(ErrorCode::is_retriable) {
             leader.record_retriable_rejection(cx.now, batch);

@@ -27,6 +27,9 @@ const WATCH_MS: Millis = 1_100;
 const SERVICE_MS: Millis = 4_000;
 /// How long writes may fail before health has to show it.
 const UNNOTICED_MS: Millis = 600;
+/// How long the metadata log is watched while a disk hangs, and by how much it may grow.
+const QUIET_MS: Millis = 500;
+const QUIET_ENTRIES_MAX: i64 = 20;
 const SLOW_SYNC_MS: Millis = 120;
 const FOREVER_MS: Millis = 1_000_000;
 const PARTITIONS: i32 = 2;
@@ -153,6 +156,9 @@ impl Cluster {
         let before = self.acks();
         let writes = |cluster: &mut Cluster| cluster.acks().iter().zip(&before).all(|(now, then)| *now > then + 5);
         self.await_state("writes do not resume", writes)?;
+        if fault == Fault::HungDisk {
+            self.check_quiet_metadata()?;
+        }
         if fault == Fault::DestroyedHost {
             self.await_state("the lost replicas do not return", |cluster| {
                 cluster.invariants.is_replicated_without(id)
@@ -180,6 +186,18 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// Leaders must not keep proposing a stalled replica, because each refusal is a metadata record.
+    fn check_quiet_metadata(&mut self) -> Result<(), String> {
+        let end = |cluster: &Cluster| {
+            let processes = cluster.hosts.iter().filter_map(|host| host.process.as_ref());
+            processes.map(|process| process.node.status().metadata_end()).max().unwrap_or(0)
+        };
+        let before = end(self);
+        self.advance(self.now + QUIET_MS);
+        let added = end(self) - before;
+        if added > QUIET_ENTRIES_MAX { Err(format!("{added} metadata entries in {QUIET_MS} ms")) } else { Ok(()) }
     }
 
     fn stay_calm(&mut self, leader: NodeId) -> Result<(), String> {

@@ -80,6 +80,17 @@ impl ScriptRunner {
                 self.controller.tick(self.now);
                 self.commit();
             }
+            "freeze" => {
+                self.controller.submit(self.now, 1, Command::BumpLeaderEpochs(Vec::new()));
+                self.controller.next_batch().expect("a batch");
+                self.controller.begin_commit_wait(self.now);
+                for _ in 0..number::<Millis>(words[0]) / 100 {
+                    self.now += 100;
+                    self.controller.tick(self.now);
+                }
+                self.controller.end_commit_wait(self.now);
+                self.controller.commit_batch(self.end);
+            }
             "new-controller" => {
                 self.controller.deactivate();
                 self.controller.activate(self.now, self.image.clone(), self.end);
