@@ -206,7 +206,9 @@ pub fn explain(code: ErrorCode) -> String {
         ErrorCode::UnsupportedVersion => "the broker does not support this request",
         ErrorCode::TopicDeletionDisabled => "the broker has delete.topic.enable=false",
         ErrorCode::PolicyViolation => "the request violates a policy",
-        ErrorCode::KafkaStorageError => "the log directory is offline",
+        ErrorCode::KafkaStorageError => {
+            "a log directory is offline, a disk is full, or records are damaged; see `kq cluster health`"
+        }
         ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
             "fewer in-sync replicas than min.insync.replicas"
         }

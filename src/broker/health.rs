@@ -173,7 +173,8 @@ impl HealthView<'_> {
         };
         if !has_contact {
             let cause = "it has no contact with a controller".to_owned();
-            problems.push(self.problem("controller_unreachable", cause, "run `kq quorum status`"));
+            let hint = "if a controller is running, check its disk (/healthz, its log); then run `kq quorum status`";
+            problems.push(self.problem("controller_unreachable", cause, hint));
         }
         let own = state.image.broker(state.node).filter(|_| state.is_registered());
         if own.is_some_and(|own| own.fenced && !own.shutting_down) {

@@ -58,6 +58,8 @@ struct Entry {
     tried: BTreeMap<Source, Outcome>,
     /// The operator accepts the loss, if one more round finds no copy.
     is_loss_accepted: bool,
+    /// A part of `found` holds a placeholder from another source.
+    has_loss: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,12 +79,15 @@ enum Outcome {
     Missing,
     /// Its copy is intact, but compacted differently.
     Mismatch,
+    /// It has a placeholder, because an operator has given up its copy.
+    GivenUp,
 }
 
 #[derive(Debug)]
 enum Operation {
     Ask,
     Repair(DamagedRange, Source),
+    CopyPlaceholder(DamagedRange, Source),
     GiveUp,
 }
 
@@ -131,7 +136,10 @@ impl Repairs {
             ScrubEvent::Verified { log, offsets, is_complete } => self.on_verified(cx, log, &offsets, is_complete),
             ScrubEvent::Read { token, result } => self.on_read(cx, token, result),
             ScrubEvent::Repaired { log, result } => match (self.finish(cx.now, log), result) {
-                (Some(Operation::Repair(range, source)), Err(RepairError::Mismatch)) => {
+                (
+                    Some(Operation::Repair(range, source) | Operation::CopyPlaceholder(range, source)),
+                    Err(RepairError::Mismatch),
+                ) => {
                     self.record(log, &range, source, Outcome::Mismatch);
                 }
                 (_, Err(RepairError::Failed(reason))) => {
@@ -170,12 +178,18 @@ impl Repairs {
 
     fn on_damage(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, ranges: &[DamagedRange]) {
         self.server.forget(log);
-        let former = self.tasks.remove(&log).unwrap_or_default();
+        let mut former = self.tasks.remove(&log).unwrap_or_default();
+        if let Some(Operation::CopyPlaceholder(range, _)) = self.running.get(&log)
+            && !ranges.contains(range)
+        {
+            former.entries.iter_mut().for_each(|entry| entry.has_loss |= entry.range == *range);
+        }
         self.due.remove(&(former.due_at, log));
         let overlaps = |a: &DamagedRange, b: &DamagedRange| a == b || (a.start < b.end && b.start < a.end);
         for gone in former.entries.iter().filter(|entry| !ranges.iter().any(|range| overlaps(range, &entry.range))) {
             let (range, state) = match self.running.get(&log) {
                 Some(Operation::GiveUp) => (&gone.range, RangeState::GivenUp),
+                _ if gone.has_loss => (&gone.found, RangeState::GivenUp),
                 Some(Operation::Repair(..)) => (&gone.found, RangeState::Repaired),
                 _ if log == META_LOG || replicas.is_recopying(log) => (&gone.found, RangeState::Replaced),
                 _ => (&gone.found, RangeState::Deleted),
@@ -196,8 +210,9 @@ impl Repairs {
                     range.clone()
                 }
             };
+            let has_loss = former.entries.iter().any(|entry| entry.has_loss && overlaps(range, &entry.range));
             let (range, state, tried) = (range.clone(), RangeState::Repairing, BTreeMap::new());
-            entries.push(Entry { range, found, found_at: cx.now, state, tried, is_loss_accepted: false });
+            entries.push(Entry { range, found, found_at: cx.now, state, tried, is_loss_accepted: false, has_loss });
         }
         if !entries.is_empty() {
             self.tasks.insert(log, Task { entries, ..Task::default() });

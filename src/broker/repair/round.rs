@@ -21,6 +21,12 @@ impl Entry {
         !self.has(Outcome::Unavailable)
     }
 
+    /// A source whose placeholder may be copied, because no source that was tried can have the records.
+    fn placeholder_source(&self) -> Option<Source> {
+        let (source, _) = self.tried.iter().find(|(_, outcome)| **outcome == Outcome::GivenUp)?;
+        (self.is_exhausted() && !self.has(Outcome::Mismatch)).then_some(*source)
+    }
+
     /// Whether the range has reached no other replica.
     fn is_unreplicated(&self) -> bool {
         let lacks = |(source, outcome): (&Source, &Outcome)| *source == Source::Bucket || *outcome == Outcome::Behind;
@@ -70,13 +76,15 @@ impl Repairs {
         let task = self.tasks.get_mut(&log).expect("only a task is due");
         for entry in &mut task.entries {
             let (range, generation) = (entry.range.clone(), hosted.generation);
-            if let Some(source) = sources.iter().copied().find(|source| !entry.tried.contains_key(source)) {
+            let untried = sources.iter().copied().find(|source| !entry.tried.contains_key(source));
+            if let Some(source) = untried.or_else(|| entry.placeholder_source()) {
+                let is_last_resort = untried.is_none();
                 entry.tried.insert(source, Outcome::Unavailable);
                 self.running.insert(log, Operation::Ask);
                 let offsets = range.start.max(view.start())..range.end;
                 let operation = repair_call(move |repairs, cx, replicas, result| {
                     let hosted = replicas.hosted(log).filter(|hosted| hosted.generation == generation);
-                    repairs.on_fetched(cx, hosted, (log, range), source, result);
+                    repairs.on_fetched(cx, hosted, (log, range), source, is_last_resort, result);
                 });
                 return match source {
                     Source::Bucket => remote.read_for_repair(cx, &hosted.name, offsets, READ_BYTES_MAX, operation),
@@ -123,6 +131,7 @@ impl Repairs {
         hosted: Option<&HostedPartition>,
         (log, range): (LogId, DamagedRange),
         source: Source,
+        is_last_resort: bool,
         result: ReplicaResult,
     ) {
         let is_wanted = self.entry(log, &range).is_some();
@@ -131,9 +140,14 @@ impl Repairs {
             (Ok(batches), _) if batches.is_empty() => Outcome::Mismatch,
             (Ok(mut batches), Some((generation, epochs))) => match same_history_bytes(&batches, epochs) {
                 Ok(bytes) => {
-                    batches.truncate(bytes);
-                    self.running.insert(log, Operation::Repair(range.clone(), source));
-                    return send(cx, ScrubCommand::Repair { log, generation, range, batches });
+                    let (is_lost, bytes) = first_run(&batches[..bytes]);
+                    if !is_lost || is_last_resort {
+                        batches.truncate(bytes);
+                        let operation = if is_lost { Operation::CopyPlaceholder } else { Operation::Repair };
+                        self.running.insert(log, operation(range.clone(), source));
+                        return send(cx, ScrubCommand::Repair { log, generation, range, batches });
+                    }
+                    Outcome::GivenUp
                 }
                 Err(outcome) => outcome,
             },
@@ -205,10 +219,26 @@ fn same_history_bytes(batches: &[u8], epochs: &Epochs) -> Result<usize, Outcome>
     if size > 0 { Ok(size) } else { Err(Outcome::Unavailable) }
 }
 
+/// Whether the first batch is a placeholder for given-up records, and the size of the leading batches of its kind.
+fn first_run(batches: &[u8]) -> (bool, usize) {
+    let is_placeholder = |header: &batch::BatchHeader| header.is_control() && !header.has_producer();
+    let mut headers = batch::batches(batches).map_while(Result::ok).map(|(header, _)| header).peekable();
+    let is_lost = headers.peek().is_some_and(is_placeholder);
+    (is_lost, headers.take_while(|header| is_placeholder(header) == is_lost).map(|header| header.size()).sum())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::record::compact::filler;
+
+    #[test]
+    fn placeholders_are_copied_apart_from_records() {
+        let real = filler(0, 4, 1);
+        let lost = batch::BatchHeader { attributes: 0x20, ..batch::BatchHeader::peek(&real).unwrap() }.to_bytes();
+        assert_eq!(first_run(&[&real[..], &real[..], &lost[..]].concat()), (false, 2 * real.len()));
+        assert_eq!(first_run(&[&lost[..], &real[..]].concat()), (true, lost.len()));
+    }
 
     #[test]
     fn only_intact_batches_of_the_local_history_are_used() {

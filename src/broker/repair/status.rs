@@ -5,8 +5,9 @@ use crate::broker::{Cx, META_LOG, NodeState, ReplicaManager};
 use crate::change_log::Change;
 use crate::event::Level;
 use crate::health::{DamagedRange, Problem};
+use crate::meta::feature::REPAIR_FEATURE;
 use crate::metrics::{self, Sink};
-use crate::types::LogId;
+use crate::types::{LogId, NodeId};
 
 /// Maximum number of resolved ranges that are remembered.
 const RESOLVED_MAX: usize = 10_000;
@@ -89,8 +90,11 @@ impl Repairs {
                 (detail, hint.to_owned())
             } else {
                 let command = format!("kq cluster scrub --topic {}", replicas.hosted(*log)?.name.topic);
-                let hint = match worst.state {
-                    RangeState::NoCopy => format!("`{command} --give-up` accepts the loss of these records"),
+                let hint = match (worst.state, outdated_replica(state, replicas, *log)) {
+                    (RangeState::Waiting | RangeState::Repairing, Some(id)) => {
+                        format!("upgrade broker {id}, whose release cannot serve repairs; then run `{command}`")
+                    }
+                    (RangeState::NoCopy, _) => format!("`{command} --give-up` accepts the loss of these records"),
                     _ => format!("start any broker that is down; `{command}` tries again and shows the result"),
                 };
                 (worst.state.describe().1, hint)
@@ -124,6 +128,15 @@ impl Repairs {
         }
         self.resolved.push_back((log, range, state));
     }
+}
+
+/// Another replica of the log that is up, but whose release cannot serve repairs.
+fn outdated_replica(state: &NodeState, replicas: &ReplicaManager, log: LogId) -> Option<NodeId> {
+    let name = &replicas.hosted(log)?.name;
+    state.image.partition(name.topic_id, name.partition)?.replicas.iter().copied().find(|id| {
+        let broker = state.image.broker(*id).filter(|broker| *id != state.node && !broker.fenced);
+        broker.is_some_and(|broker| !broker.features.iter().any(|(name, ..)| name == REPAIR_FEATURE))
+    })
 }
 
 /// What a damaged metadata log means, and what to do.

@@ -82,6 +82,8 @@ pub struct Fetcher {
     /// When metadata was last refreshed for a leaderless partition.
     refreshed_at: Instant,
     warned_at: Option<Instant>,
+    /// The partitions without a successful fetch since a storage error.
+    blocked: BTreeSet<TopicPartition>,
 }
 
 impl Fetcher {
@@ -125,6 +127,7 @@ impl Fetcher {
             retry: None,
             refreshed_at: Instant::now(),
             warned_at: None,
+            blocked: BTreeSet::new(),
         }
     }
 
@@ -165,6 +168,13 @@ impl Fetcher {
     /// The offset after the last delivered record of each partition.
     pub fn delivered(&self) -> impl Iterator<Item = (&TopicPartition, i64)> {
         self.delivered.iter().map(|(partition, offset)| (partition, *offset))
+    }
+
+    /// The storage error at which a partition is stuck, if any.
+    pub(crate) fn storage_failure(&self) -> Option<Failure> {
+        let partition = self.blocked.first()?;
+        let what = format!("{}-{} at offset {}", partition.0, partition.1, self.states.get(partition)?.position);
+        Some(Failure::from_error_code(ErrorCode::KafkaStorageError, what, None))
     }
 
     /// Waits up to `max_wait_ms` for records and passes each to `show`, which returns whether to continue.
@@ -216,6 +226,7 @@ impl Fetcher {
                     }
                     // Any successful response, even an empty one, resets the retry state.
                     self.retry = None;
+                    self.blocked.remove(&topic_partition);
                     if !bytes.is_empty() {
                         let Some(reading) = self.states.get_mut(&topic_partition) else { continue };
                         let from = reading.position;
@@ -350,6 +361,9 @@ impl Fetcher {
         let what = format!("{}-{}", partition.0, partition.1);
         if code == ErrorCode::OffsetOutOfRange {
             return self.reset(kafka, reporter, partition);
+        }
+        if code == ErrorCode::KafkaStorageError {
+            self.blocked.insert(partition.clone());
         }
         let failure = Failure::from_error_code(code, what, None);
         match verdict(code) {

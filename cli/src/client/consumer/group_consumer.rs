@@ -104,6 +104,11 @@ impl GroupConsumer {
         })
     }
 
+    /// See [`Fetcher::storage_failure`].
+    pub(crate) fn storage_failure(&self) -> Option<Failure> {
+        self.fetcher.as_ref()?.storage_failure()
+    }
+
     /// Like [`Fetcher::poll`], but also joins the group, sends heartbeats and commits offsets.
     ///
     /// # Errors

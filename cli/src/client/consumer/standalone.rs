@@ -64,6 +64,11 @@ impl StandaloneConsumer {
         Ok(StandaloneConsumer { fetcher, range, leaderless: absent, refreshed_at: Instant::now(), metadata_age })
     }
 
+    /// See [`Fetcher::storage_failure`].
+    pub(crate) fn storage_failure(&self) -> Option<Failure> {
+        self.fetcher.storage_failure()
+    }
+
     /// Like [`Fetcher::poll`]. `partitions` lists all partitions that should be read.
     ///
     /// # Errors

@@ -72,6 +72,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     follow(ui, &mut kafka, &mut scrub, &[], timeout);
     let lost: Vec<Finding> = scrub.findings().filter(|finding| finding.state.can_be_given_up()).cloned().collect();
     if args.give_up && !lost.is_empty() && !scrub.is_busy() {
+        ui.warn("if a range holds a transaction marker, its loss can make aborted records visible");
         if !args.yes {
             for Finding { broker, topic, partition, offsets, state } in &lost {
                 let (first, last, detail) = (offsets.start, offsets.end.saturating_sub(1), state.describe().1);

@@ -113,6 +113,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
             } else if is_stdout_closed() {
                 result = Err(no_reader());
             } else if args.idle_timeout().is_some_and(|idle| last.elapsed() >= idle) {
+                let failure = match &reader {
+                    Reader::Standalone(alone) => alone.storage_failure(),
+                    Reader::Group(grouped) => grouped.storage_failure(),
+                };
+                result = result.and_then(|next| failure.map_or(Ok(next), Err));
                 break;
             }
         }
