@@ -69,6 +69,10 @@ flaws! {
     BucketIgnoredByUncleanLeader,
     /// A streams group gives an active task to its new owner before the previous one has revoked it.
     TaskAssignedBeforeRelease,
+    /// A share-partition that is loaded delivers released records without a back-off.
+    BackoffForgotten,
+    /// Any acknowledgement frees a record's key at once, before a final state is committed.
+    KeyFreedEarly,
 }
 
 #[cfg(feature = "flaws")]

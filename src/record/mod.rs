@@ -21,6 +21,7 @@ pub mod compress;
 pub mod crc;
 mod error;
 pub mod inspect;
+pub(crate) mod keys;
 mod marker;
 pub mod producer;
 pub mod records;

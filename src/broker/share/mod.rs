@@ -5,6 +5,7 @@ pub mod dead_letter;
 mod leader;
 mod persister;
 
+pub(crate) use crate::share::partition::ShareWaits;
 pub use coordinator::ShareCoordinator;
 pub(crate) use leader::{CallResult, SharePartitionCall, SharePartitionManager};
 pub(crate) use leader::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};

@@ -3,6 +3,7 @@
 use super::ranges::discarded_state;
 use super::{AcknowledgeType, Acknowledged, AcknowledgementBatch, DeliverySettings, SharePartition};
 use crate::error::ErrorCode;
+use crate::planted::Flaw;
 use crate::share::{RecordState, ShareError};
 use crate::types::{Millis, Offset};
 use std::ops::Range;
@@ -55,6 +56,9 @@ impl SharePartition {
             if kind != AcknowledgeType::Renew {
                 result.write = Some(write);
                 self.acknowledgements_queued = true;
+                if Flaw::KeyFreedEarly.is_planted() {
+                    self.free_keys(offsets.clone());
+                }
             }
             self.ranges.update(offsets, |delivery| {
                 delivery.state = match kind {

@@ -15,6 +15,9 @@ impl SharePartition {
     /// The first offset that can be acquired. `None` if the lock span is full and nothing in it is Available, or if the
     /// start offset is not stored yet.
     pub fn next_fetch_offset(&self, settings: &DeliverySettings) -> Option<Offset> {
+        if self.may_wait() {
+            return self.next_read(Offset::MAX, 1, settings).map(|(offsets, _)| offsets.start);
+        }
         self.acquirable_ranges(settings).next().map(|offsets| offsets.start)
     }
 
@@ -89,6 +92,9 @@ impl SharePartition {
 
     /// Offsets from this one on must wait for their first delivery until the start offset has moved.
     fn span_end(&self, settings: &DeliverySettings) -> Offset {
+        if self.may_wait() {
+            return self.window_end(settings);
+        }
         self.ranges.start().saturating_add(settings.max_record_locks)
     }
 
@@ -96,7 +102,7 @@ impl SharePartition {
         let span_end = self.span_end(settings);
         self.ranges.within(0..Offset::MAX).filter_map(move |(offsets, delivery)| {
             let upto = if delivery.count == 0 { offsets.end.min(span_end) } else { offsets.end };
-            (self.start_offset_stored && delivery.is_available() && offsets.start < upto).then_some(offsets.start..upto)
+            (self.start_offset_stored && delivery.is_ready() && offsets.start < upto).then_some(offsets.start..upto)
         })
     }
 
@@ -112,10 +118,13 @@ impl SharePartition {
 
     /// Chooses the offsets that a fetch acquires.
     fn select(&self, limits: AcquireLimits, batches: &[LogBatch], settings: &DeliverySettings) -> Vec<AcquiredRange> {
-        let (max_records, span_end) = (i64::from(limits.max_records), self.span_end(settings));
+        let (max_records, span_end) =
+            (i64::from(limits.max_records).min(self.free_locks(settings)), self.span_end(settings));
         let whole_batches = limits.mode == AcquireMode::BatchOptimized;
         let first_delivery_end = span_end.saturating_add(if whole_batches { SPAN_EXCESS_OFFSETS_MAX } else { 0 });
-        let acquirable_end = span_end.max(self.ranges.end());
+        // Unlike the span, the window also ends within a batch.
+        let window_end = if self.may_wait() { span_end } else { Offset::MAX };
+        let acquirable_end = span_end.max(self.ranges.end()).min(window_end);
         let mut selected: Vec<AcquiredRange> = Vec::new();
         let mut total = 0;
         let mut throttle = None;
@@ -123,8 +132,8 @@ impl SharePartition {
             if total >= max_records || batch.first_offset >= acquirable_end {
                 break;
             }
-            for (offsets, delivery) in self.ranges.within(batch.first_offset..batch.last_offset + 1) {
-                if !delivery.is_available() || (delivery.count == 0 && offsets.start >= span_end) {
+            for (offsets, delivery) in self.ranges.within(batch.first_offset..window_end.min(batch.last_offset + 1)) {
+                if !delivery.is_ready() || (delivery.count == 0 && offsets.start >= span_end) {
                     continue;
                 }
                 // Throttled records share a delivery only with the records that failed together with them.

@@ -16,9 +16,10 @@ impl SharePartition {
         {
             return None;
         }
-        let (offsets, delivery) = self.ranges.iter().find(|(_, delivery)| {
-            delivery.state == RecordState::Archiving && delivery.write.is_none() && !delivery.dead_letter_in_flight
-        })?;
+        let (offsets, delivery) = match self.ranges.index() {
+            Some(index) => self.ranges.containing(*index.dead_letters.values().next()?)?,
+            None => self.ranges.iter().find(|(_, delivery)| delivery.needs_dead_letter())?,
+        };
         let range = DeadLetterRange {
             first_offset: offsets.start,
             last_offset: offsets.end - 1,

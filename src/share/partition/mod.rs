@@ -13,22 +13,30 @@
 
 mod acknowledge;
 mod acquire;
+mod admission;
 mod backoff;
 mod dead_letters;
+mod index;
+mod keys;
 mod ranges;
 mod types;
+mod waits;
 mod writes;
 
 pub use acknowledge::validate_acknowledgements;
+pub(crate) use admission::{Scan, ScannedBatch};
 pub use types::{
     AcknowledgeType, Acknowledged, AcknowledgementBatch, AcquireLimits, AcquireMode, AcquiredRange, DeadLetterRange,
     DeliverySettings, LogBatch, WriteId,
 };
+pub(crate) use waits::{ShareWaits, WaitSettings};
 
 use crate::planted::Flaw;
 use crate::share::{RecordState, ShareState};
 use crate::types::{Epoch, Millis, Offset};
+use admission::Admission;
 use backoff::Backoff;
+use index::Index;
 use ranges::{Delivery, Ranges};
 use writes::Summary;
 
@@ -51,6 +59,14 @@ pub struct SharePartition {
     write_backoff: Backoff,
     dead_letters_in_flight: usize,
     dead_letter_backoff: Backoff,
+    waits: WaitSettings,
+    /// The unfinished records that the window may have in addition to the locks.
+    waiting_max: i64,
+    /// Present if the group has a delay or key order.
+    admission: Option<Box<Admission>>,
+    admission_generation: u64,
+    /// Offsets in settled ranges that the share coordinator may still hold in pieces. The next write merges them.
+    unmerged: Vec<Offset>,
 }
 
 impl SharePartition {
@@ -94,6 +110,11 @@ impl SharePartition {
             write_backoff: Backoff::default(),
             dead_letters_in_flight: 0,
             dead_letter_backoff: Backoff::default(),
+            waits: WaitSettings::default(),
+            waiting_max: waits::WAITING_RECORDS_MAX,
+            admission: None,
+            admission_generation: 0,
+            unmerged: Vec::new(),
         }
     }
 
@@ -115,6 +136,8 @@ impl SharePartition {
         }
         let write = self.next_write;
         self.ranges.update(0..log_start_offset, |delivery| match delivery.state {
+            // The holder may still be working on the record, so its key stays taken.
+            _ if self.waits.orders_by_key && delivery.lock.is_some() => {}
             RecordState::Available | RecordState::Acquired => delivery.transition(RecordState::Archived, write),
             _ => delivery.lock = None,
         });
@@ -124,9 +147,9 @@ impl SharePartition {
     /// Ends the delivery attempts of a member whose share session has closed.
     pub fn release_member(&mut self, now: Millis, member: &str, settings: &DeliverySettings) {
         let write = self.next_write;
-        self.ranges.update_all(|_, delivery| {
+        self.ranges.update_selected(Index::locked_or_unstored, |_, delivery| {
             if delivery.is_held_by(member) {
-                delivery.abandon(settings, write);
+                delivery.abandon(now, settings, &self.waits, write);
             } else if let Some(lock) = delivery.lock.as_mut().filter(|lock| *lock.member == *member) {
                 // If the pending acknowledgement is rolled back, the lock expires at once.
                 lock.deadline = now;
@@ -137,7 +160,9 @@ impl SharePartition {
     /// When [`Self::tick`] is due: the earliest lock expiry or end of a backoff.
     pub fn deadline(&self) -> Option<Millis> {
         let locks = self.ranges.deliveries().filter_map(Delivery::active_lock).map(|lock| lock.deadline);
-        locks.chain(self.write_backoff.deadline()).chain(self.dead_letter_backoff.deadline()).min()
+        let ranges = self.ranges.index().map_or_else(|| locks.min(), Index::deadline);
+        let records = ranges.into_iter().chain(self.admission.as_ref().and_then(|admission| admission.due_at));
+        records.chain(self.write_backoff.deadline()).chain(self.dead_letter_backoff.deadline()).min()
     }
 
     /// Expires locks and backoffs. Returns the number of offsets whose lock expired.
@@ -145,18 +170,27 @@ impl SharePartition {
         self.write_backoff.tick(now);
         self.dead_letter_backoff.tick(now);
         let (write, mut expired) = (self.next_write, 0);
-        self.ranges.update_all(|offsets, delivery| {
-            if delivery.active_lock().is_some_and(|lock| lock.deadline <= now) {
-                delivery.abandon(settings, write);
-                expired += offsets.unsigned_abs();
-            }
-        });
+        self.ranges.update_selected(
+            |index| index.due(now),
+            |offsets, delivery| {
+                delivery.retry_at = delivery.retry_at.filter(|at| *at > now);
+                if delivery.active_lock().is_some_and(|lock| lock.deadline <= now) {
+                    delivery.abandon(now, settings, &self.waits, write);
+                    expired += offsets.unsigned_abs();
+                }
+            },
+        );
         expired
     }
 
     /// Whether no record is locked and nothing remains to be written, so that dropping this value loses nothing.
     pub fn is_idle(&self) -> bool {
-        let settled = |delivery: &Delivery| delivery.lock.is_none() && delivery.state != RecordState::Archiving;
+        // A load starts each back-off again, even one that has ended. Short-lived members would never get the record.
+        let awaits_retry =
+            |delivery: &Delivery| self.waits.backoff_ms > 0 && delivery.is_available() && delivery.count > 0;
+        let settled = |delivery: &Delivery| {
+            delivery.lock.is_none() && delivery.state != RecordState::Archiving && !awaits_retry(delivery)
+        };
         self.writes_in_flight == 0 && !self.has_unwritten_changes() && self.ranges.deliveries().all(settled)
     }
 }

@@ -1,6 +1,7 @@
 //! The delivery state of each offset from the start offset on, kept as ranges.
 
-use super::{DeliverySettings, WriteId};
+use super::index::Index;
+use super::{DeliverySettings, WaitSettings, WriteId};
 use crate::share::{RecordState, UNCOUNTED_MEMBER_PREFIX};
 use crate::types::{Millis, Offset};
 use std::collections::BTreeMap;
@@ -28,6 +29,10 @@ pub(super) struct Delivery {
     /// Whether the state is Archiving because a member rejected the records.
     pub rejected: bool,
     pub dead_letter_in_flight: bool,
+    /// The end of the back-off of available records.
+    pub retry_at: Option<Millis>,
+    /// An earlier record with the same key is unfinished.
+    pub is_blocked: bool,
 }
 
 static UNDELIVERED: Delivery = Delivery {
@@ -38,9 +43,35 @@ static UNDELIVERED: Delivery = Delivery {
     first_delivery: 0..0,
     rejected: false,
     dead_letter_in_flight: false,
+    retry_at: None,
+    is_blocked: false,
 };
 
 impl Delivery {
+    /// Whether the records are available and wait for nothing.
+    pub fn is_ready(&self) -> bool {
+        self.is_available() && self.retry_at.is_none() && !self.is_blocked
+    }
+
+    /// Whether the state is final and stored.
+    pub fn is_settled(&self) -> bool {
+        self.is_complete() && self.write.is_none()
+    }
+
+    pub fn needs_dead_letter(&self) -> bool {
+        self.state == RecordState::Archiving && self.write.is_none() && !self.dead_letter_in_flight
+    }
+
+    /// Drops what the state does not need, so that neighbours merge. All settled records get the highest count and
+    /// state, which no late write can replace at the share coordinator.
+    pub fn simplify(&mut self) {
+        if self.is_settled() {
+            *self = Delivery { state: RecordState::Archived, count: i16::MAX, ..UNDELIVERED.clone() };
+        } else if self.lock.is_none() && self.state != RecordState::Available {
+            (self.first_delivery, self.retry_at, self.is_blocked) = (0..0, None, false);
+        }
+    }
+
     pub fn is_available(&self) -> bool {
         self.state == RecordState::Available && self.lock.is_none()
     }
@@ -65,11 +96,12 @@ impl Delivery {
     }
 
     /// Ends a delivery whose share session has closed or whose lock has expired.
-    pub fn abandon(&mut self, settings: &DeliverySettings, write: WriteId) {
+    pub fn abandon(&mut self, now: Millis, settings: &DeliverySettings, waits: &WaitSettings, write: WriteId) {
         if self.lock.as_ref().is_some_and(|lock| lock.member.starts_with(UNCOUNTED_MEMBER_PREFIX)) {
             self.cancel();
         } else {
             self.transition(self.released_state(settings), write);
+            waits.start_backoff(now, self);
         }
     }
 
@@ -99,11 +131,50 @@ pub(super) struct Ranges {
     start: Offset,
     /// Keyed by the offset after the range, where the next range begins.
     by_end: BTreeMap<Offset, Delivery>,
+    /// Present while records may wait.
+    index: Option<Box<Index>>,
 }
 
 impl Ranges {
     pub fn new(start: Offset) -> Self {
-        Ranges { start, by_end: BTreeMap::new() }
+        Ranges { start, by_end: BTreeMap::new(), index: None }
+    }
+
+    pub fn index(&self) -> Option<&Index> {
+        self.index.as_deref()
+    }
+
+    pub fn set_indexed(&mut self, is_indexed: bool) {
+        self.index = is_indexed.then(|| {
+            let mut index = Box::<Index>::default();
+            self.iter().for_each(|(offsets, delivery)| index.add(offsets, delivery));
+            index
+        });
+    }
+
+    /// The first offset at or after `from` whose final state is not stored.
+    pub fn first_unsettled(&self, from: Offset) -> Offset {
+        let unsettled = self.within(from..Offset::MAX).find(|(_, delivery)| !delivery.is_settled());
+        unsettled.map_or(Offset::MAX, |(offsets, _)| offsets.start)
+    }
+
+    /// The whole range that contains `offset`.
+    pub fn containing(&self, offset: Offset) -> Option<(Range<Offset>, &Delivery)> {
+        let (end, delivery) = self.by_end.range((Bound::Excluded(offset), Bound::Unbounded)).next()?;
+        let first = self.by_end.range(..=offset).next_back().map_or(self.start, |(first, _)| *first);
+        (first <= offset).then_some((first..*end, delivery))
+    }
+
+    /// Adds the undelivered offsets below `upto` as a range.
+    pub fn extend_to(&mut self, upto: Offset) {
+        let end = self.end();
+        if upto > end {
+            self.by_end.insert(upto, UNDELIVERED.clone());
+            if let Some(index) = &mut self.index {
+                index.add(end..upto, &UNDELIVERED);
+                index.touched.push(end);
+            }
+        }
     }
 
     pub fn start(&self) -> Offset {
@@ -142,13 +213,16 @@ impl Ranges {
         if from >= upto {
             return;
         }
-        if upto > self.end() {
-            self.by_end.insert(upto, UNDELIVERED.clone());
-        }
+        self.extend_to(upto);
         self.split(from);
         self.split(upto);
-        for (_, delivery) in self.by_end.range_mut(from + 1..=upto) {
-            change(delivery);
+        let mut first = from;
+        for (end, delivery) in self.by_end.range_mut(from + 1..=upto) {
+            match &mut self.index {
+                Some(index) => index.change(first..*end, delivery, &mut change),
+                None => change(delivery),
+            }
+            first = *end;
         }
     }
 
@@ -156,8 +230,25 @@ impl Ranges {
     pub fn update_all(&mut self, mut change: impl FnMut(i64, &mut Delivery)) {
         let mut from = self.start;
         for (end, delivery) in &mut self.by_end {
-            change(*end - from, delivery);
+            match &mut self.index {
+                Some(index) => index.change(from..*end, delivery, |delivery| change(*end - from, delivery)),
+                None => change(*end - from, delivery),
+            }
             from = *end;
+        }
+        self.normalize();
+    }
+
+    /// As [`Self::update_all`], but with an index only for the ranges that `select` finds in it.
+    pub fn update_selected(
+        &mut self,
+        select: impl FnOnce(&Index) -> Vec<Range<Offset>>,
+        mut change: impl FnMut(i64, &mut Delivery),
+    ) {
+        let Some(index) = self.index.as_deref_mut() else { return self.update_all(change) };
+        for Range { start, end } in select(index) {
+            let delivery = self.by_end.get_mut(&end).expect("the index lists whole ranges");
+            index.change(start..end, delivery, |delivery| change(end - start, delivery));
         }
         self.normalize();
     }
@@ -165,6 +256,13 @@ impl Ranges {
     /// Moves the start offset over the complete ranges at the front.
     pub fn advance_start(&mut self) {
         while let Some(first) = self.by_end.first_entry().filter(|first| first.get().is_complete()) {
+            if let Some(index) = &mut self.index {
+                // A record holds its key until its final state is stored.
+                if !first.get().is_settled() {
+                    return;
+                }
+                index.remove(self.start..*first.key(), first.get());
+            }
             self.start = first.remove_entry().0;
         }
     }
@@ -172,6 +270,9 @@ impl Ranges {
     /// Advances the start offset and merges equal neighbours.
     pub fn normalize(&mut self) {
         self.advance_start();
+        if self.index.is_some() {
+            return self.merge_touched();
+        }
         for delivery in self.by_end.values_mut() {
             if delivery.lock.is_none() && delivery.state != RecordState::Available {
                 delivery.first_delivery = 0..0;
@@ -185,12 +286,36 @@ impl Ranges {
         }
     }
 
+    fn merge_touched(&mut self) {
+        let Some(index) = &mut self.index else { return };
+        let mut touched = std::mem::take(&mut index.touched);
+        touched.dedup();
+        for boundary in touched {
+            let mut after = self.by_end.range(boundary..);
+            let (Some((&middle, left)), Some((&end, right))) = (after.next(), after.next()) else { continue };
+            if left == right {
+                let first = self.by_end.range(..middle).next_back().map_or(self.start, |(first, _)| *first);
+                index.remove(first..middle, left);
+                index.remove(middle..end, right);
+                index.add(first..end, right);
+                self.by_end.remove(&middle);
+            }
+        }
+    }
+
     /// Makes `offset`, which is not after the last range, a boundary between ranges.
     fn split(&mut self, offset: Offset) {
         if offset == self.start || self.by_end.contains_key(&offset) {
             return;
         }
-        let containing = self.by_end.range(offset..).next().map(|(_, delivery)| delivery.clone());
-        self.by_end.extend(containing.map(|delivery| (offset, delivery)));
+        let Some((&end, delivery)) = self.by_end.range(offset..).next() else { return };
+        let delivery = delivery.clone();
+        if let Some(index) = &mut self.index {
+            let first = self.by_end.range(..offset).next_back().map_or(self.start, |(first, _)| *first);
+            index.remove(first..end, &delivery);
+            index.add(first..offset, &delivery);
+            index.add(offset..end, &delivery);
+        }
+        self.by_end.insert(offset, delivery);
     }
 }

@@ -8,6 +8,7 @@ use super::ranges::Delivery;
 use super::{SharePartition, WriteId};
 use crate::share::{RecordState, ShareState, StateBatch};
 use crate::types::{Millis, Offset};
+use std::ops::Range;
 
 /// The values from which a share-partition's lag is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,8 +34,8 @@ impl SharePartition {
         let (id, summary) = (self.next_write, self.next_summary());
         let mut batches: Vec<StateBatch> = Vec::new();
         // The start offset stands for the changes below it.
-        for (offsets, delivery) in self.ranges.within(summary.start_offset..self.ranges.end()) {
-            if delivery.write != Some(id) {
+        for (offsets, delivery) in self.carried_by(id) {
+            if offsets.start < summary.start_offset {
                 continue;
             }
             let (state, delivery_count, last_offset) = (delivery.state, delivery.count, offsets.end - 1);
@@ -48,6 +49,7 @@ impl SharePartition {
                 _ => batches.push(StateBatch { first_offset: offsets.start, last_offset, state, delivery_count }),
             }
         }
+        self.add_merged(summary.start_offset, &mut batches);
         let order_is_irrelevant = self.writes_in_flight == 0 || self.written_summary == Some(summary);
         self.written_summary = order_is_irrelevant.then_some(summary);
         self.writes_in_flight += 1;
@@ -71,34 +73,62 @@ impl SharePartition {
             self.start_offset_stored = true;
         } else {
             self.written_summary = None;
+            self.merge_all_stored();
         }
         let next_write = self.next_write;
-        self.ranges.update_all(|_, delivery| {
-            if delivery.write != Some(id) {
-                return;
+        if succeeded && self.may_wait() {
+            let finished = self.carried_by(id).filter(|(_, delivery)| delivery.state.is_final());
+            let finished: Vec<Range<Offset>> = finished.map(|(offsets, _)| offsets).collect();
+            for offsets in finished {
+                self.unmerged.push(offsets.start);
+                self.free_keys(offsets);
             }
-            delivery.write = None;
-            if succeeded {
-                delivery.lock = None;
-            } else if delivery.lock.is_some() {
-                delivery.state = RecordState::Acquired;
-                delivery.rejected = false;
-            } else {
-                delivery.write = Some(next_write);
-            }
-        });
+        }
+        self.ranges.update_selected(
+            |index| index.carried_by(id).collect(),
+            |_, delivery| {
+                if delivery.write != Some(id) {
+                    return;
+                }
+                delivery.write = None;
+                if succeeded {
+                    if delivery.lock.take().is_some() {
+                        self.waits.start_backoff(now, delivery);
+                    }
+                } else if delivery.lock.is_some() {
+                    delivery.state = RecordState::Acquired;
+                    delivery.rejected = false;
+                } else {
+                    delivery.write = Some(next_write);
+                }
+            },
+        );
     }
 
     /// Overlapping writes cannot count each other's acknowledgements, so one more write follows the last of them and
     /// makes the stored summary exact.
     pub(super) fn has_unwritten_changes(&self) -> bool {
-        self.ranges.deliveries().any(|delivery| delivery.write == Some(self.next_write))
-            || (self.writes_in_flight == 0 && self.written_summary != Some(self.next_summary()))
+        let is_queued = match self.ranges.index() {
+            Some(index) => index.carried_by(self.next_write).next().is_some(),
+            None => self.ranges.deliveries().any(|delivery| delivery.write == Some(self.next_write)),
+        };
+        is_queued || (self.writes_in_flight == 0 && self.written_summary != Some(self.next_summary()))
     }
 
     /// The summary if the ranges that satisfy `is_complete` are complete.
     pub(super) fn summary(&self, is_complete: impl Fn(&Delivery) -> bool) -> Summary {
         let (mut start_offset, mut count) = (self.ranges.start(), 0_i64);
+        if let Some(index) = self.ranges.index() {
+            let front = self.ranges.iter().take_while(|(_, delivery)| is_complete(delivery)).last();
+            let start_offset = front.map_or(start_offset, |(offsets, _)| offsets.end);
+            // Only the next write's acknowledgements can count without being complete.
+            let queued = self
+                .carried_by(self.next_write)
+                .filter(|(_, delivery)| is_complete(delivery) && !delivery.is_complete());
+            let queued: i64 = queued.map(|(offsets, _)| offsets.end - offsets.start).sum();
+            let count = index.complete_count + queued - (start_offset - self.ranges.start());
+            return Summary { start_offset, complete_count: i32::try_from(count).unwrap_or(i32::MAX) };
+        }
         for (offsets, delivery) in self.ranges.iter() {
             if !is_complete(delivery) {
                 continue;
@@ -110,6 +140,48 @@ impl SharePartition {
             }
         }
         Summary { start_offset, complete_count: i32::try_from(count).unwrap_or(i32::MAX) }
+    }
+
+    /// Makes the next write merge every settled range, if records may wait.
+    pub(super) fn merge_all_stored(&mut self) {
+        self.unmerged.clear();
+        if self.may_wait() {
+            let settled = self.ranges.iter().filter(|(_, delivery)| delivery.is_settled());
+            self.unmerged.extend(settled.map(|(offsets, _)| offsets.start));
+        }
+    }
+
+    /// Adds one batch for each settled range that has grown. It outranks the stored pieces, so a share coordinator of
+    /// any release replaces them. An acknowledgement itself keeps its count, because it may be rolled back.
+    fn add_merged(&mut self, mut from: Offset, batches: &mut Vec<StateBatch>) {
+        if self.unmerged.is_empty() {
+            return;
+        }
+        self.unmerged.sort_unstable();
+        for offset in std::mem::take(&mut self.unmerged) {
+            if offset >= from
+                && let Some((offsets, delivery)) = self.ranges.containing(offset)
+            {
+                let (state, delivery_count) = (delivery.state, delivery.count);
+                batches.push(StateBatch {
+                    first_offset: offsets.start,
+                    last_offset: offsets.end - 1,
+                    state,
+                    delivery_count,
+                });
+                from = offsets.end;
+            }
+        }
+        batches.sort_by_key(|batch| batch.first_offset);
+    }
+
+    /// The ranges that write `id` carries, in ascending order.
+    fn carried_by(&self, id: WriteId) -> impl Iterator<Item = (Range<Offset>, &Delivery)> {
+        let indexed = self.ranges.index().into_iter().flat_map(move |index| index.carried_by(id));
+        let candidates = indexed.chain((!self.may_wait()).then_some(self.ranges.start()..self.ranges.end()));
+        candidates
+            .flat_map(move |offsets| self.ranges.within(offsets))
+            .filter(move |(_, delivery)| delivery.write == Some(id))
     }
 
     /// The summary for the next write. It includes that write's acknowledgements, but not those of writes in flight,

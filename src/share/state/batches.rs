@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 /// Returns ascending, disjoint batches without the offsets below `start_offset`. Where batches overlap, the higher
 /// delivery count wins, and then the higher state, so the result does not depend on their order.
-pub(super) fn combine(stored: &[StateBatch], new: &[StateBatch], start_offset: Offset) -> Vec<StateBatch> {
+pub(crate) fn combine(stored: &[StateBatch], new: &[StateBatch], start_offset: Offset) -> Vec<StateBatch> {
     // The index distinguishes equal batches.
     type Priority = (i16, RecordState, usize);
     let mut boundaries: Vec<(Offset, Priority)> = Vec::with_capacity(2 * (stored.len() + new.len()));

@@ -10,6 +10,9 @@ mod shard;
 
 pub(crate) use shard::{Cx, Shard};
 
+#[cfg(test)]
+pub(crate) use batches::combine;
+
 use super::SharePartitionKey;
 use crate::types::Uuid;
 

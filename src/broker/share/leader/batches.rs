@@ -45,6 +45,23 @@ impl ReadBatches {
         Some((self.bytes.len() as u64).div_ceil(offsets))
     }
 
+    /// Only the batches in which something was acquired. Records that wait leave many others between them.
+    pub fn into_sparse_records(mut self, acquired: &[AcquiredRange]) -> Vec<u8> {
+        let mut length = 0;
+        for (batch, bounds) in self.batches.iter().zip(self.positions.windows(2)) {
+            let next = acquired.get(acquired.partition_point(|range| range.last_offset < batch.first_offset));
+            if next.is_some_and(|range| range.first_offset <= batch.last_offset) {
+                if bounds[0] != length {
+                    self.bytes.copy_within(bounds[0]..bounds[1], length);
+                }
+                length += bounds[1] - bounds[0];
+            }
+        }
+        self.bytes.truncate(length);
+        self.bytes.shrink_to_fit();
+        self.bytes
+    }
+
     /// The bytes without the leading and trailing batches in which nothing was acquired.
     pub fn into_records(self, acquired: &[AcquiredRange]) -> Vec<u8> {
         let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Vec::new() };
@@ -93,5 +110,13 @@ mod tests {
         assert_eq!(records(&[1, 3]), batches[1..4].concat());
         assert_eq!(records(&[0, 4]), batches.concat());
         assert!(records(&[]).is_empty());
+    }
+
+    #[test]
+    fn a_sparse_response_has_only_batches_with_acquired_offsets() {
+        let batches = log(&[7; 5]);
+        let acquired = [1, 3].map(|at| AcquiredRange { first_offset: at, last_offset: at, delivery_count: 1 });
+        let records = ReadBatches::parse(batches.concat(), &[]).unwrap().into_sparse_records(&acquired);
+        assert_eq!(records, [&batches[1][..], &batches[3][..]].concat());
     }
 }

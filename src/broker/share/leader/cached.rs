@@ -1,5 +1,6 @@
 //! One cached share-partition: loads its state, resolves its start offset, and performs its writes and dead letters.
 
+use super::window::Window;
 use super::{CacheId, CallResult, RequestId, Timers, callback};
 use crate::broker::Cx;
 use crate::broker::context::Event;
@@ -25,6 +26,8 @@ const COORDINATOR_WAIT_MS_MAX: Millis = 10_000;
 const CHECKS_IN_FLIGHT_MAX: usize = 32;
 /// A new session has the cached state checked if there was no write for this long, in milliseconds.
 const REVALIDATE_AFTER_MS: Millis = 10_000;
+/// How often state that only waiting records keep cached is checked, since its group may be deleted, in milliseconds.
+const UNUSED_CHECK_INTERVAL_MS: Millis = 60_000;
 
 #[derive(Debug)]
 enum Phase {
@@ -58,7 +61,7 @@ pub(super) struct Backlog {
 
 #[derive(Debug)]
 pub(super) struct CachedPartition {
-    id: CacheId,
+    pub id: CacheId,
     pub key: SharePartitionKey,
     pub log: LogId,
     generation: u32,
@@ -88,6 +91,11 @@ pub(super) struct CachedPartition {
     pub is_in_gap: bool,
     /// As of the last read.
     pub bytes_per_offset: Option<u64>,
+    pub window: Window,
+    /// When the state is checked next, while it outlasts the group's sessions.
+    unused_check_at: Option<Millis>,
+    /// Nothing is delivered until this write or a later one has succeeded.
+    required_write: Option<WriteId>,
 }
 
 impl CachedPartition {
@@ -114,6 +122,9 @@ impl CachedPartition {
             is_reading: false,
             is_in_gap: false,
             bytes_per_offset: None,
+            window: Window::default(),
+            unused_check_at: None,
+            required_write: None,
         })
     }
 
@@ -153,9 +164,13 @@ impl CachedPartition {
         self.partition().map_or(WriteId(0), |partition| partition.next_write_id())
     }
 
-    pub fn backlog(&self, leader: &Leader, settings: &ShareGroupSettings) -> Option<Backlog> {
+    pub fn backlog(&self, leader: &Leader, settings: &ShareGroupSettings, max_records: i32) -> Option<Backlog> {
         let (partition, delivery) = (self.partition()?, delivery_settings(settings));
         let visible_end = if settings.read_committed { leader.last_stable_offset() } else { leader.high_watermark() };
+        if partition.may_wait() {
+            let (offsets, count) = partition.next_read(visible_end, i64::from(max_records), &delivery)?;
+            return Some(Backlog { first_offset: offsets.start, visible_end, read_end: offsets.end, count });
+        }
         let first_offset = partition.next_fetch_offset(&delivery).filter(|offset| *offset < visible_end)?;
         let count = partition.acquirable(&delivery).clamp(1, visible_end - first_offset);
         let locks_end = partition.start_offset().saturating_add(delivery.max_record_locks);
@@ -167,7 +182,9 @@ impl CachedPartition {
     /// successor has accepted, and its writes are fenced. A partition with one replica has no successor.
     pub fn may_deliver(&self, leader: &Leader, since: WriteId) -> bool {
         let is_only_leader = !leader.has_followers() && leader.epoch == self.leader_epoch;
-        self.is_initialized() && (is_only_leader || self.confirmed >= Some(since))
+        self.is_initialized()
+            && self.confirmed >= self.required_write
+            && (is_only_leader || self.confirmed >= Some(since))
     }
 
     /// Starts the write that [`CachedPartition::may_deliver`] needs, unless one is in flight. Returns false if the
@@ -194,6 +211,21 @@ impl CachedPartition {
         }
     }
 
+    /// Checks state that waiting records keep cached beyond the group's last session: from time to time, and before the
+    /// next delivery. The group's offsets can be altered or deleted meanwhile.
+    pub fn check_unused(&mut self, cx: &mut Cx<'_, '_>, has_sessions: bool) {
+        let next = cx.now.saturating_add(UNUSED_CHECK_INTERVAL_MS);
+        if has_sessions {
+            if self.unused_check_at.take().is_some() {
+                self.required_write = Some(self.next_write_id());
+                self.write(cx);
+            }
+        } else if *self.unused_check_at.get_or_insert(next) <= cx.now {
+            self.unused_check_at = Some(next);
+            self.write(cx);
+        }
+    }
+
     /// Does all work that is due, after any change. Returns the number of offsets whose lock has expired.
     pub fn maintain(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader) -> u64 {
         self.load(cx, leader);
@@ -202,6 +234,10 @@ impl CachedPartition {
         partition.advance_log_start(leader.log_start());
         if partition.deadline().is_some_and(|deadline| deadline <= cx.now) {
             expired = partition.tick(cx.now, &delivery_settings(&cx.state.share_group_settings(&self.key.group)));
+            // With key order, a lock outlasts the deletion of its record.
+            if partition.may_wait() {
+                partition.advance_log_start(leader.log_start());
+            }
         }
         while let Some(range) = partition.take_dead_letters() {
             let letters = DeadLetters {
@@ -221,7 +257,8 @@ impl CachedPartition {
 
     /// Moves this share-partition's timer to its next deadline.
     pub fn schedule(&mut self, now: Millis, timers: &mut Timers) {
-        let waits = [Some(self.retry_at), self.stalls_at].into_iter().flatten().filter(|at| *at > now);
+        let waits = [Some(self.retry_at), self.stalls_at, self.window.scan_at, self.unused_check_at];
+        let waits = waits.into_iter().flatten().filter(|at| *at > now);
         let next = waits.chain(self.partition().and_then(|partition| partition.deadline())).min();
         // A due timer stays, because the fetches that it wakes have not run yet.
         if next != self.timer && self.timer.is_none_or(|at| at > now) {

@@ -83,6 +83,8 @@ struct Plan {
     is_blocked: bool,
     /// Another fetch is reading a partition that has records.
     is_busy: bool,
+    /// The partitions whose settings have changed. They need maintenance before the plan is valid.
+    reconfigured: Vec<CacheId>,
     /// Estimates of what can be acquired.
     records: i64,
     bytes: u64,
@@ -135,7 +137,11 @@ impl Fetch {
             let Ok(id) = part.source else { continue };
             let Some(cached) = cache.get_mut(&id).filter(|_| !part.is_skipped) else { continue };
             let Some(leader) = cached.leader(replicas) else { continue };
-            let backlog = cached.backlog(leader, settings);
+            if cached.configure(cx.now, settings) {
+                plan.reconfigured.push(id);
+                continue;
+            }
+            let backlog = cached.backlog(leader, settings, self.limits.acquire.max_records);
             if backlog.is_none() && cached.is_initialized() {
                 continue;
             }
@@ -177,7 +183,9 @@ impl Fetch {
 
     /// Acquires from the batches of a read. Returns whether the share-partition's next offset has changed.
     fn acquire(&mut self, cx: &Cx<'_, '_>, cached: &mut CachedPartition, at: &PendingRead, read: ReadBatches) -> bool {
-        let settings = delivery_settings(&cx.state.share_group_settings(&self.session.group));
+        let group = cx.state.share_group_settings(&self.session.group);
+        cached.configure(cx.now, &group);
+        let settings = delivery_settings(&group);
         let (offset, first) = (at.read.offset, read.batches().first().map(|batch| batch.first_offset));
         // Without `at_least_one`, a read is also empty if the first batch is too large.
         let is_gap = first.is_none() && at.read.at_least_one;
@@ -195,7 +203,8 @@ impl Fetch {
         let acquired = partition.acquire(cx.now, member, self.limits.acquire, offset, read.batches(), &settings);
         if !acquired.is_empty() {
             let count: i64 = acquired.iter().map(|range| range.last_offset - range.first_offset + 1).sum();
-            let records = read.into_records(&acquired);
+            let records =
+                if partition.may_wait() { read.into_sparse_records(&acquired) } else { read.into_records(&acquired) };
             let limits = &mut self.limits;
             limits.acquire.max_records -= i32::try_from(count).unwrap_or(i32::MAX);
             limits.max_bytes = limits.max_bytes.saturating_sub(u32::try_from(records.len()).unwrap_or(u32::MAX));
@@ -227,6 +236,10 @@ impl SharePartitionManager {
             if let Some(cached) = source.as_ref().ok().and_then(|id| self.cache.get_mut(id)) {
                 cached.fetches.insert(request, parts.len());
                 since = cached.next_write_id();
+                // No event reports a change of the broker's budget or the group's limits.
+                if cached.may_wait() {
+                    self.changed.insert(cached.id);
+                }
                 if opens_session {
                     cached.revalidate(cx);
                 }
@@ -264,6 +277,11 @@ impl SharePartitionManager {
         loop {
             // Planning comes first, so that the leadership checks overlap the writes of the acknowledgements.
             let plan = fetch.plan(cx, replicas, &mut self.cache, &mut self.timers, &settings);
+            if !plan.reconfigured.is_empty() {
+                self.changed.extend(plan.reconfigured);
+                self.runnable.insert(request);
+                return false;
+            }
             if pending.open_writes > 0 || plan.is_blocked {
                 return false;
             }
@@ -284,7 +302,11 @@ impl SharePartitionManager {
                 continue;
             }
             let (offset, is_probe) = (backlog.first_offset, cached.is_in_gap);
-            let wanted_end = offset.saturating_add(i64::from(fetch.limits.acquire.max_records));
+            let wanted_end = if cached.may_wait() {
+                backlog.read_end
+            } else {
+                offset.saturating_add(i64::from(fetch.limits.acquire.max_records))
+            };
             let mut read = Read {
                 log: cached.log,
                 offset,

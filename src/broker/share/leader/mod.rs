@@ -7,9 +7,11 @@ mod batches;
 mod cached;
 mod fetch;
 mod request;
+mod window;
 
 pub(crate) use request::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};
 
+use super::ShareWaits;
 use crate::broker::purgatory::Waiting;
 use crate::broker::replica_manager::ReplicaManager;
 use crate::broker::{Callback, Cx, WakeReason, map};
@@ -29,6 +31,7 @@ use request::LogFinder;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
+use window::PendingScan;
 
 /// Maximum number of cached share-partitions.
 const SHARE_PARTITIONS_MAX: usize = 200_000;
@@ -56,6 +59,8 @@ pub(crate) enum CallResult {
     DeadLetters(CacheId, DeadLetterRange, Result<(), ShareError>),
     /// `None`: the remote store is slow, or its quota is used up.
     Read(PendingRead, Option<QueryResult>),
+    /// A step of reading ahead. `None` is as for `Read`.
+    Scanned(CacheId, PendingScan, Option<QueryResult>),
     /// A fetch's deadline has passed, or the broker is shutting down.
     Timeout(RequestId),
 }
@@ -102,6 +107,8 @@ pub(crate) struct SharePartitionManager {
     last_id: u64,
     /// Offsets, indexed by [`AcknowledgeType`].
     acknowledged: [u64; 5],
+    /// The records of all share-partitions that count against the broker's budget.
+    waiting_records: i64,
     expired_locks: u64,
 }
 
@@ -156,6 +163,11 @@ impl SharePartitionManager {
                 }
             }
             CallResult::Read(read, result) => self.on_read(cx, &read, result),
+            CallResult::Scanned(id, scan, result) => {
+                if let Some(cached) = self.change(id) {
+                    cached.on_scanned(cx, scan, result);
+                }
+            }
             CallResult::Timeout(request) => self.expire_fetch(cx, request),
         }
         self.run(cx, replicas);
@@ -234,6 +246,14 @@ impl SharePartitionManager {
             let cached = self.cache.get(id)?;
             let partition = cached.partition()?;
             Some((key, cached.log, partition.start_offset(), partition.delivery_complete_count()))
+        })
+    }
+
+    /// The loaded share-partitions of the groups with a back-off, a delay or key order.
+    pub fn waits(&self) -> impl Iterator<Item = (&SharePartitionKey, ShareWaits)> {
+        self.by_key.iter().filter_map(move |(key, id)| {
+            let cached = self.cache.get(id)?;
+            Some((key, ShareWaits { is_paused: cached.window.is_paused, ..cached.partition()?.waits()? }))
         })
     }
 
@@ -451,6 +471,7 @@ impl SharePartitionManager {
     fn evict(&mut self, cx: &mut Cx<'_, '_>, id: CacheId, error: &ShareError) {
         let Some(mut cached) = self.cache.remove(&id) else { return };
         cached.cancel_timer(&mut self.timers);
+        self.waiting_records -= cached.window.budget_used;
         self.by_key.remove(&cached.key);
         self.by_log.remove(&(cached.log, id));
         let partition = (cached.key.topic_id, cached.key.partition);
@@ -480,6 +501,7 @@ impl SharePartitionManager {
     }
 
     fn maintain(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, id: CacheId) {
+        let partitions = self.cache.len();
         let Some(cached) = self.cache.get_mut(&id) else { return };
         // A group's offsets can be altered while it is empty, so its state is not kept beyond its last session.
         let is_unused = cached.fetches.is_empty() && !self.sessions.has_group(&cached.key.group) && cached.is_idle();
@@ -487,6 +509,10 @@ impl SharePartitionManager {
             return self.evict(cx, id, &ErrorCode::NotLeaderOrFollower.into());
         };
         self.expired_locks = self.expired_locks.saturating_add(cached.maintain(cx, leader));
+        if cached.may_wait() {
+            cached.check_unused(cx, self.sessions.has_group(&cached.key.group));
+        }
+        cached.maintain_window(cx, leader, &mut self.waiting_records, partitions);
         cached.schedule(cx.now, &mut self.timers);
         if !cached.is_reading {
             self.runnable.extend(cached.fetches.keys().copied());

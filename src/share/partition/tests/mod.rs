@@ -3,6 +3,7 @@
 mod acknowledge;
 mod acquire;
 mod model;
+mod waits;
 mod writes;
 
 use super::AcknowledgeType::{Accept, Gap, Reject, Release, Renew};

@@ -1,0 +1,202 @@
+//! The upkeep of a share-partition whose records may wait: its part of the broker's budget, and the scans that read
+//! timestamps and keys ahead of the fetches.
+
+use super::cached::{CachedPartition, delivery_settings};
+use super::{CallResult, callback};
+use crate::broker::context::Event;
+use crate::broker::{Cx, ReadFailure, ReadResult};
+use crate::config::ShareGroupSettings;
+use crate::event::{Level, QueryResult, Read, StorageQuery};
+use crate::log_message::LogMessage;
+use crate::record::inspect::{LogValidator, ValidationResult};
+use crate::record::keys::{HASH_KEYS, key_hashes};
+use crate::record::{self, RecordError, TimestampType};
+use crate::replica::Leader;
+use crate::share::partition::{Scan, ScannedBatch, WaitSettings};
+use crate::types::Millis;
+
+/// Unfinished records that all share-partitions of a broker may have beyond their locks.
+const BROKER_WAITING_RECORDS_MAX: i64 = 1_000_000;
+/// The share-partitions of a broker divide this many offsets among their scans, within the bounds below.
+const BROKER_SCAN_OFFSETS: u32 = 1 << 20;
+const SCAN_OFFSETS_MIN: u32 = 256;
+const SCAN_OFFSETS_MAX: u32 = 8_192;
+const SCAN_BYTES_PER_OFFSET: u32 = 256;
+const SCAN_RETRY_MS: Millis = 250;
+/// Minimum time between two warnings about one share-partition.
+const WARNING_INTERVAL_MS: Millis = 60_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Window {
+    /// This share-partition's part of the manager's count of waiting records.
+    pub budget_used: i64,
+    pub is_paused: bool,
+    /// The end of the pause after a failed scan.
+    pub scan_at: Option<Millis>,
+    is_scanning: bool,
+    warned_at: Option<Millis>,
+}
+
+/// A scan in flight. It has batches while a worker hashes their keys.
+#[derive(Debug)]
+pub(crate) struct PendingScan {
+    scan: Scan,
+    batches: Vec<ScannedBatch>,
+}
+
+impl PendingScan {
+    /// Takes the batches of the read, and returns the work that finds their keys. `skew_ms` converts a
+    /// producer's timestamp to the broker's clock, from which append times come.
+    fn add_batches(&mut self, bytes: &[u8], skew_ms: Millis) -> Result<LogValidator, RecordError> {
+        let (mut work, upto) = (Vec::new(), self.scan.offsets.end);
+        for batch in record::batches(bytes) {
+            let (header, content) = batch?;
+            let written_at = match header.max_timestamp {
+                _ if header.is_control() || header.count == 0 => Millis::MIN,
+                ..0 => Millis::MAX,
+                timestamp if header.timestamp_type() == TimestampType::LogAppendTime => timestamp,
+                timestamp => timestamp.saturating_add(skew_ms),
+            };
+            let has_keys = self.scan.needs_keys && !header.is_control() && header.count != 0;
+            if has_keys {
+                work.push((content.to_vec(), HASH_KEYS));
+            }
+            let keys = (!has_keys).then(Vec::new);
+            self.batches.push(ScannedBatch { end: header.next_offset().min(upto), written_at, keys });
+        }
+        if bytes.is_empty() {
+            // Compaction has removed these offsets, and the fetch that finds that archives them.
+            self.batches.push(ScannedBatch { end: upto, written_at: Millis::MIN, keys: Some(Vec::new()) });
+        }
+        Ok(LogValidator(work))
+    }
+
+    /// Takes the worker's results. The batches that it did not reach are left to the next scan.
+    fn add_keys(&mut self, results: Vec<ValidationResult>) {
+        let mut reached = self.batches.len();
+        let unread = self.batches.iter_mut().enumerate().filter(|(_, batch)| batch.keys.is_none());
+        for ((index, batch), result) in unread.zip(results) {
+            match result {
+                Ok(Some(encoded)) => {
+                    let keys: Vec<_> = key_hashes(&encoded).filter(|(at, _)| self.scan.offsets.contains(at)).collect();
+                    batch.keys = keys.is_sorted_by(|left, right| left.0 < right.0).then_some(keys);
+                }
+                Ok(None) => reached = reached.min(index),
+                Err(_) => {}
+            }
+        }
+        self.batches.truncate(reached);
+    }
+}
+
+impl CachedPartition {
+    pub fn may_wait(&self) -> bool {
+        self.partition().is_some_and(|partition| partition.may_wait())
+    }
+
+    /// Applies the group's settings. Returns true if they have changed: the share-partition needs maintenance then.
+    pub fn configure(&mut self, now: Millis, settings: &ShareGroupSettings) -> bool {
+        let waits = WaitSettings {
+            backoff_ms: settings.retry_backoff_ms,
+            backoff_max_ms: if settings.retry_backoff_ms > 0 { settings.retry_backoff_max_ms } else { 0 },
+            delay_ms: settings.delivery_delay_ms,
+            orders_by_key: settings.orders_by_key,
+        };
+        self.partition_mut().is_some_and(|partition| partition.configure(now, waits))
+    }
+
+    /// Admits records and starts the next scan. `waiting` and `partitions` are the broker's totals.
+    pub fn maintain_window(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader, waiting: &mut i64, partitions: usize) {
+        *waiting -= std::mem::take(&mut self.window.budget_used);
+        if !self.may_wait() {
+            return;
+        }
+        let settings = cx.state.share_group_settings(&self.key.group);
+        self.configure(cx.now, &settings);
+        let may_scan = !self.window.is_scanning && self.window.scan_at.is_none_or(|at| at <= cx.now);
+        let Some(partition) = self.partition_mut() else { return };
+        let delivery = delivery_settings(&settings);
+        partition.set_budget(BROKER_WAITING_RECORDS_MAX - *waiting);
+        partition.observe_log_end(cx.now, leader.high_watermark());
+        partition.admit(cx.now, &delivery);
+        let step = BROKER_SCAN_OFFSETS / u32::try_from(partitions.max(1)).unwrap_or(u32::MAX);
+        let step = step.clamp(SCAN_OFFSETS_MIN, SCAN_OFFSETS_MAX);
+        let end = if settings.read_committed { leader.last_stable_offset() } else { leader.high_watermark() };
+        let scan = if may_scan { partition.next_scan(leader.log_start()..end, i64::from(step)) } else { None };
+        let (used, is_paused) = (partition.budget_used(&delivery), partition.is_paused(&delivery));
+        *waiting += used;
+        if is_paused && !self.window.is_paused {
+            self.warn(cx, "share-partition paused", "too many records wait; new ones follow as these finish");
+        }
+        (self.window.budget_used, self.window.is_paused) = (used, is_paused);
+        if let Some(scan) = scan {
+            self.start_scan(cx, leader, scan, step * SCAN_BYTES_PER_OFFSET);
+        }
+    }
+
+    /// Continues a scan after its read, or the hashing of its keys.
+    pub fn on_scanned(&mut self, cx: &mut Cx<'_, '_>, mut pending: PendingScan, result: Option<QueryResult>) {
+        const FAILED: &str = "cannot read ahead for a share group";
+        let skew_ms = cx.now.saturating_sub(cx.state.wall_time());
+        match result {
+            Some(QueryResult::Content(Ok(bytes))) => match pending.add_batches(&bytes, skew_ms) {
+                Ok(work) if work.0.is_empty() => {}
+                Ok(work) => {
+                    let id = self.id;
+                    let operation = callback(move |result| CallResult::Scanned(id, pending, Some(result)));
+                    cx.query_storage_then(StorageQuery::Inspect(work), operation);
+                    return;
+                }
+                Err(error) => self.warn(cx, FAILED, &error.to_string()),
+            },
+            Some(QueryResult::Content(Err(error))) => self.warn(cx, FAILED, error.code.name()),
+            Some(QueryResult::Inspected(results)) => pending.add_keys(results),
+            _ => {}
+        }
+        let has_advanced = pending.batches.last().is_some_and(|batch| batch.end > pending.scan.offsets.start);
+        self.window.is_scanning = false;
+        self.window.scan_at = (!has_advanced).then_some(cx.now.saturating_add(SCAN_RETRY_MS));
+        if has_advanced && let Some(partition) = self.partition_mut() {
+            partition.complete_scan(&pending.scan, pending.batches);
+        }
+    }
+
+    fn start_scan(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader, mut scan: Scan, max_bytes: u32) {
+        self.window.is_scanning = true;
+        let (id, offset) = (self.id, scan.offsets.start);
+        // An empty result stands for all offsets of the read, so it must not reach from the bucket to the disk.
+        if leader.is_tiered() && offset < leader.start() {
+            scan.offsets.end = scan.offsets.end.min(leader.start());
+        }
+        let read =
+            Read { log: self.log, offset, upto: scan.offsets.end, max_bytes, at_least_one: true, skip_empty: false };
+        let pending = PendingScan { scan, batches: Vec::new() };
+        if leader.is_tiered() {
+            let operation = callback(move |result: ReadResult| {
+                let content = match result {
+                    Ok(read) => Some(Ok(read.batches)),
+                    Err(ReadFailure::RetryAt(_)) => None,
+                    Err(failure) => Some(Err(failure.storage_error())),
+                };
+                CallResult::Scanned(id, pending, content.map(QueryResult::Content))
+            });
+            cx.emit(Event::ReadTiered(Box::new(read), operation));
+        } else {
+            let operation = callback(move |result| CallResult::Scanned(id, pending, Some(result)));
+            cx.query_storage_then(StorageQuery::Content(read), operation);
+        }
+    }
+
+    fn warn(&mut self, cx: &mut Cx<'_, '_>, event: &'static str, detail: &str) {
+        if self.window.warned_at.is_some_and(|at| cx.now.saturating_sub(at) < WARNING_INTERVAL_MS) {
+            return;
+        }
+        self.window.warned_at = Some(cx.now);
+        let message = LogMessage::new(event)
+            .field("group", &self.key.group)
+            .field("topic", cx.image.topic_by_id(self.key.topic_id).map_or("", |topic| topic.name.as_str()))
+            .field("partition", self.key.partition)
+            .field("detail", detail);
+        cx.log(Level::Warn, message.finish());
+    }
+}
