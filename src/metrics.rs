@@ -86,6 +86,10 @@ metrics! {
 
     SHARE_GROUP_LAG: Gauge "kqd_share_group_lag",
         "Records that a share group has not completed, summed over a topic's partitions led here.";
+    SHARE_WAITING: Gauge "kqd_share_group_waiting_records", "The part of a share group's lag that waits, by reason.";
+    SHARE_KEY_BACKLOG: Gauge "kqd_share_group_key_backlog_max", "The most records that wait behind one key.";
+    SHARE_PAUSED: Gauge "kqd_share_group_paused_partitions", "Partitions that are at the limit of waiting records.";
+    SHARE_GROUPS_WITH_WAITS: Gauge "kqd_share_groups_with_waits", "Groups with a back-off, a delay or key order.";
     SHARE_ACKNOWLEDGED: Counter "kqd_share_acknowledged_records_total", "Acknowledged share group records, by type.";
     SHARE_EXPIRED_LOCKS: Counter "kqd_share_expired_locks_total", "Records whose acquisition lock expired.";
     SHARE_SESSIONS: Gauge "kqd_share_sessions", "Open share sessions.";

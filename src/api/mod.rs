@@ -64,6 +64,8 @@ pub mod describe_producers;
 pub mod describe_quorum;
 pub mod describe_remote_logs;
 pub mod describe_share_group_offsets;
+#[doc(hidden)]
+pub mod describe_share_waits;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
@@ -450,6 +452,7 @@ table! {
     repair_replica::RepairReplica,
     scrub_logs::ScrubLogs,
     describe_health::DescribeHealth,
+    describe_share_waits::DescribeShareWaits,
 }
 
 /// The row of `key`, if the API is supported.

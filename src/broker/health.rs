@@ -6,15 +6,20 @@ use super::cluster::BrokerLifecycle;
 use super::context::Status;
 use super::fetch::Fetch;
 use super::repair::Repairs;
+use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
+use crate::config::excerpt;
 use crate::health::{DirHealth, Problem};
 use crate::log::DiskSpace;
 use crate::metrics::{self, Sink};
-use crate::types::{Millis, NodeId};
+use crate::share::SharePartitionKey;
+use crate::types::{Millis, NodeId, Partition, TopicId};
 use std::collections::BTreeMap;
 
 /// Less free space is a warning, as in the alert `KqDiskSpaceLow`.
 const FREE_PERCENT_MIN: u64 = 15;
+/// Maximum number of warnings about share groups, whose number clients choose.
+const SHARE_WARNINGS_MAX: usize = 20;
 
 /// The evidence that no other component keeps.
 #[derive(Debug, Default)]
@@ -60,6 +65,7 @@ pub(crate) struct HealthView<'a> {
     pub metadata: &'a MetadataLog,
     pub fetch: &'a Fetch,
     pub repairs: &'a Repairs,
+    pub share_partitions: &'a SharePartitionManager,
 }
 
 impl HealthView<'_> {
@@ -76,6 +82,7 @@ impl HealthView<'_> {
             self.problem("registry_unavailable", cause, &hint)
         }));
         problems.extend(self.metadata.controller_problems());
+        problems.extend(self.share_warnings());
         problems.sort_by_key(|problem| problem.is_warning);
         problems
     }
@@ -156,6 +163,34 @@ impl HealthView<'_> {
             problems.push(Problem { is_warning: found == Some(DirProblem::NearlyFull), ..problem });
         }
         problems
+    }
+
+    /// The conflicts between share groups' waits and the topics that they read from this broker.
+    fn share_warnings(&self) -> Vec<Problem> {
+        let (state, mut problems) = (self.state, Vec::new());
+        for group in state.image.groups_with_waits() {
+            let mut from = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
+            while let Some(topic_id) = self.next_shared_topic(&from) {
+                (from.topic_id, from.partition) = (topic_id, Partition::MAX);
+                let Some(topic) = state.image.topic_by_id(topic_id) else { continue };
+                let settings = state.share_group_settings(group);
+                for warning in settings.wait_warnings(&topic.name, &state.topic_settings(&topic.name)) {
+                    let cause = format!("share group {}: {warning}", excerpt(group).escape_debug());
+                    let hint = format!("change the topic with `kq config set topic {} NAME=VALUE`", topic.name);
+                    problems.push(Problem { is_warning: true, ..self.problem("share_wait_conflict", cause, &hint) });
+                    if problems.len() == SHARE_WARNINGS_MAX {
+                        return problems;
+                    }
+                }
+            }
+        }
+        problems
+    }
+
+    /// The topic of the same group's first share-partition at or after `from`.
+    fn next_shared_topic(&self, from: &SharePartitionKey) -> Option<TopicId> {
+        let (key, ..) = self.share_partitions.progress_from(Some(from)).next()?;
+        (key.group == from.group).then_some(key.topic_id)
     }
 
     fn contact_problems(&self) -> Vec<Problem> {

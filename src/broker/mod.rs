@@ -280,6 +280,7 @@ impl Broker {
             metadata: &self.metadata,
             fetch: &self.fetch,
             repairs: &self.repairs,
+            share_partitions: &self.share_partitions,
         }
     }
 

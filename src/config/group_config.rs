@@ -54,6 +54,7 @@ pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<
             return Err(ConfigError::new(format!("{session} must be greater than {heartbeat}")));
         }
     }
+    super::share_waits::check(own)?;
     let (tags, mut seen) = ("streams.rack.aware.assignment.tags", BTreeSet::new());
     if !list(own.get(tags).map_or("", String::as_str)).all(|tag| seen.insert(tag)) {
         return Err(ConfigError::new(format!("{tags} must not contain duplicate tag keys.")));

@@ -32,6 +32,7 @@ pub mod sample;
 pub mod security;
 pub mod setting;
 pub(crate) mod share;
+pub(crate) mod share_waits;
 pub(crate) mod streams;
 pub mod table;
 pub mod text;
@@ -56,6 +57,8 @@ pub use remote::{REMOTE_CACHE_DIR, RemoteSettings, StoreKind, StoreSettings};
 pub use roles::Roles;
 pub use setting::{Dynamic, Kind, Rule, Setting, Use};
 pub use share::{ShareGroupSettings, ShareOffsetReset, ShareSettings};
+#[doc(hidden)]
+pub use share_waits::share_wait_warnings;
 pub use throttled::ThrottledReplicas;
 pub use topic::{CompressionType, TimestampType, TopicSettings};
 pub use transaction::TransactionSettings;

@@ -4,6 +4,7 @@ use super::broker::BrokerSettings;
 use super::duration::by_duration_ms;
 use super::error::ConfigError;
 use super::setting::parse_bool;
+use super::share_waits::{ORDERING, WaitTimes};
 use crate::types::Millis;
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -97,6 +98,18 @@ pub struct ShareGroupSettings {
     pub dead_letter_topic: Option<String>,
     /// `errors.deadletterqueue.copy.record.enable`.
     pub dead_letter_copy_record: bool,
+    /// `share.retry.backoff.ms`. 0 is off.
+    #[doc(hidden)]
+    pub retry_backoff_ms: Millis,
+    /// `share.retry.backoff.max.ms`, and at least the first wait.
+    #[doc(hidden)]
+    pub retry_backoff_max_ms: Millis,
+    /// `share.delivery.delay.ms`. 0 is off.
+    #[doc(hidden)]
+    pub delivery_delay_ms: Millis,
+    /// Whether `share.ordering` is `key`.
+    #[doc(hidden)]
+    pub orders_by_key: bool,
 }
 
 impl ShareSettings {
@@ -174,6 +187,7 @@ impl ShareGroupSettings {
             text(name).parse::<i32>().map_or(bounded.default, |value| value.clamp(bounded.min, bounded.max))
         };
         let delivery_count_limit = number("share.delivery.count.limit", share.delivery_count_limit);
+        let waits = WaitTimes::read(overrides);
         ShareGroupSettings {
             session_timeout_ms: number("share.session.timeout.ms", share.session_timeout_ms),
             heartbeat_interval_ms: number("share.heartbeat.interval.ms", share.heartbeat_interval_ms),
@@ -189,6 +203,10 @@ impl ShareGroupSettings {
             read_committed: text("share.isolation.level") == "read_committed",
             dead_letter_topic: Some(text(DEAD_LETTER_TOPIC)).filter(|name| !name.is_empty()).map(str::to_owned),
             dead_letter_copy_record: parse_bool(text("errors.deadletterqueue.copy.record.enable")).unwrap_or(false),
+            retry_backoff_ms: waits.backoff,
+            retry_backoff_max_ms: waits.backoff_max,
+            delivery_delay_ms: waits.delay,
+            orders_by_key: text(ORDERING) == "key",
         }
     }
 }
@@ -224,6 +242,10 @@ mod tests {
             read_committed: false,
             dead_letter_topic: None,
             dead_letter_copy_record: false,
+            retry_backoff_ms: 0,
+            retry_backoff_max_ms: 900_000,
+            delivery_delay_ms: 0,
+            orders_by_key: false,
         };
         assert_eq!(in_force("", ""), expected);
         assert_eq!(in_force("", "errors.deadletterqueue.topic.name="), expected);
@@ -235,6 +257,7 @@ mod tests {
                      share.record.lock.duration.ms=1000\nshare.delivery.count.limit=10\n\
                      share.partition.max.record.locks=9000\nshare.renew.acknowledge.enable=FALSE\n\
                      share.auto.offset.reset=by_duration:PT1M\nshare.isolation.level=read_committed\n\
+                     share.retry.backoff.ms=1000000\nshare.delivery.delay.ms=7\nshare.ordering=key\n\
                      errors.deadletterqueue.topic.name=dlq.a\nerrors.deadletterqueue.copy.record.enable=true";
         let expected = ShareGroupSettings {
             session_timeout_ms: 50_000,
@@ -248,6 +271,10 @@ mod tests {
             read_committed: true,
             dead_letter_topic: Some("dlq.a".to_owned()),
             dead_letter_copy_record: true,
+            retry_backoff_ms: 1_000_000,
+            retry_backoff_max_ms: 1_000_000,
+            delivery_delay_ms: 7,
+            orders_by_key: true,
         };
         let broker = "group.share.min.record.lock.duration.ms=2000\ngroup.share.max.delivery.count.limit=7";
         assert_eq!(in_force(broker, group), expected);

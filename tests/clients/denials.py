@@ -181,6 +181,7 @@ def rows(topic_id):
         ("VerifyBackup", None, {}, CLOSED, CLOSED),
         ("DescribeRemoteLogs", None, {"Topics": None}, CLOSED, CLOSED),
         ("DescribeHealth", None, {}, CLOSED, CLOSED),
+        ("DescribeShareWaits", None, group, CLOSED, CLOSED),
     ]]
 
 
@@ -213,6 +214,7 @@ KQD_ANSWERS = {
     ("DescribeBackup", False): [31],
     ("DescribeHealth", False): [31],
     ("DescribeHealth", True): [31],
+    ("DescribeShareWaits", False): [30],
     ("AlterBackup", False): [31],
     ("AlterBackup", True): [31],
     ("HealCluster", False): [31],

@@ -63,6 +63,7 @@ OWN_APIS = {
     "DescribeRemoteLogs": (16019, _fields(Topics="[]string"), [ERROR_CODE, *_fields(
         StoreUrl="string", StoreError="string", BackupAgeMs="int64", BackupMaxAgeMs="int64", Partitions="[]Partition")]),
     "DescribeHealth": (16025, _fields(OfController="bool"), [ERROR_CODE, *_fields(Problems="[]Problem")]),
+    "DescribeShareWaits": (16026, _fields(GroupId="string"), [ERROR_CODE, *_fields(Partitions="[]Partition")]),
 }
 
 

@@ -124,6 +124,13 @@ fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
             "used",
             "would accept writes to their topics, and confuse the two clusters' producers",
         ),
+        StoredFeature::ShareWaits => (
+            "SHARE_WAITS_CONFIGURED",
+            "back-off, delay and key order for share groups",
+            "configured",
+            "would deliver records early; or unset share.retry.backoff.ms, share.retry.backoff.max.ms, \
+             share.delivery.delay.ms and share.ordering on every group",
+        ),
         StoredFeature::TableRecords => (
             "TABLE_RECORDS_STORED",
             "mirrors, backups and delegation tokens",

@@ -15,6 +15,7 @@ use crate::api::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
     DescribeShareGroupOffsetsResponseTopic,
 };
+use crate::api::describe_share_waits::{DescribeShareWaits, DescribeShareWaitsResponse};
 use crate::api::share_acknowledge::{ShareAcknowledge, ShareAcknowledgeResponse};
 use crate::api::share_fetch::{ShareFetch, ShareFetchResponse};
 use crate::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatResponse};
@@ -140,6 +141,16 @@ impl Authorize for AlterShareGroupOffsets {
                 denied.restore(&mut response.responses);
             }
         }))
+    }
+}
+
+/// The handler checks DESCRIBE on the topics, because it chooses them.
+impl Authorize for DescribeShareWaits {
+    fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
+        if access.allows(Describe, Group, &request.group_id) {
+            return Verdict::Allow;
+        }
+        Verdict::Refuse(DescribeShareWaitsResponse { error_code: GROUP_DENIED.code(), ..Default::default() })
     }
 }
 

@@ -1,7 +1,8 @@
-//! The metrics of the share-partitions that this broker leads: totals, and each group's lag by topic.
+//! The metrics of the share-partitions that this broker leads: totals, and each group's lag and waits by topic.
 
 use super::groups::GROUP_ID_BYTES_MAX;
 use super::{SERIES_MAX, Slice, Sources};
+use crate::broker::share::ShareWaits;
 use crate::metrics;
 use crate::share::SharePartitionKey;
 use crate::types::Offset;
@@ -12,8 +13,30 @@ pub(super) struct ShareScan {
     next: Option<SharePartitionKey>,
     /// The first share-partition of the current group and topic, and the sum of their lags so far.
     current: Option<(SharePartitionKey, Offset)>,
+    /// Their waiting records, if the group has opted in.
+    waits: Option<WaitTotals>,
+    waiting_series: usize,
     reported: usize,
     omitted: u64,
+}
+
+#[derive(Debug, Default)]
+struct WaitTotals {
+    backing_off: i64,
+    delayed: i64,
+    blocked_by_key: i64,
+    key_backlog_max: i64,
+    paused: i64,
+}
+
+impl WaitTotals {
+    fn include(&mut self, waits: &ShareWaits, high_watermark: Offset) {
+        self.backing_off += waits.backing_off;
+        self.delayed += waits.delayed_from.map_or(0, |from| (high_watermark - from).max(0));
+        self.blocked_by_key += waits.blocked_by_key;
+        self.key_backlog_max = self.key_backlog_max.max(waits.worst_key.map_or(0, |(_, backlog)| backlog));
+        self.paused += i64::from(waits.is_paused);
+    }
 }
 
 impl ShareScan {
@@ -31,18 +54,24 @@ impl ShareScan {
             match &mut self.current {
                 Some((current, sum)) if current.group == key.group && current.topic_id == key.topic_id => *sum += lag,
                 _ => {
-                    self.report_lag(sources, slice);
+                    self.report_topic(sources, slice);
                     self.current = Some((key.clone(), lag));
                 }
             }
+            if let Some(waits) = sources.share_partitions.waits_of(key) {
+                // Counting visits the waiting records, each far more cheaply than a sample.
+                slice.work += (waits.backing_off + waits.blocked_by_key).max(0) as usize / 64;
+                self.waits.get_or_insert_default().include(&waits, leader.high_watermark());
+            }
         }
-        self.report_lag(sources, slice);
+        self.report_topic(sources, slice);
         slice.labeled(&metrics::SERIES_OMITTED, &[("kind", "share_group")], self.omitted as f64);
         report_totals(sources, slice);
         true
     }
 
-    fn report_lag(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) {
+    fn report_topic(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) {
+        let waits = self.waits.take();
         let Some((key, lag)) = self.current.take() else { return };
         let Some(topic) = sources.state.image.topic_by_id(key.topic_id) else { return };
         if key.group.len() > GROUP_ID_BYTES_MAX || self.reported >= SERIES_MAX {
@@ -52,6 +81,18 @@ impl ShareScan {
         self.reported += 1;
         let labels = [("group", &*key.group), ("topic", topic.name.as_str())];
         slice.labeled(&metrics::SHARE_GROUP_LAG, &labels, lag as f64);
+        let Some(waits) = waits else { return };
+        slice.labeled(&metrics::SHARE_KEY_BACKLOG, &labels, waits.key_backlog_max as f64);
+        slice.labeled(&metrics::SHARE_PAUSED, &labels, waits.paused as f64);
+        let reasons = [("backoff", waits.backing_off), ("delay", waits.delayed), ("key", waits.blocked_by_key)];
+        if self.waiting_series + reasons.len() > SERIES_MAX {
+            self.omitted += 1;
+            return;
+        }
+        self.waiting_series += reasons.len();
+        for (reason, count) in reasons {
+            slice.labeled(&metrics::SHARE_WAITING, &[labels[0], labels[1], ("reason", reason)], count as f64);
+        }
     }
 }
 

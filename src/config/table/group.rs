@@ -2,6 +2,7 @@
 
 use super::ignore_reasons::{LOOP, STREAMS_ASSIGNOR};
 use crate::config::setting::{Kind, Rule, Setting};
+use crate::config::share_waits::WAIT_MS_MAX;
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
@@ -16,11 +17,15 @@ pub const GROUP: &[Setting] = &[
     Setting::new("share.assignor.offload.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether a share group's assignment is computed on a background thread.").cluster_wide().unlisted().ignored(LOOP),
     Setting::new("share.auto.offset.reset", Kind::String, Some("latest"), Rule::OffsetReset, "Where a share group starts reading: earliest, latest or by_duration:PnDTnHnMn.nS.").cluster_wide(),
     Setting::new("share.delivery.count.limit", Kind::Int, Some("5"), Rule::AtLeast(2), "Maximum number of times that a record is delivered to a share group.").cluster_wide(),
+    Setting::new("share.delivery.delay.ms", Kind::Long, Some("0"), Rule::Between(0, WAIT_MS_MAX), "How long after it was written a record is first delivered to a share group; 0 for no delay.").cluster_wide().unlisted(),
     Setting::new("share.heartbeat.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(1), "How often members of a share group send heartbeats.").cluster_wide(),
     Setting::new("share.isolation.level", Kind::String, Some("read_uncommitted"), Rule::OneOf(&["read_committed", "read_uncommitted"]), "Whether a share group reads all records or only those of committed transactions.").cluster_wide(),
+    Setting::new("share.ordering", Kind::String, Some("none"), Rule::OneOf(&["none", "key"]), "With key, a share group gets the records of one key one at a time and in order.").cluster_wide().unlisted(),
     Setting::new("share.partition.max.record.locks", Kind::Int, Some("2000"), Rule::AtLeast(100), "Maximum number of locked records per share partition.").cluster_wide(),
     Setting::new("share.record.lock.duration.ms", Kind::Int, Some("30000"), Rule::AtLeast(1000), "How long a delivered record stays locked before it can be delivered again.").cluster_wide(),
     Setting::new("share.renew.acknowledge.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether a member of a share group may renew a record lock.").cluster_wide(),
+    Setting::new("share.retry.backoff.max.ms", Kind::Long, Some("900000"), Rule::Between(0, WAIT_MS_MAX), "The wait at which share.retry.backoff.ms stops doubling.").cluster_wide().unlisted(),
+    Setting::new("share.retry.backoff.ms", Kind::Long, Some("0"), Rule::Between(0, WAIT_MS_MAX), "How long a record waits after a release or an expired lock, doubling with each delivery; 0 for no wait.").cluster_wide().unlisted(),
     Setting::new("share.session.timeout.ms", Kind::Int, Some("45000"), Rule::AtLeast(1), "Time without a heartbeat after which a member is removed from a share group.").cluster_wide(),
     Setting::new("streams.acceptable.recovery.lag", Kind::Long, Some("10000"), Rule::AtLeast(0), "Changelog lag up to which a member of a streams group counts a task as caught up.").cluster_wide().unlisted(),
     Setting::new("streams.assignment.interval.ms", Kind::Int, Some("1000"), Rule::AtLeast(0), "Minimum time between assignment computations for a streams group.").cluster_wide(),

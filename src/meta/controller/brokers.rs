@@ -192,7 +192,7 @@ impl Controller {
                 return (Vec::new(), Reply::Refused(Refusal::new(ErrorCode::DuplicateBrokerRegistration, message)));
             }
         }
-        let supported = self.check_feature_support(&registration);
+        let supported = self.check_feature_support(&registration).and_then(|()| self.check_wait_support(&registration));
         if let Err(refusal) = supported.and_then(|()| self.check_security_support(&registration)) {
             return (Vec::new(), Reply::Refused(refusal));
         }

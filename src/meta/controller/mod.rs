@@ -32,6 +32,7 @@ mod replication_policy;
 mod reports;
 pub(crate) mod restore;
 pub(crate) mod security;
+mod share_waits;
 mod tables;
 mod token_expiry;
 mod topics;
@@ -351,7 +352,8 @@ impl Controller {
     }
 
     fn decide_configs(&mut self, now: Millis, changes: Vec<ConfigChange>) -> (Vec<MetadataRecord>, Reply) {
-        if let Some(refusal) = self.check_config_size(&changes).or_else(|| self.check_flush_change(&changes)) {
+        let refusal = self.check_config_size(&changes).or_else(|| self.check_flush_change(&changes));
+        if let Some(refusal) = refusal.or_else(|| self.check_wait_change(&changes)) {
             return (Vec::new(), Reply::Refused(refusal));
         }
         let mut records = Vec::new();

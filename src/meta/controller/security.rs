@@ -6,6 +6,7 @@
 use super::Controller;
 use super::command::{Refusal, Registration, Reply};
 use super::mirror_reversal::REVERSAL_FEATURE;
+use super::share_waits::WAITS_FEATURE;
 use super::tables::TABLES_FEATURE;
 use crate::config::BrokerSettings;
 use crate::config::listener::SecurityProtocol;
@@ -46,8 +47,8 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         };
         Some((format!("{PROTOCOL_FEATURE_PREFIX}{}", listener.name), id, id))
     });
-    protocols
-        .chain([RECORDS_FEATURE, TABLES_FEATURE, REVERSAL_FEATURE, REPAIR_FEATURE].map(|name| (name.to_owned(), 1, 1)))
+    let own = [RECORDS_FEATURE, TABLES_FEATURE, REVERSAL_FEATURE, REPAIR_FEATURE, WAITS_FEATURE];
+    protocols.chain(own.map(|name| (name.to_owned(), 1, 1)))
 }
 
 /// Kafka's id of the security protocol of a registered listener. 0 is PLAINTEXT.

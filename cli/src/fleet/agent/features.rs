@@ -67,6 +67,7 @@ fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[PathBuf]) -> Opt
         StoredFeature::Transactions => (format!("the feature {} is recorded", TRANSACTION.name), Some(STATE_TOPIC)),
         StoredFeature::ShareGroups => (format!("the feature {} is recorded", SHARE.name), Some(SHARE_STATE_TOPIC)),
         StoredFeature::StreamsGroups => (format!("the feature {} is recorded", STREAMS.name), None),
+        StoredFeature::ShareWaits => ("a group has such a config".to_owned(), None),
         StoredFeature::SecurityRecords | StoredFeature::TableRecords | StoredFeature::ReversedMirrors => {
             ("the metadata contains such entries".to_owned(), None)
         }

@@ -20,16 +20,19 @@ pub enum StoredFeature {
     TableRecords,
     StreamsGroups,
     ReversedMirrors,
+    /// The group configs for back-off, delay and key order.
+    ShareWaits,
 }
 
 impl StoredFeature {
-    const ALL: [StoredFeature; 6] = [
+    const ALL: [StoredFeature; 7] = [
         StoredFeature::Transactions,
         StoredFeature::ShareGroups,
         StoredFeature::SecurityRecords,
         StoredFeature::TableRecords,
         StoredFeature::StreamsGroups,
         StoredFeature::ReversedMirrors,
+        StoredFeature::ShareWaits,
     ];
 
     /// The gauge of kqd that is not 0 once the cluster uses the feature. ApiVersions lists features even before that.
@@ -41,6 +44,7 @@ impl StoredFeature {
             StoredFeature::SecurityRecords => "kqd_security_entries",
             StoredFeature::TableRecords => "kqd_table_rows",
             StoredFeature::ReversedMirrors => "kqd_reversed_topics",
+            StoredFeature::ShareWaits => "kqd_share_groups_with_waits",
         }
     }
 
@@ -50,7 +54,7 @@ impl StoredFeature {
             StoredFeature::Transactions => contains(program, TRANSACTION.name),
             StoredFeature::ShareGroups => contains(program, SHARE.name),
             StoredFeature::StreamsGroups => contains(program, STREAMS.name),
-            StoredFeature::ReversedMirrors => contains(program, self.gauge()),
+            StoredFeature::ReversedMirrors | StoredFeature::ShareWaits => contains(program, self.gauge()),
             // This name is not in a table, so the optimizer may split it into instruction operands.
             StoredFeature::SecurityRecords => {
                 contains(program, "kq.security.records") || contains(program, self.gauge())

@@ -249,12 +249,10 @@ impl SharePartitionManager {
         })
     }
 
-    /// The loaded share-partitions of the groups with a back-off, a delay or key order.
-    pub fn waits(&self) -> impl Iterator<Item = (&SharePartitionKey, ShareWaits)> {
-        self.by_key.iter().filter_map(move |(key, id)| {
-            let cached = self.cache.get(id)?;
-            Some((key, ShareWaits { is_paused: cached.window.is_paused, ..cached.partition()?.waits()? }))
-        })
+    /// The waiting records of a loaded share-partition, if its group has a back-off, a delay or key order.
+    pub fn waits_of(&self, key: &SharePartitionKey) -> Option<ShareWaits> {
+        let cached = self.cache.get(self.by_key.get(key)?)?;
+        Some(ShareWaits { is_paused: cached.window.is_paused, ..cached.partition()?.waits()? })
     }
 
     fn update_session(&mut self, cx: &Cx<'_, '_>, request: &ShareRequest) -> Result<(), ErrorCode> {

@@ -7,8 +7,8 @@ use crate::error::ErrorCode;
 use crate::meta::controller::security::security_features;
 use crate::meta::record::ConfigRecord;
 use crate::meta::{
-    Command, Controller, Image, MetadataRecord, Registration, Reply, ResourceType, SecurityChange, decode_records,
-    encode_records,
+    Command, ConfigChange, Controller, Image, MetadataRecord, Registration, Reply, ResourceType, SecurityChange,
+    decode_records, encode_records,
 };
 use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
 use crate::security::quota_config::{QuotaEntity, QuotaKind};
@@ -155,6 +155,46 @@ fn security_records_and_older_brokers_exclude_each_other() {
     let features = security_features(&BrokerSettings::default()).collect();
     controller.submit(0, 1, Command::RegisterBroker(Registration { features, ..old }));
     assert_eq!(commit(&mut controller), Ok(1));
+}
+
+#[test]
+fn waiting_share_groups_and_older_brokers_exclude_each_other() {
+    let old = Registration { id: 1, ..Registration::default() };
+    let mut image = Image::default();
+    image.apply(&MetadataRecord::register(&old, 1));
+    let mut controller = start(image, &[], 1);
+    let mut run = |command: Command| {
+        controller.submit(0, 1, command);
+        commit(&mut controller).err()
+    };
+    let set = |value: Option<&str>| {
+        let values = vec![("share.ordering".to_owned(), value.map(str::to_owned))];
+        Command::SetConfigs(vec![ConfigChange { resource: ResourceType::Group, name: "g".to_owned(), values }])
+    };
+    assert_eq!(run(set(Some("key"))), Some(ErrorCode::InvalidConfig));
+    assert_eq!(run(Command::UnregisterBroker(1)), None);
+    assert_eq!(run(set(Some("key"))), None);
+    assert_eq!(run(Command::RegisterBroker(old.clone())), Some(ErrorCode::UnsupportedVersion));
+    assert_eq!(run(set(None)), None);
+    assert_eq!(run(Command::RegisterBroker(old)), None);
+}
+
+#[test]
+fn a_restore_sets_the_waits_of_share_groups() {
+    let (mut source, mut backup) = (Image::default(), Image::default());
+    for name in crate::config::share_waits::NAMES {
+        source.apply(&MetadataRecord::config(ResourceType::Group, "g", name.to_owned(), Some("1".to_owned())));
+    }
+    for record in &source.backup_records(&BrokerSettings::default()) {
+        backup.apply(record);
+    }
+    let configs = backup.portable_configs().map(|(kind, name, values)| (kind, name.to_owned(), values.clone()));
+    let (records, _) = start(Image::default(), &[], 1).decide_restore_configs(configs.collect());
+    let mut restored = Image::default();
+    for record in &records {
+        restored.apply(record);
+    }
+    assert_eq!(restored.overrides(ResourceType::Group, "g"), source.overrides(ResourceType::Group, "g"));
 }
 
 #[test]

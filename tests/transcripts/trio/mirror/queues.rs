@@ -1,11 +1,16 @@
-//! The start offsets of share groups.
+//! The start offsets and the settings of share groups.
 
 use super::pair::{Pair, SYNC_MS};
 use crate::trio::world::{World, call};
 use kq::api::alter_mirror::MirrorAction;
 use kq::api::alter_share_group_offsets::*;
+use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::describe_share_group_offsets::*;
+use kq::api::incremental_alter_configs::*;
 use kq::types::Offset;
+
+/// Kafka's resource type for groups.
+const GROUP: i8 = 32;
 
 fn set_start(world: &mut World, start_offset: Offset) {
     // This creates the offsets topic.
@@ -27,6 +32,36 @@ fn sync(pair: &mut Pair, offset: Offset) -> Offset {
     set_start(&mut pair.source, offset);
     pair.run(2 * SYNC_MS);
     start(&mut pair.target)
+}
+
+#[test]
+fn the_settings_for_waiting_follow() {
+    let settings = [
+        ("share.delivery.delay.ms", "3"),
+        ("share.ordering", "key"),
+        ("share.retry.backoff.max.ms", "2"),
+        ("share.retry.backoff.ms", "1"),
+    ];
+    let mut pair = Pair::new(&[1]);
+    let configs = settings.map(|(name, value)| AlterableConfig {
+        name: name.into(),
+        config_operation: 0,
+        value: Some(value.into()),
+    });
+    let resources =
+        vec![AlterConfigsResource { resource_type: GROUP, resource_name: "q".into(), configs: configs.into() }];
+    let (request, conn) = (IncrementalAlterConfigsRequest { resources, validate_only: false }, pair.source.connect(1));
+    assert_eq!(call::<IncrementalAlterConfigs>(&mut pair.source, conn, 1, &request).responses[0].error_code, 0);
+    pair.create(&[]);
+    pair.run(2 * SYNC_MS);
+    let resources =
+        vec![DescribeConfigsResource { resource_type: GROUP, resource_name: "q".into(), configuration_keys: None }];
+    let (request, conn) = (DescribeConfigsRequest { resources, ..Default::default() }, pair.target.connect(1));
+    let response = call::<DescribeConfigs>(&mut pair.target, conn, 4, &request);
+    for (name, value) in settings {
+        let copy = response.results[0].configs.iter().find(|config| config.name == name);
+        assert_eq!(copy.and_then(|config| config.value.as_deref()), Some(value), "{name}");
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod groups;
 mod records;
 mod sessions;
 mod state;
+mod wait_status;
 
 use super::IDS;
 use super::transactions::producer::{produce_reply, topic_data};

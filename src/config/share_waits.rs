@@ -1,0 +1,147 @@
+//! The group configs that make a share group's records wait, and their conflicts with a topic's configs.
+
+use super::{ConfigError, ShareGroupSettings, TimestampType, TopicSettings, excerpt, setting};
+use crate::types::Millis;
+use std::collections::BTreeMap;
+
+const BACKOFF: &str = "share.retry.backoff.ms";
+const BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
+const DELAY: &str = "share.delivery.delay.ms";
+pub(super) const ORDERING: &str = "share.ordering";
+pub(crate) const NAMES: [&str; 4] = [BACKOFF, BACKOFF_MAX, DELAY, ORDERING];
+
+/// A year. The limit catches a point in time that is given as a duration, and keeps sums from overflowing.
+pub(super) const WAIT_MS_MAX: Millis = 365 * 86_400_000;
+const DEFAULT_BACKOFF_MAX_MS: Millis = 900_000;
+
+type Configs = BTreeMap<String, String>;
+
+/// How long a group's records wait.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WaitTimes {
+    pub backoff: Millis,
+    pub backoff_max: Millis,
+    pub delay: Millis,
+}
+
+impl WaitTimes {
+    pub fn read(group: &Configs) -> WaitTimes {
+        let millis = |name: &str, default: Millis| number(group, name).unwrap_or(default).clamp(0, WAIT_MS_MAX);
+        let backoff = millis(BACKOFF, 0);
+        let backoff_max = millis(BACKOFF_MAX, DEFAULT_BACKOFF_MAX_MS).max(backoff);
+        WaitTimes { backoff, backoff_max, delay: millis(DELAY, 0) }
+    }
+
+    /// The waits before a record's last delivery, with the largest jitter and without the time for processing.
+    fn total(self, deliveries: i64) -> Millis {
+        let waits = std::iter::successors(Some(self.backoff), |wait| Some((wait * 2).min(self.backoff_max)));
+        let retries = deliveries.clamp(1, i64::from(i16::MAX)) as usize - 1;
+        self.delay + waits.take(retries).map(|wait| wait + wait / 5).sum::<Millis>()
+    }
+
+    fn warnings(self, deliveries: i64, topic: &str, retention_ms: Option<Millis>, is_create_time: bool) -> Vec<String> {
+        let (total, mut warnings) = (self.total(deliveries), Vec::new());
+        if let Some(retention_ms) = retention_ms.filter(|ms| total > 0 && (0..=total).contains(ms)) {
+            warnings.push(format!(
+                "topic {} may delete records that still wait: its retention.ms is {retention_ms}, and the group's \
+                 delay and retries take up to {total} ms; raise retention.ms or shorten the waits",
+                excerpt(topic)
+            ));
+        }
+        if self.delay > 0 && is_create_time {
+            warnings.push(format!(
+                "topic {} has its producers' timestamps, so a wrong clock makes delayed records early or late; set \
+                 message.timestamp.type=LogAppendTime on it",
+                excerpt(topic)
+            ));
+        }
+        warnings
+    }
+}
+
+impl ShareGroupSettings {
+    /// As [`share_wait_warnings`], for typed settings.
+    pub(crate) fn wait_warnings(&self, topic_name: &str, topic: &TopicSettings) -> Vec<String> {
+        let (backoff, backoff_max, delay) = (self.retry_backoff_ms, self.retry_backoff_max_ms, self.delivery_delay_ms);
+        let times = WaitTimes { backoff, backoff_max, delay };
+        let retention_ms = topic.delete.then_some(topic.retention_ms);
+        let is_create_time = topic.timestamp_type == TimestampType::CreateTime;
+        times.warnings(i64::from(self.delivery_count_limit), topic_name, retention_ms, is_create_time)
+    }
+}
+
+/// The conflicts between a share group's waits and a topic that it reads, each with its remedy. `group` and `topic` are
+/// the values of DescribeConfigs by name, including the defaults.
+#[doc(hidden)]
+pub fn share_wait_warnings(topic_name: &str, group: &Configs, topic: &Configs) -> Vec<String> {
+    let deletes = topic.get("cleanup.policy").is_none_or(|policy| setting::list(policy).any(|item| item == "delete"));
+    let retention_ms = number(topic, "retention.ms").filter(|_| deletes);
+    let is_create_time = topic.get("message.timestamp.type").is_some_and(|kind| kind.trim() == "CreateTime");
+    let deliveries = number(group, "share.delivery.count.limit").unwrap_or(5);
+    WaitTimes::read(group).warnings(deliveries, topic_name, retention_ms, is_create_time)
+}
+
+/// Whether a group overrides one of these configs. Any value counts, because a release that does not know a stored
+/// name also refuses changes to the group's other configs.
+pub(crate) fn are_set(group: &Configs) -> bool {
+    NAMES.iter().any(|name| group.contains_key(*name))
+}
+
+/// Checks a group's overrides against each other.
+pub(super) fn check(group: &Configs) -> Result<(), ConfigError> {
+    match (number(group, BACKOFF), number(group, BACKOFF_MAX)) {
+        (Some(first), Some(max)) if max < first => {
+            Err(ConfigError::new(format!("{BACKOFF_MAX} ({max}) must be greater than or equal to {BACKOFF} ({first})")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn number(configs: &Configs, name: &str) -> Option<i64> {
+    configs.get(name)?.trim().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{BrokerSettings, group_config};
+
+    fn configs(text: &str) -> Configs {
+        let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
+        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+
+    #[test]
+    fn wrong_values_are_explained() {
+        for (group, expected) in [
+            ("share.ordering=fifo", "one of: none, key"),
+            ("share.retry.backoff.ms=-1", "at least 0"),
+            ("share.delivery.delay.ms=1800000000000", "no more than 31536000000"),
+            ("share.retry.backoff.ms=2 share.retry.backoff.max.ms=1", "or equal to share.retry.backoff.ms (2)"),
+        ] {
+            let message = group_config::check(&BrokerSettings::default(), &configs(group)).unwrap_err().message;
+            assert!(message.contains(expected), "{message}");
+        }
+    }
+
+    #[test]
+    fn the_broker_and_the_cli_find_the_same_conflicts() {
+        let broker = BrokerSettings::default();
+        // 1,000 + 1.2 * (100 + 200 + 300 + 300) = 2,080
+        let waits = "share.delivery.delay.ms=1000 share.retry.backoff.ms=100 share.retry.backoff.max.ms=300";
+        for (group, topic, count) in [
+            (waits, "retention.ms=2080", 1),
+            (waits, "retention.ms=2081", 0),
+            (waits, "retention.ms=-1", 0),
+            (waits, "retention.ms=1 cleanup.policy=compact", 0),
+            (waits, "retention.ms=1 message.timestamp.type=CreateTime", 2),
+            ("share.ordering=key", "retention.ms=0 message.timestamp.type=CreateTime", 0),
+        ] {
+            let (group, topic) = (configs(group), configs(&format!("message.timestamp.type=LogAppendTime {topic}")));
+            let warnings = share_wait_warnings("t", &group, &topic);
+            assert_eq!(warnings.len(), count, "{topic:?}");
+            let topic = TopicSettings::in_force(&broker, &topic);
+            assert_eq!(ShareGroupSettings::in_force(&broker, &group).wait_warnings("t", &topic), warnings);
+        }
+    }
+}
