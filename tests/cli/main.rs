@@ -26,6 +26,7 @@ mod long_strings;
 mod playground;
 mod push;
 mod queue;
+mod queue_waits;
 mod rebalance;
 mod receiver;
 mod redrive;

@@ -2,7 +2,7 @@
 
 use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
 use crate::client::registry::{Decoder, Part, Registry};
-use crate::client::share::{Attempts, ShareConsumer, ShareGroup, prepare_group};
+use crate::client::share::{Attempts, ShareConsumer, ShareGroup, WaitOptions, prepare_group};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -20,8 +20,8 @@ use std::time::Duration;
     after_help = "2xx accepts a record. A status in --reject-status rejects it once the receiver has accepted a later \
          record, and so does a 500 or a timeout that repeats while other records succeed. A rejected record is dropped \
          unless the group has errors.deadletterqueue.topic.name. Other failures, such as 401, 404, 503 or a TLS error, \
-         pause delivery and use no delivery attempts. Delivery is at least once, in no particular order. \
-         Instances with the same group share the work.\n\n\
+         pause delivery and use no delivery attempts. Delivery is at least once, in no particular order \
+         unless the group has key order. Instances with the same group share the work.\n\n\
          The body is the record's value. The headers are Kq-Topic, Kq-Partition, Kq-Offset, Kq-Timestamp, \
          Kq-Delivery-Count, and, percent-encoded, Kq-Key and Kq-Headers.\n\n\
          Examples:\n  kq push -t orders -g hooks --url http://127.0.0.1:8080/orders\n  \
@@ -85,6 +85,8 @@ pub struct Args {
     #[arg(long, value_name = "TIME", default_value = "2h", value_parser = positive_duration)]
     max_hold: Duration,
     #[command(flatten)]
+    waits: WaitOptions,
+    #[command(flatten)]
     schemas: RegistryArgs,
     #[command(flatten)]
     connect: ConnectArgs,
@@ -122,6 +124,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = decodes.then(|| Registry::required(kafka.settings())).transpose()?;
     let decoder = Decoder::new(registry, &[Part::Key, Part::Value]);
     kafka.require_topics(&[&args.topic])?;
+    args.waits.apply(&mut kafka, ui, &args.group, &args.topic)?;
     prepare_group(&mut kafka, ui, &args.group, args.from_beginning)?;
     let mut group = ShareGroup::new(kafka.settings(), &args.group);
     if let Some(warning) = group.dead_letter_warning() {

@@ -2,7 +2,8 @@
 //!
 //! One thread polls the share consumer and asks the [`Scheduler`] which requests to start. Each request runs on a
 //! thread of its own. A failed request is retried while its records stay locked, so an outage of the receiver uses no
-//! delivery attempts, and the backlog stays on the brokers.
+//! delivery attempts, and the backlog stays on the brokers. If the group has a back-off, a record that fails while
+//! others succeed is released to wait there.
 
 mod concurrency;
 mod endpoint;
@@ -128,7 +129,7 @@ struct Pusher<'a> {
 
 impl Pusher<'_> {
     fn add(&mut self, record: &ShareRecord<'_>, decoded: &Decoded, is_batch: bool) {
-        if self.group.is_last_delivery(record.delivery_count) == Some(true) {
+        if self.group.is_last_delivery(record.delivery_count) == Some(true) && !self.group.has_backoff() {
             self.reporter.warn(&format!(
                 "{}{} is in its last delivery attempt; Apache Kafka drops such a record if kq push stops too early",
                 self.topic, record.id
@@ -142,6 +143,12 @@ impl Pusher<'_> {
         let ids: Vec<RecordId> = request.messages.iter().map(|message| message.id).collect();
         let Some(&Message { id: first, delivery_count, .. }) = request.messages.first() else { return };
         let result = self.scheduler.finish(request, response, now, &mut |id| self.group.is_blocked_by(self.topic, id));
+        // A record in its last attempt is kept, so that giving it up needs the same evidence as without a back-off.
+        let mut can_release = || self.group.has_backoff() && self.group.is_last_delivery(delivery_count) == Some(false);
+        if result.is_none() && response.outcome == Outcome::Failed && self.scheduler.cancel_own_retry(&mut can_release)
+        {
+            self.consumer.acknowledge(&ids, AcknowledgeType::Release);
+        }
         let Some(kind) = result else { return self.report_retry(first, response, now) };
         self.consumer.acknowledge(&ids, kind);
         let why = &response.description;

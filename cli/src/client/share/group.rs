@@ -1,6 +1,8 @@
 //! What becomes of a share group's failed records: its delivery limit and its dead-letter topic (KIP-1191).
 
 use super::RecordId;
+use super::wait_settings::{BACKOFF, can_wait, has_waits};
+use super::waits;
 use crate::client::configs::{Documented, Entity, ResourceKind};
 use crate::client::offsets::LATEST;
 use crate::client::{Kafka, Settings};
@@ -12,7 +14,7 @@ use std::time::{Duration, Instant};
 pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
 const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
-const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
+pub(super) const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
 const RECORD_LOCKS: &str = "share.partition.max.record.locks";
 /// Kafka's default, used if the group's configs cannot be read.
 const RECORD_LOCKS_DEFAULT: i64 = 2_000;
@@ -21,7 +23,7 @@ const DELIVERY_LIMIT_MIN: i16 = 2;
 /// The group's configs are dynamic, so they are read again after this time.
 const CONFIGS_AGE_MAX: Duration = Duration::from_secs(10);
 /// Time limit of a lookup, during which the caller delivers nothing.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The configs of a resource that have a value.
 pub(super) struct Configs(BTreeMap<String, String>);
@@ -34,6 +36,16 @@ impl Configs {
 
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// The value of a numeric config, if it is above 0.
+    pub fn positive(&self, name: &str) -> Option<i64> {
+        self.get(name)?.parse::<i64>().ok().filter(|value| *value > 0)
+    }
+
+    pub fn with(mut self, values: &[(&str, &str)]) -> Configs {
+        self.0.extend(values.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())));
+        self
     }
 
     pub fn is_compacted(&self) -> bool {
@@ -74,6 +86,27 @@ impl ShareGroup {
         }
         let limit: i16 = self.configs()?.get(DELIVERY_LIMIT)?.parse().ok()?;
         Some(delivery_count >= limit)
+    }
+
+    /// Whether the broker is known to make a released record wait.
+    pub fn has_backoff(&mut self) -> bool {
+        // After a rollback, a broker may list a stored setting that it ignores.
+        self.configs().is_some_and(|configs| configs.positive(BACKOFF).is_some()) && {
+            self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
+            has_waits(&mut self.kafka).unwrap_or(false)
+        }
+    }
+
+    /// A warning for a member that leaves for lack of records, if the broker holds some of `topic` back.
+    pub fn waiting_warning(&mut self, topic: &str) -> Option<String> {
+        let is_enabled = self.configs().map(can_wait);
+        if is_enabled == Some(false) {
+            return None;
+        }
+        self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
+        waits::exit_warning(&mut self.kafka, &self.name, topic).unwrap_or_else(|failure| {
+            is_enabled.map(|_| format!("records of group {} may still be waiting: {failure}", self.name))
+        })
     }
 
     /// Describes the release of a record, as in `released after delivery 2: WHY`.

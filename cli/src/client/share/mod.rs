@@ -12,10 +12,13 @@ pub mod redrive;
 mod session;
 mod start;
 mod state;
+mod wait_settings;
+pub mod waits;
 
 pub use group::ShareGroup;
 pub use records::{RecordId, ShareRecord};
 pub use start::prepare_group;
+pub use wait_settings::{WaitOptions, check_wait_settings};
 
 use super::Settings;
 use crate::failure::Failure;

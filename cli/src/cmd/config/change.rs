@@ -3,6 +3,7 @@
 use super::EntityArgs;
 use crate::args::{self, CommonArgs};
 use crate::client::configs::{Change, Documented, Entity, Setting, ValidateOnly};
+use crate::client::share::check_wait_settings;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -104,6 +105,10 @@ fn change(
     kafka.alter_configs(entity, changes, validate)?;
     for warning in kafka.ineffective_settings(entity, set) {
         ui.warn(warning);
+    }
+    if let Entity::Group(group) = entity {
+        let values = changes.iter().filter_map(|(_, name, value)| Some((name.as_str(), value.as_deref()?)));
+        check_wait_settings(&mut kafka, ui, group, &values.collect::<Vec<_>>());
     }
     let row = |(change, name, value): &(Change, String, Option<String>)| {
         let setting = find(name);

@@ -7,6 +7,7 @@ use crate::client::consumer::filter::{Condition, whole_name};
 use crate::client::consumer::output::{Output, Text};
 use crate::client::consumer::range::{Point, Range};
 use crate::client::registry::{Decoder, Registry};
+use crate::client::share::WaitOptions;
 use crate::failure::Failure;
 use crate::pattern::Regex;
 use crate::time::{now_ms, parse_duration};
@@ -99,7 +100,8 @@ pub struct ConsumerArgs {
     /// accepts the record; any other releases it after a pause, or drops it at the group's delivery limit
     #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS)]
     pub exec: Option<String>,
-    /// Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the record
+    /// Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the record.
+    /// It does not apply if the group has a back-off
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec")]
     pub max_backoff: Duration,
     /// Wait for a topic that does not exist yet
@@ -165,6 +167,8 @@ pub struct ConsumerArgs {
     pub enable_systest_events: bool,
 
     #[command(flatten)]
+    pub waits: WaitOptions,
+    #[command(flatten)]
     pub schemas: RegistryArgs,
     #[command(flatten)]
     pub connect: ConnectArgs,
@@ -193,8 +197,12 @@ impl ConsumerArgs {
     /// The consumer group to join, if any.
     ///
     /// # Errors
-    /// Returns a usage error if a group is combined with flags that select partitions or offsets.
+    /// Returns a usage error if a group is combined with flags that select partitions or offsets, or for a flag
+    /// that needs `--queue`.
     pub fn group(&self, group_id: Option<&str>) -> Result<Option<String>, Failure> {
+        if let Some((flag, ..)) = self.waits.given().first().filter(|_| self.queue.is_none()) {
+            return Err(Failure::usage(format!("{flag} needs --queue, because it configures a share group")));
+        }
         let Some(group) = self.group.as_deref().or(group_id).filter(|group| !group.is_empty()) else { return Ok(None) };
         if let Some(id) = group_id.filter(|id| *id != group) {
             return Err(Failure::usage(format!("--group {group} conflicts with group.id={id}")));

@@ -134,6 +134,7 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
     let output = args.output()?;
     let mut decoder = args.decoder(kafka.settings(), &output)?;
     let options = QueueOptions {
+        topic,
         output: &output,
         exec: args.exec.as_deref(),
         backoff_max: args.max_backoff,
@@ -144,6 +145,7 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
     let interrupted = stop_flag()?;
     let (mut processed, mut result) = (0, Ok(()));
     if !partitions(args, kafka, &interrupted)?.is_empty() {
+        args.waits.apply(kafka, ui, group, topic)?;
         prepare_group(kafka, ui, group, args.from_beginning)?;
         let mut share_group = ShareGroup::new(kafka.settings(), group);
         if (options.exec.is_some() || options.skip_on_error)

@@ -22,6 +22,7 @@ const BACKOFF_INITIAL: Duration = Duration::from_secs(1);
 const CANNOT_RUN: [i32; 2] = [126, 127];
 
 pub struct QueueOptions<'a> {
+    pub topic: &'a str,
     pub output: &'a Output,
     /// A shell command to run for each record instead of printing it.
     pub exec: Option<&'a str>,
@@ -79,6 +80,9 @@ pub fn consume(
         } else if is_stdout_closed() {
             return Err(no_reader());
         } else if options.idle_timeout.is_some_and(|timeout| active_at.elapsed() >= timeout) {
+            if let Some(warning) = group.waiting_warning(options.topic) {
+                ui.warn(warning);
+            }
             break;
         }
     }
@@ -158,8 +162,8 @@ fn execute(
         Err(error) => return Err(fatal(Failure::new("EXEC", "--exec: cannot run sh").because(error), "check PATH")),
     };
     ui.warn(format!("{origin} {}", group.describe_release(count, &problem)));
-    // The broker delivers a released record again at once, to any member, so the record stays locked for the pause.
-    if group.is_last_delivery(count) != Some(true) {
+    // Without a back-off, the broker delivers a released record again at once, so it stays locked for the pause.
+    if group.is_last_delivery(count) != Some(true) && !group.has_backoff() {
         let (failed_at, pause) = (Instant::now(), backoff(count, backoff_max));
         while failed_at.elapsed() < pause && !stop.load(Ordering::Relaxed) {
             std::thread::sleep(pause.saturating_sub(failed_at.elapsed()).min(POLL_TIMEOUT));

@@ -46,3 +46,4 @@ macro_rules! values {
 
 mod fleet;
 mod perf;
+mod queue;

@@ -5,16 +5,19 @@ use crate::client::groups::lag::uncommitted_notice;
 use crate::client::groups::positions::{PartitionLag, fetch_group_offsets, named_or_all};
 use crate::client::groups::streams::{TaskRow, missing_topics_notice, task_rows};
 use crate::client::groups::{GroupDescription, Member};
+use crate::client::share::waits::{PartitionWaits, Waits};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Section, Ui, section};
+use crate::time::format_time;
 use serde_json::json;
 
 /// Show the offsets, lag, members, tasks or state of groups
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Shows offsets unless --members, --tasks or --state is given. -o wide adds more details from \
-         the coordinator. For a share group, CURRENT-OFFSET is the start offset, and only --members shows the \
-         assignment.\n\nExamples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
+#[command(after_help = "Shows offsets unless --members, --tasks, --state or --waiting is given. -o wide adds more \
+         details from the coordinator. For a share group, CURRENT-OFFSET is the start offset, and only --members \
+         shows the assignment.\n\n\
+         Examples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
          kq group describe --only-lag\n  kq group describe --state\n  kq group describe word-count --tasks")]
 pub struct Args {
     /// Group ids [default: all groups]
@@ -35,6 +38,10 @@ pub struct Args {
     /// Show the state of each group
     #[arg(long)]
     state: bool,
+    /// Show only the records of share groups that wait for a back-off, a delay or their key. The table of offsets is
+    /// followed by them in any case
+    #[arg(long, conflicts_with_all = ["offsets", "members", "tasks", "state", "only_lag"])]
+    waiting: bool,
     /// Show only partitions with lag
     #[arg(long, conflicts_with_all = ["members", "tasks", "state"])]
     only_lag: bool,
@@ -70,6 +77,23 @@ const OFFSETS: &[Column<PartitionLag>] = &[
     Column::wide("metadata", "string or null: metadata committed with the offset", |l| {
         json!(l.committed.as_ref().map(|committed| &committed.metadata))
     }),
+];
+
+const WAITING: &[Column<PartitionWaits>] = &[
+    Column::new("group", "string: group id", |w| json!(w.group)),
+    Column::new("topic", "string: topic name", |w| json!(w.partition.0)),
+    Column::new("partition", "integer: partition index", |w| json!(w.partition.1)),
+    Column::new("waiting", "integer: the part of the lag that cannot be delivered yet", |w| json!(w.total())),
+    Column::wide("backing_off", "integer: records that wait for a retry", |w| json!(w.backing_off)),
+    Column::wide("delayed", "integer: offsets that wait for the group's delay", |w| json!(w.delayed)),
+    Column::wide("blocked_by_key", "integer: records behind another with the same key", |w| json!(w.blocked_by_key)),
+    Column::new("next_due", "string or null: when the next wait ends", |w| json!(w.next_due.map(format_time))),
+    Column::new("paused", "boolean: whether so many wait that no new records are delivered", |w| json!(w.is_paused)),
+    Column::new("blocking_offset", "integer or null: first unfinished record of the key that blocks the most", |w| {
+        json!(w.blocker.map(|(offset, _)| offset))
+    }),
+    Column::new("behind", "integer or null: records behind it", |w| json!(w.blocker.map(|(_, backlog)| backlog))),
+    Column::new("blocking_key", "string or null: the start of that key, if it was read", |w| json!(w.key)),
 ];
 
 /// A group id and one of the group's members.
@@ -126,7 +150,7 @@ const STATE: &[Column<GroupDescription>] = &[
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let offsets = args.offsets || args.only_lag || !(args.members || args.tasks || args.state);
     if ui.wants_schema() {
-        return show(ui, args, offsets, &[], &[], &[]);
+        return if args.waiting { ui.rows(WAITING, &[]) } else { show(ui, args, offsets, &[], &[], &[]) };
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let named: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
@@ -135,8 +159,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut described: Vec<GroupDescription> = Vec::new();
     let mut lines: Vec<PartitionLag> = Vec::new();
     let mut tasks: Vec<TaskRow> = Vec::new();
+    let mut waiting: Vec<PartitionWaits> = Vec::new();
     if offsets || args.tasks {
         for group in fetch_group_offsets(&mut kafka, &groups, &mut failures)? {
+            if args.waiting || (offsets && ui.is_for_people()) {
+                let waits = Waits::of(&mut kafka, &group);
+                waits.warnings.iter().for_each(|warning| ui.warn(warning));
+                waiting.extend(waits.partitions.into_iter().filter(|row| !args.only_lag || row.total() > 0));
+            }
             tasks.extend(task_rows(&group));
             described.push(group.described);
             let partitions = group.partitions.into_iter();
@@ -164,8 +194,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             ui.note(notice);
         }
     }
-    if !described.is_empty() || named.is_empty() || !ui.is_for_people() {
+    if args.waiting {
+        ui.rows(WAITING, &waiting)?;
+    } else if !described.is_empty() || named.is_empty() || !ui.is_for_people() {
         show(ui, args, offsets, &described, &lines, &tasks)?;
+        if !waiting.is_empty() {
+            ui.text("\n")?;
+            ui.sections(&[section("waiting", WAITING, &waiting)])?;
+        }
     }
     Failure::of_many(failures, groups.len())
 }

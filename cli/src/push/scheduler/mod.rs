@@ -270,6 +270,17 @@ impl Scheduler {
         None
     }
 
+    /// Cancels the retry that [`Scheduler::finish`] has just scheduled, if its only record fails while the receiver
+    /// accepts others and `can_release` agrees. The caller then releases the record.
+    pub fn cancel_own_retry(&mut self, can_release: &mut dyn FnMut() -> bool) -> bool {
+        let is_own = self.retries.last().is_some_and(|request| {
+            request.messages.len() == 1
+                && request.own_failures > 0
+                && self.history.works_since(request.first_sequence())
+        });
+        is_own && can_release() && self.retries.pop().is_some()
+    }
+
     /// Whether a new request should test the receiver. Few records are held meanwhile, because Kafka takes an attempt
     /// from each of them if kq stops.
     fn needs_probe(&self) -> bool {

@@ -6,6 +6,7 @@ use crate::client::groups::lag::{sum, uncommitted_notice};
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
 use crate::client::groups::streams::{missing_topics_notice, task_rows};
 use crate::client::groups::{GroupDescription, GroupListing, Member, explain};
+use crate::client::share::waits::{PartitionWaits, Waits};
 use crate::failure::Failure;
 use crate::web::lag_history::total_lag;
 use crate::web::paging::{is_sorted_by, paginate, sort, table};
@@ -13,11 +14,14 @@ use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::error::ErrorCode;
 use minijinja::{Value, context};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Maximum number of a member's partitions that are listed.
 const MEMBER_PARTITIONS_MAX: usize = 100;
+/// Maximum number of partitions in the table of waiting records.
+const WAITING_ROWS_MAX: usize = 50;
 
 /// # Errors
 /// If the group does not exist or its coordinator is unreachable.
@@ -121,17 +125,38 @@ pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             client_id => row.member.as_ref().map(|member| &member.client_id),
         }
     })?;
+    let mut waits = Waits::of(kafka, &offsets);
+    waits.partitions.sort_by_key(|row| Reverse((row.is_paused, row.total())));
+    let waiting: Vec<Value> = waits.partitions.iter().take(WAITING_ROWS_MAX).map(waiting_row).collect();
     let page = context! {
+        waiting,
         rows,
         pager,
         lag,
         group => heading(&offsets.described),
         chart => request.lag_history.chart(name),
+        waiting_total => waits.total(),
+        waiting_warnings => waits.warnings,
         lag_max => summary.max_lag,
         lag_notice => uncommitted_notice(offsets.partitions.iter()),
         partition_count => summary.partitions,
     };
     Ok(Reply::page("group.html", page))
+}
+
+fn waiting_row(row: &PartitionWaits) -> Value {
+    context! {
+        topic => row.partition.0,
+        partition => row.partition.1,
+        backing_off => row.backing_off,
+        delayed => row.delayed,
+        blocked_by_key => row.blocked_by_key,
+        next_due => row.next_due,
+        is_paused => row.is_paused,
+        offset => row.blocker.map(|(offset, _)| offset),
+        behind => row.blocker.map(|(_, backlog)| backlog),
+        key => row.key,
+    }
 }
 
 pub fn members(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {

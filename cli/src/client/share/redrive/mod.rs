@@ -11,7 +11,7 @@
 //! A transaction would not prevent repeats, because a share group reads aborted records by default.
 
 mod origin;
-mod reader;
+pub(super) mod reader;
 
 pub use origin::DEAD_LETTER;
 

@@ -1,0 +1,198 @@
+//! Sets a share group's back-off, delay and key order, and checks them against its topics.
+
+use super::group::{Configs, DELIVERY_LIMIT, LOOKUP_TIMEOUT};
+use crate::client::configs::{Change, Documented, Entity, ResourceKind, ValidateOnly};
+use crate::client::{Kafka, To};
+use crate::failure::Failure;
+use crate::report::Reporter;
+use kq::api::describe_share_waits::DescribeShareWaits;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+pub(super) const BACKOFF: &str = "share.retry.backoff.ms";
+const BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
+const DELAY: &str = "share.delivery.delay.ms";
+const ORDERING: &str = "share.ordering";
+const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+/// The broker's default of [`BACKOFF_MAX`].
+const BACKOFF_MAX_DEFAULT_MS: i64 = 900_000;
+/// More delivery attempts than a broker allows.
+const ATTEMPTS_MAX: i64 = 32;
+
+/// The settings that a member wants its group to have. `None` leaves one as it is.
+#[derive(Clone, Debug)]
+pub struct WaitOptions {
+    pub retry_backoff: Option<Duration>,
+    pub retry_backoff_max: Option<Duration>,
+    pub delay: Option<Duration>,
+    pub ordering: Option<String>,
+}
+
+impl WaitOptions {
+    /// The flag, the group config and the value of each option that is given.
+    pub fn given(&self) -> Vec<(&'static str, &'static str, String)> {
+        let ms = |time: Option<Duration>| time.map(|time| time.as_micros().div_ceil(1000).to_string());
+        let all = [
+            ("--retry-backoff", BACKOFF, ms(self.retry_backoff)),
+            ("--retry-backoff-max", BACKOFF_MAX, ms(self.retry_backoff_max)),
+            ("--delay", DELAY, ms(self.delay)),
+            ("--ordering", ORDERING, self.ordering.clone()),
+        ];
+        all.into_iter().filter_map(|(flag, name, value)| Some((flag, name, value?))).collect()
+    }
+
+    /// Changes the group's configs, and warns if `topic` does not suit them.
+    ///
+    /// # Errors
+    /// The broker cannot delay or order records, the group has another value, or the change is refused.
+    pub fn apply(&self, kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, topic: &str) -> Result<(), Failure> {
+        kafka.reset_deadline();
+        if !has_waits(kafka)? {
+            return self.fall_back(reporter);
+        }
+        if !self.given().is_empty() {
+            self.store(kafka, reporter, group)?;
+        }
+        check(kafka, reporter, group, |kafka| {
+            let configs = Configs::read(kafka, ResourceKind::Group, group)?;
+            topic_warnings(kafka, group, &configs, topic)
+        });
+        Ok(())
+    }
+
+    fn fall_back(&self, reporter: &dyn Reporter) -> Result<(), Failure> {
+        for (flag, name, _) in self.given().into_iter().filter(|given| !matches!(given.2.as_str(), "0" | "none")) {
+            let problem = format!("{flag} needs kqd 0.4.0 or later: this broker has no {name}");
+            if matches!(name, DELAY | ORDERING) {
+                return Err(Failure::new("UNSUPPORTED_VERSION", problem).hint(format!("upgrade, or omit {flag}")));
+            }
+            reporter.warn(&format!("{problem}; kq itself pauses after a failure, for at most --max-backoff"));
+        }
+        Ok(())
+    }
+
+    /// A value that the group already has is never replaced, because its other members rely on it.
+    fn store(&self, kafka: &mut Kafka, reporter: &dyn Reporter, group: &str) -> Result<(), Failure> {
+        let entity = Entity::Group(group.to_owned());
+        let settings = kafka.describe_configs(std::slice::from_ref(&entity), Documented::No)?.remove(0)?;
+        let (mut changes, mut pairs) = (Vec::new(), Vec::new());
+        for (flag, name, wanted) in self.given() {
+            let current = settings.iter().find(|setting| setting.name == name);
+            match current.and_then(|setting| Some((setting.value.as_deref()?, setting.source))) {
+                Some((value, _)) if value.trim().eq_ignore_ascii_case(&wanted) => {}
+                Some((value, source)) if source == entity.source() => {
+                    return Err(Failure::usage(format!("{flag}: group {group} has {name}={value}"))
+                        .hint(format!("omit {flag}, or run `kq config set group {group} {name}={wanted}` first")));
+                }
+                _ => {
+                    pairs.push(format!("{name}={wanted}"));
+                    changes.push((Change::Set, name.to_owned(), Some(wanted)));
+                }
+            }
+        }
+        if !changes.is_empty() {
+            kafka.alter_configs(&entity, &changes, ValidateOnly::No)?;
+            reporter.note(&format!("Set {} for all members of group {group}", pairs.join(" ")));
+        }
+        Ok(())
+    }
+}
+
+/// Whether the broker has the settings. Kafka and older kqd do not.
+pub(super) fn has_waits(kafka: &mut Kafka) -> Result<bool, Failure> {
+    Ok(kafka.link(To::Any)?.connection().version_of::<DescribeShareWaits>().is_ok())
+}
+
+/// Whether a group with these configs holds records back.
+pub(super) fn can_wait(configs: &Configs) -> bool {
+    configs.positive(BACKOFF).or(configs.positive(DELAY)).is_some()
+        || configs.get(ORDERING).is_some_and(|ordering| ordering.eq_ignore_ascii_case("key"))
+}
+
+/// Warns if the topics of `group` do not suit its configs once `values` are set.
+pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, values: &[(&str, &str)]) {
+    if !values.iter().any(|(name, _)| [BACKOFF, BACKOFF_MAX, DELAY, DELIVERY_LIMIT].contains(name)) {
+        return;
+    }
+    check(kafka, reporter, group, |kafka| {
+        let configs = Configs::read(kafka, ResourceKind::Group, group)?.with(values);
+        let mut warnings = Vec::new();
+        if longest_wait_ms(&configs) == 0 {
+            return Ok(warnings);
+        }
+        // The group may not exist yet.
+        let partitions = kafka.share_offsets_of(group).unwrap_or_default().partitions;
+        let topics: BTreeSet<String> = partitions.into_iter().map(|(topic, _)| topic).collect();
+        if topics.is_empty() && configs.positive(DELAY).is_some() {
+            reporter.note(&format!(
+                "No topics of group {group} are known yet; they need {TIMESTAMP_TYPE}=LogAppendTime and a \
+                 retention.ms above the delay"
+            ));
+        }
+        for topic in &topics {
+            warnings.extend(topic_warnings(kafka, group, &configs, topic)?);
+        }
+        Ok(warnings)
+    });
+}
+
+/// Prints the warnings of `find`. Its failure is no error, because the user may lack the right to read configs.
+fn check(
+    kafka: &mut Kafka,
+    reporter: &dyn Reporter,
+    group: &str,
+    find: impl FnOnce(&mut Kafka) -> Result<Vec<String>, Failure>,
+) {
+    match kafka.with_timeout(LOOKUP_TIMEOUT, find) {
+        Ok(warnings) => warnings.iter().for_each(|warning| reporter.warn(warning)),
+        Err(failure) => tracing::debug!("cannot check the topics of group {group}: {failure}"),
+    }
+}
+
+fn topic_warnings(kafka: &mut Kafka, group: &str, configs: &Configs, topic: &str) -> Result<Vec<String>, Failure> {
+    let (wait_ms, mut warnings) = (longest_wait_ms(configs), Vec::new());
+    if wait_ms == 0 {
+        return Ok(warnings);
+    }
+    let found = Configs::read(kafka, ResourceKind::Topic, topic)?;
+    if found.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
+        && let Some(retention_ms) = found.get("retention.ms").and_then(|value| value.parse::<i64>().ok())
+        && (0..=wait_ms).contains(&retention_ms)
+    {
+        warnings.push(format!(
+            "topic {topic} has retention.ms={retention_ms}, but the delay and retries of group {group} can take \
+             {wait_ms} ms, so records may be deleted before they are delivered; raise retention.ms"
+        ));
+    }
+    if configs.positive(DELAY).is_some() && found.get(TIMESTAMP_TYPE) != Some("LogAppendTime") {
+        warnings.push(format!(
+            "the delay of group {group} counts from the producers' timestamps, which may be wrong; run \
+             `kq config set topic {topic} {TIMESTAMP_TYPE}=LogAppendTime`"
+        ));
+    }
+    Ok(warnings)
+}
+
+/// The delay and all back-offs of a record that uses every attempt, without jitter.
+fn longest_wait_ms(configs: &Configs) -> i64 {
+    let first = configs.positive(BACKOFF).unwrap_or(0);
+    let max = configs.positive(BACKOFF_MAX).unwrap_or(BACKOFF_MAX_DEFAULT_MS).max(first);
+    let retries = configs.positive(DELIVERY_LIMIT).unwrap_or(1).min(ATTEMPTS_MAX) - 1;
+    let waits = (0..retries).map(|doublings| first.saturating_mul(1_i64 << doublings).min(max));
+    waits.fold(configs.positive(DELAY).unwrap_or(0), i64::saturating_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::Silent;
+
+    #[test]
+    fn only_the_backoff_has_a_fallback() {
+        let second = Some(Duration::from_secs(1));
+        let backoff = WaitOptions { retry_backoff: second, retry_backoff_max: second, delay: None, ordering: None };
+        assert!(backoff.fall_back(&Silent).is_ok());
+        assert!(WaitOptions { delay: second, ..backoff.clone() }.fall_back(&Silent).is_err());
+        assert!(WaitOptions { ordering: Some("key".into()), ..backoff }.fall_back(&Silent).is_err());
+    }
+}

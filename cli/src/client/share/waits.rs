@@ -1,0 +1,169 @@
+//! Asks the partition leaders which records of a share group wait for a back-off, a delay or their key.
+
+use super::group::Configs;
+use super::redrive::reader::Reader;
+use super::wait_settings::{can_wait, has_waits};
+use crate::client::configs::{ResourceKind, check};
+use crate::client::groups::positions::GroupOffsets;
+use crate::client::offsets::{TopicPartition, select_partitions};
+use crate::client::{Kafka, To};
+use crate::failure::Failure;
+use crate::time::{format_time, now_ms};
+use kq::api::describe_share_waits::{DescribeShareWaits, DescribeShareWaitsRequest};
+use kq::config::excerpt;
+use kq::types::NodeId;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// Time limit of each request, and for starting to read keys.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// Each key costs a fetch, so only those that block the most are read.
+const KEYS_MAX: usize = 10;
+
+/// The waiting records of one partition. They are part of its lag.
+pub struct PartitionWaits {
+    pub group: String,
+    pub partition: TopicPartition,
+    pub backing_off: i64,
+    pub delayed: i64,
+    pub blocked_by_key: i64,
+    /// In epoch milliseconds.
+    pub next_due: Option<i64>,
+    /// Whether so many records wait that first deliveries have paused.
+    pub is_paused: bool,
+    /// The first unfinished offset of the key that blocks the most, and the number of records behind it.
+    pub blocker: Option<(i64, i64)>,
+    /// An excerpt of that key, if it was read.
+    pub key: Option<String>,
+}
+
+impl PartitionWaits {
+    pub fn total(&self) -> i64 {
+        self.backing_off.saturating_add(self.delayed).saturating_add(self.blocked_by_key)
+    }
+}
+
+#[derive(Default)]
+pub struct Waits {
+    pub partitions: Vec<PartitionWaits>,
+    pub warnings: BTreeSet<String>,
+    /// Why a leader's partitions are missing.
+    failure: Option<Failure>,
+}
+
+impl Waits {
+    /// The waiting records of a group, with their keys. It is empty for a group without the settings.
+    pub fn of(kafka: &mut Kafka, offsets: &GroupOffsets) -> Waits {
+        let group = offsets.described.group.as_str();
+        if !offsets.described.is_share() || !has_waits(kafka).unwrap_or(false) {
+            return Waits::default();
+        }
+        // The leaders also answer a user who may not read the configs.
+        let configs = kafka.with_timeout(TIMEOUT, |kafka| Configs::read(kafka, ResourceKind::Group, group));
+        let is_enabled = configs.as_ref().ok().map(can_wait);
+        if is_enabled == Some(false) {
+            return Waits::default();
+        }
+        let partitions: Vec<TopicPartition> =
+            offsets.partitions.iter().filter_map(|row| row.partition.clone()).collect();
+        let mut waits = Waits::fetch(kafka, group, &partitions);
+        if let Some(failure) = &waits.failure
+            && (is_enabled.is_some() || !waits.partitions.is_empty())
+        {
+            waits.warnings.insert(format!("cannot count all waiting records of group {group}: {failure}"));
+        }
+        if waits.partitions.iter().any(|row| row.is_paused) {
+            waits.warnings.insert(format!(
+                "group {group} has reached the limit of waiting records; a paused partition delivers no new records \
+                 until some of them finish"
+            ));
+        }
+        waits.read_keys(kafka);
+        waits
+    }
+
+    pub fn total(&self) -> i64 {
+        self.partitions.iter().map(PartitionWaits::total).fold(0, i64::saturating_add)
+    }
+
+    /// Asks the leaders of `partitions`, which must be in the cached metadata.
+    fn fetch(kafka: &mut Kafka, group: &str, partitions: &[TopicPartition]) -> Waits {
+        let leaders: BTreeSet<NodeId> = partitions.iter().filter_map(|key| kafka.partition(key)?.leader).collect();
+        let mut waits = Waits::default();
+        for leader in leaders {
+            if let Err(failure) = kafka.with_timeout(TIMEOUT, |kafka| waits.ask(kafka, group, leader)) {
+                waits.failure = Some(failure);
+            }
+        }
+        waits.partitions.sort_by(|a, b| a.partition.cmp(&b.partition));
+        waits.partitions.dedup_by(|a, b| a.partition == b.partition);
+        waits
+    }
+
+    fn ask(&mut self, kafka: &mut Kafka, group: &str, leader: NodeId) -> Result<(), Failure> {
+        let request = DescribeShareWaitsRequest { group_id: group.into() };
+        let answer = kafka.call::<DescribeShareWaits>(To::Broker(leader), &request)?;
+        let response = answer.read()?;
+        check(response.error_code, format!("broker {leader}"), None)?;
+        for found in &response.partitions {
+            self.warnings.extend(found.warnings.iter().map(ToString::to_string));
+            self.partitions.push(PartitionWaits {
+                group: group.to_owned(),
+                partition: (found.topic.to_string(), found.partition_index),
+                backing_off: found.backing_off,
+                delayed: found.delayed,
+                blocked_by_key: found.blocked_by_key,
+                next_due: (found.next_due_in_ms >= 0).then(|| now_ms().saturating_add(found.next_due_in_ms)),
+                is_paused: found.is_paused,
+                blocker: (found.blocking_offset >= 0).then_some((found.blocking_offset, found.blocking_backlog)),
+                key: None,
+            });
+        }
+        Ok(())
+    }
+
+    /// A key stays unknown if the user may not read the topic, or the record is gone.
+    fn read_keys(&mut self, kafka: &Kafka) {
+        let mut blocked: Vec<_> = self.partitions.iter_mut().filter_map(|row| Some((row.blocker?, row))).collect();
+        blocked.sort_by_key(|((_, backlog), _)| Reverse(*backlog));
+        // A reader moves its client's deadline, so it gets a client of its own.
+        let mut settings = kafka.settings().clone();
+        settings.timeout = TIMEOUT;
+        let (mut client, started) = (Kafka::new(settings), Instant::now());
+        for ((offset, _), row) in blocked.into_iter().take(KEYS_MAX).take_while(|_| started.elapsed() < TIMEOUT) {
+            match read_key(&mut client, &row.partition, offset) {
+                Ok(key) => row.key = key,
+                Err(failure) => tracing::debug!("cannot read the key at offset {offset}: {failure}"),
+            }
+        }
+    }
+}
+
+fn read_key(kafka: &mut Kafka, partition: &TopicPartition, offset: i64) -> Result<Option<String>, Failure> {
+    kafka.refresh(&[partition.0.as_str()])?;
+    let (mut reader, mut key) = (Reader::new(kafka)?, None);
+    reader.read(kafka, partition, offset..offset.saturating_add(1), &mut |record| {
+        key = record.key.map(|bytes| excerpt(&String::from_utf8_lossy(bytes)));
+    })?;
+    Ok(key)
+}
+
+/// Describes the records of `topic` that wait, for a member that is about to leave.
+pub(super) fn exit_warning(kafka: &mut Kafka, group: &str, topic: &str) -> Result<Option<String>, Failure> {
+    if !has_waits(kafka)? {
+        return Ok(None);
+    }
+    kafka.refresh(&[topic])?;
+    let partitions = select_partitions(kafka, topic, &[])?;
+    let mut waits = Waits::fetch(kafka, group, &partitions);
+    waits.partitions.retain(|row| row.partition.0 == topic);
+    let records = match waits.total() {
+        0 => return waits.failure.map_or(Ok(None), Err),
+        1 => "1 record waits".to_owned(),
+        total => format!("{total} records wait"),
+    };
+    let due = waits.partitions.iter().filter_map(|row| row.next_due).min();
+    let due = due.map(|at| format!("; the next is due at {}", format_time(at))).unwrap_or_default();
+    Ok(Some(format!("--timeout-ms has passed while {records} in group {group}{due}")))
+}
