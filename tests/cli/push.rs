@@ -380,3 +380,14 @@ fn invalid_flags_are_refused_without_showing_secrets() {
         "#]],
     );
 }
+
+#[test]
+fn a_record_that_alone_fails_waits_on_the_broker() {
+    fill("patient", 1, 30);
+    let fails = |request: &Request| request.body == "3" && request.headers["kq-delivery-count"] == "1";
+    let receiver = Receiver::start(move |request| if fails(request) { 500 } else { 200 });
+    let push = Push::start("patient", &receiver, "--retry-backoff 200ms");
+    wait_until("all records have arrived", &mut || delivered(&receiver) == 30);
+    let stderr = push.stop();
+    assert!(stderr.ends_with("Delivered 30 records and rejected 0\n"), "{stderr}");
+}

@@ -26,7 +26,7 @@ const CONFIGS_AGE_MAX: Duration = Duration::from_secs(10);
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The configs of a resource that have a value.
-pub(super) struct Configs(BTreeMap<String, String>);
+pub(super) struct Configs(pub BTreeMap<String, String>);
 
 impl Configs {
     pub fn read(kafka: &mut Kafka, kind: ResourceKind, name: &str) -> Result<Configs, Failure> {

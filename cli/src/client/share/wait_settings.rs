@@ -6,6 +6,7 @@ use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::api::describe_share_waits::DescribeShareWaits;
+use kq::config::share_wait_warnings;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -14,10 +15,6 @@ const BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
 const DELAY: &str = "share.delivery.delay.ms";
 const ORDERING: &str = "share.ordering";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
-/// The broker's default of [`BACKOFF_MAX`].
-const BACKOFF_MAX_DEFAULT_MS: i64 = 900_000;
-/// More delivery attempts than a broker allows.
-const ATTEMPTS_MAX: i64 = 32;
 
 /// The settings that a member wants its group to have. `None` leaves one as it is.
 #[derive(Clone, Debug)]
@@ -55,7 +52,7 @@ impl WaitOptions {
         }
         check(kafka, reporter, group, |kafka| {
             let configs = Configs::read(kafka, ResourceKind::Group, group)?;
-            topic_warnings(kafka, group, &configs, topic)
+            topic_warnings(kafka, &configs, topic)
         });
         Ok(())
     }
@@ -117,7 +114,7 @@ pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, group: &s
     check(kafka, reporter, group, |kafka| {
         let configs = Configs::read(kafka, ResourceKind::Group, group)?.with(values);
         let mut warnings = Vec::new();
-        if longest_wait_ms(&configs) == 0 {
+        if !can_wait(&configs) {
             return Ok(warnings);
         }
         // The group may not exist yet.
@@ -130,7 +127,7 @@ pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, group: &s
             ));
         }
         for topic in &topics {
-            warnings.extend(topic_warnings(kafka, group, &configs, topic)?);
+            warnings.extend(topic_warnings(kafka, &configs, topic)?);
         }
         Ok(warnings)
     });
@@ -149,37 +146,11 @@ fn check(
     }
 }
 
-fn topic_warnings(kafka: &mut Kafka, group: &str, configs: &Configs, topic: &str) -> Result<Vec<String>, Failure> {
-    let (wait_ms, mut warnings) = (longest_wait_ms(configs), Vec::new());
-    if wait_ms == 0 {
-        return Ok(warnings);
+fn topic_warnings(kafka: &mut Kafka, configs: &Configs, topic: &str) -> Result<Vec<String>, Failure> {
+    if !can_wait(configs) {
+        return Ok(Vec::new());
     }
-    let found = Configs::read(kafka, ResourceKind::Topic, topic)?;
-    if found.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
-        && let Some(retention_ms) = found.get("retention.ms").and_then(|value| value.parse::<i64>().ok())
-        && (0..=wait_ms).contains(&retention_ms)
-    {
-        warnings.push(format!(
-            "topic {topic} has retention.ms={retention_ms}, but the delay and retries of group {group} can take \
-             {wait_ms} ms, so records may be deleted before they are delivered; raise retention.ms"
-        ));
-    }
-    if configs.positive(DELAY).is_some() && found.get(TIMESTAMP_TYPE) != Some("LogAppendTime") {
-        warnings.push(format!(
-            "the delay of group {group} counts from the producers' timestamps, which may be wrong; run \
-             `kq config set topic {topic} {TIMESTAMP_TYPE}=LogAppendTime`"
-        ));
-    }
-    Ok(warnings)
-}
-
-/// The delay and all back-offs of a record that uses every attempt, without jitter.
-fn longest_wait_ms(configs: &Configs) -> i64 {
-    let first = configs.positive(BACKOFF).unwrap_or(0);
-    let max = configs.positive(BACKOFF_MAX).unwrap_or(BACKOFF_MAX_DEFAULT_MS).max(first);
-    let retries = configs.positive(DELIVERY_LIMIT).unwrap_or(1).min(ATTEMPTS_MAX) - 1;
-    let waits = (0..retries).map(|doublings| first.saturating_mul(1_i64 << doublings).min(max));
-    waits.fold(configs.positive(DELAY).unwrap_or(0), i64::saturating_add)
+    Ok(share_wait_warnings(topic, &configs.0, &Configs::read(kafka, ResourceKind::Topic, topic)?.0))
 }
 
 #[cfg(test)]
