@@ -58,7 +58,7 @@ impl WaitOptions {
     }
 
     fn fall_back(&self, reporter: &dyn Reporter) -> Result<(), Failure> {
-        for (flag, name, _) in self.given().into_iter().filter(|given| !matches!(given.2.as_str(), "0" | "none")) {
+        for (flag, name, _) in self.given().into_iter().filter(|given| !is_off(&given.2)) {
             let problem = format!("{flag} needs kqd 0.4.0 or later: this broker has no {name}");
             if matches!(name, DELAY | ORDERING) {
                 return Err(Failure::new("UNSUPPORTED_VERSION", problem).hint(format!("upgrade, or omit {flag}")));
@@ -81,6 +81,8 @@ impl WaitOptions {
                     return Err(Failure::usage(format!("{flag}: group {group} has {name}={value}"))
                         .hint(format!("omit {flag}, or run `kq config set group {group} {name}={wanted}` first")));
                 }
+                // Brokers list these configs only if they are set, and any stored value prevents a rollback.
+                None if name != BACKOFF_MAX && is_off(&wanted) => {}
                 _ => {
                     pairs.push(format!("{name}={wanted}"));
                     changes.push((Change::Set, name.to_owned(), Some(wanted)));
@@ -93,6 +95,10 @@ impl WaitOptions {
         }
         Ok(())
     }
+}
+
+fn is_off(value: &str) -> bool {
+    matches!(value, "0" | "none")
 }
 
 /// Whether the broker has the settings. Kafka and older kqd do not.

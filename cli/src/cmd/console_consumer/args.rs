@@ -100,8 +100,8 @@ pub struct ConsumerArgs {
     /// accepts the record; any other releases it after a pause, or drops it at the group's delivery limit
     #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS)]
     pub exec: Option<String>,
-    /// Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the record.
-    /// It does not apply if the group has a back-off
+    /// Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the
+    /// record. It does not apply if the group has a back-off
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec")]
     pub max_backoff: Duration,
     /// Wait for a topic that does not exist yet
