@@ -5,7 +5,7 @@
 use crate::world::Verbosity;
 use crate::{
     CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, LOST_PAGE_CACHE, MIRRORS, SHARES, STREAMS, TIERED,
-    TIERED_SCENARIOS, TRANSACTIONS, WRITE_AHEAD, attempt, number,
+    TIERED_SCENARIOS, TRANSACTIONS, WAITING, WRITE_AHEAD, attempt, number,
 };
 use kq::engine::{Flaw, Planted};
 use std::io::{self, Write};
@@ -127,6 +127,16 @@ fn flaw_accept_answered_before_write() {
 #[test]
 fn flaw_unstored_offsets_skipped() {
     assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 16);
+}
+
+#[test]
+fn waiting_flaw_backoff_forgotten() {
+    assert_detected(Flaw::BackoffForgotten, WAITING, 0);
+}
+
+#[test]
+fn waiting_flaw_key_freed_early() {
+    assert_detected(Flaw::KeyFreedEarly, WAITING, 0);
 }
 
 #[test]

@@ -7,6 +7,7 @@
 //! `KQ_SEED=17 cargo test --profile ci --test sim`, or `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`,
 //! `KQ_TXN_SEED=17`, `KQ_SHARE_SEED=17`, `KQ_STREAMS_SEED=17`, `KQ_MIRROR_SEED=17`, `KQ_FAILBACK_SEED=17`,
 //! `KQ_TIERED_SEED=17`. The write-ahead log has a simulation of storage alone: `KQ_WRITE_AHEAD_SEED=17`.
+//! `KQ_WAITING_SEED=17` selects a share group with a back-off, a delay or order by key. These run a fifth of the seeds.
 //!
 //! `KQ_SIM_SEEDS` sets the number of seeds, `KQ_CLUSTER_SEEDS` overrides it for clusters, and `KQ_FIRST_SEED` sets the
 //! first seed. Share groups run half as many, streams groups and lost quorums a fifth, mirrors and failbacks a 25th.
@@ -53,7 +54,7 @@ fn seeds((name, _): Kind) -> u64 {
     match name {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
         "KQ_SHARE_SEED" => all / 2,
-        "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" => all / 5,
+        "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" | "KQ_WAITING_SEED" => all / 5,
         "KQ_LOST_PAGE_CACHE_SEED" | "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => (all / 25).max(4),
         "KQ_HEALING_SEED" | "KQ_RECREATED_TOPIC_SEED" | "KQ_TIERED_SCENARIO_SEED" => all / 10,
         "KQ_WRITE_AHEAD_SEED" => (all / 50).max(4),
@@ -76,6 +77,8 @@ const CLUSTER: Kind = ("KQ_CLUSTER_SEED", cluster::run);
 const TRANSACTIONS: Kind = ("KQ_TXN_SEED", cluster::transactions::run);
 /// Share consumers on a cluster.
 const SHARES: Kind = ("KQ_SHARE_SEED", cluster::shares::run);
+/// Share consumers whose group has a back-off, a delay or order by key.
+const WAITING: Kind = ("KQ_WAITING_SEED", cluster::shares::waiting::run);
 /// Members of a streams group on a cluster.
 const STREAMS: Kind = ("KQ_STREAMS_SEED", cluster::streams::run);
 /// A mirror between two clusters, and its promotion or failover.
@@ -98,13 +101,14 @@ const TIERED: Kind = ("KQ_TIERED_SEED", cluster::tiering::run);
 const TIERED_SCENARIOS: Kind = ("KQ_TIERED_SCENARIO_SEED", cluster::tiering::scenarios::run);
 /// Storage with a write-ahead log, and a power cut at every step.
 const WRITE_AHEAD: Kind = ("KQ_WRITE_AHEAD_SEED", write_ahead::run);
-const KINDS: [Kind; 19] = [
+const KINDS: [Kind; 20] = [
     DATA,
     GROUPS,
     QUORUM,
     CLUSTER,
     TRANSACTIONS,
     SHARES,
+    WAITING,
     STREAMS,
     MIRRORS,
     FAILBACKS,
@@ -164,6 +168,7 @@ fn quarter(kind: Kind, first: u64) -> Option<Summary> {
         all.transactions += summary.transactions;
         all.dropped += summary.dropped;
         all.dead_letters += summary.dead_letters;
+        all.waits += summary.waits;
         all.uploads += summary.uploads;
         all.remote_reads += summary.remote_reads;
         all.slowest_ms = all.slowest_ms.max(summary.slowest_ms);
@@ -211,6 +216,17 @@ fn share_quarter(first: u64) {
     );
     let counts = [all.crashes, all.assignments, all.reads, all.commits, all.dead_letters];
     assert!(!counts.contains(&0), "the simulation made no progress");
+}
+
+fn waiting_seeds(quarters: [u64; 2]) {
+    let [Some(one), Some(other)] = quarters.map(|first| quarter(WAITING, first)) else { return };
+    let (crashes, dead_letters) = (one.crashes + other.crashes, one.dead_letters + other.dead_letters);
+    let mut checks = one.waits;
+    checks += other.waits;
+    println!("{crashes} crashes, {dead_letters} dead letters, {checks:?}");
+    assert!(crashes > 0 && dead_letters > 0, "the simulation made no progress");
+    let counts = [checks.retries, checks.retries_after_failover, checks.delays, checks.key_successors];
+    assert!(!counts.contains(&0), "a check was never exercised: {checks:?}");
 }
 
 fn failback_seeds(quarters: [u64; 2]) {
@@ -337,6 +353,16 @@ fn shares_third_quarter() {
 #[test]
 fn shares_last_quarter() {
     share_quarter(3);
+}
+
+#[test]
+fn waiting_first_half() {
+    waiting_seeds([0, 1]);
+}
+
+#[test]
+fn waiting_last_half() {
+    waiting_seeds([2, 3]);
 }
 
 #[test]
@@ -501,6 +527,7 @@ fn the_same_seed_gives_the_same_run() {
         let seeds = match kind.0 {
             "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => 2,
             name if name.starts_with("KQ_TIERED") => 5,
+            "KQ_WAITING_SEED" => 5,
             "KQ_WRITE_AHEAD_SEED" => 1,
             _ => 20,
         };

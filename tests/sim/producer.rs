@@ -46,6 +46,8 @@ pub struct Producer {
     dead: Option<PartitionId>,
     /// Number of acknowledged batches.
     pub acked: u64,
+    /// Limits the number of different keys, and makes one of them null.
+    pub keys: Option<usize>,
 }
 
 impl Producer {
@@ -73,6 +75,7 @@ impl Producer {
             given_up: Vec::new(),
             dead: None,
             acked: 0,
+            keys: None,
         }
     }
 
@@ -111,11 +114,13 @@ impl Producer {
         let mut builder = Builder::new(codec, None);
         let mut values = Vec::new();
         for _ in 0..=cx.rng.below(3) {
-            let key = vec![b'.'; cx.rng.below(120) as usize];
+            let key = vec![b'.'; cx.rng.below(self.keys.unwrap_or(120))];
             let value = format!("{}:{}:{}", self.id, self.next_value, key.len());
             self.next_value += 1;
             cx.oracle.sending(partition_id, &value);
-            builder.push(cx.now, Some(&key), Some(value.as_bytes()), &[]);
+            cx.oracle.shares.waits.producing(cx.now, &value);
+            let has_key = self.keys.is_none() || !key.is_empty();
+            builder.push(cx.now, has_key.then_some(key.as_slice()), Some(value.as_bytes()), &[]);
             values.push(value);
         }
         if let Some((id, epoch)) = self.producer.filter(|_| self.idempotent) {

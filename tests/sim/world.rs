@@ -12,6 +12,7 @@ use crate::client::{Client, Cx, Topic};
 use crate::consumer::Consumer;
 use crate::member::Member;
 use crate::node::{node_config, parse_settings};
+use crate::oracle::shares::waits::WaitChecks;
 use crate::oracle::{Cleanup, Durability, Oracle};
 use crate::producer::Producer;
 use crate::rng::Rng;
@@ -97,6 +98,8 @@ pub struct Summary {
     pub dropped: u64,
     /// Records of a share group that are in its dead-letter topic.
     pub dead_letters: u64,
+    /// Checked deliveries of a share group that waits.
+    pub waits: WaitChecks,
     /// Segments uploaded to the remote store.
     pub uploads: u64,
     /// Ranged reads from the remote store.

@@ -247,6 +247,9 @@ impl Cluster {
         let ms = if self.rng.one_in(2) { self.rng.below(400) } else { self.rng.below(7_200_000) };
         let host = &mut self.hosts[h];
         host.skew_ms += if host.process.is_some() { ms } else { -ms };
+        if host.process.is_some() {
+            self.oracle.shares.waits.clock_jumped(self.now, ms);
+        }
         self.oracle.trace(|| format!("{} n{} clock jumps by {ms} ms", self.now, h + 1));
     }
 

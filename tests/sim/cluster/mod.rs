@@ -170,6 +170,7 @@ fn run_scenario(
             commits: cluster.oracle.commits,
             transactions: cluster.oracle.transactions.committed(),
             dropped: cluster.oracle.transactions.dropped,
+            waits: cluster.oracle.shares.waits.checks,
             uploads,
             remote_reads,
             ..cluster.summary

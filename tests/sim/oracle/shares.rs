@@ -2,6 +2,8 @@
 //!
 //! Locks are not stored and end on the leader's clock, so the simulation reports each leader's tenure and clock.
 
+pub mod waits;
+
 use super::{Oracle, PartitionId};
 use kq::error::ErrorCode;
 use kq::share::partition::AcknowledgeType;
@@ -71,6 +73,7 @@ pub struct Shares {
     pub assigned: BTreeSet<Partition>,
     /// The final lag was 0, and all clients of the group stop.
     pub is_drained: bool,
+    pub waits: waits::Waits,
     /// By connection, like `holds` and `unanswered`.
     leaders: BTreeMap<u64, LeaderView>,
     holds: BTreeMap<u64, Hold>,
@@ -145,6 +148,9 @@ impl Shares {
                     *answer = Some((now, code));
                 }
             }
+        }
+        if code.is_none() {
+            self.record_releases(request, acknowledgements);
         }
         let Some(&(first, kind)) = acknowledgements.first() else { return Ok(()) };
         let is_locked = self.holds.get(&request.conn).is_some_and(|hold| self.locking_tenure(hold.request).is_some());

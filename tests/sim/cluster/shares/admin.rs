@@ -1,6 +1,6 @@
 //! Client that configures the share group and then polls its start offsets and lag.
 
-use super::{DEAD_LETTERS, GROUP, QUEUE};
+use super::{DEAD_LETTERS, GROUP, QUEUE, waiting};
 use crate::client::{Client, Cx, read};
 use kq::api::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponse,
@@ -41,7 +41,9 @@ fn resource(resource_type: i8, name: &str, configs: &[(&'static str, &str)]) -> 
 }
 
 fn configure(cx: &mut Cx<'_>) {
+    let waits = waiting::configs(cx.oracle.shares.waits.settings);
     let mut configs = vec![("share.auto.offset.reset", "earliest")];
+    configs.extend(waits.iter().map(|(name, value)| (*name, value.as_str())));
     let mut resources = Vec::new();
     if let Some(topic) = cx.topics.get(DEAD_LETTERS) {
         let copies = if cx.rng.one_in(2) { "true" } else { "false" };

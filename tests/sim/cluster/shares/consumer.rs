@@ -13,7 +13,7 @@ use kq::record::{batches, check, decode};
 use kq::share::partition::AcknowledgeType;
 use kq::share::session::{FINAL_EPOCH, INITIAL_EPOCH};
 use kq::types::{Millis, Offset, Partition, TopicId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// `ShareAcquireMode` in which `MaxRecords` is strict (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
@@ -186,12 +186,14 @@ impl ShareConsumer {
         }
         let id = cx.partition_id(QUEUE, self.partition).expect("an assigned topic");
         let mut missing: BTreeSet<Offset> = self.held.iter().copied().collect();
+        let mut timestamps = BTreeMap::new();
         for batch in batches(data.records.as_ref().map_or(&[][..], |records| records.bytes())) {
-            let (_, batch) = batch.expect("whole batches");
+            let (header, batch) = batch.expect("whole batches");
             check(batch).expect("valid batches");
             for record in &decode(batch, usize::MAX).expect("decodable batches") {
                 let record = record.expect("decodable records");
                 if missing.remove(&record.offset) {
+                    timestamps.insert(record.offset, header.max_timestamp);
                     cx.oracle.observed(id, record.offset, &String::from_utf8_lossy(record.value.unwrap_or_default()));
                 }
             }
@@ -206,7 +208,8 @@ impl ShareConsumer {
         };
         let renews = self.version >= 2 && cx.rng.one_in(if work_ms > WORK_MS_MAX { 2 } else { 8 });
         (self.works_until, self.renew_ms) = (cx.now + work_ms, renews.then_some(1 + work_ms / 2));
-        cx.oracle.shares.delivered(cx.now, fetch, &acquired)
+        cx.oracle.shares.delivered(cx.now, fetch, &acquired)?;
+        cx.oracle.check_share_waits(cx.now, id, fetch, &acquired, &timestamps)
     }
 
     /// Handles a response, and returns the error codes of its acknowledgements and of its fetch.

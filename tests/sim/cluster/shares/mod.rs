@@ -4,6 +4,7 @@
 mod admin;
 mod consumer;
 mod member;
+pub mod waiting;
 
 pub use admin::ShareAdmin;
 pub use consumer::ShareConsumer;
