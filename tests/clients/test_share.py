@@ -36,15 +36,15 @@ def cluster(kind, tmp_path_factory):
         yield cluster.start()
 
 
-def prepare(cluster, jvm, topic, partitions, groups):
+def prepare(cluster, jvm, topic, partitions, groups, group_settings=(), topic_settings=None, codec="none"):
     """Creates the topic and makes the groups start at its first record. Returns a producer."""
     admin = AdminClient(CLIENT | {"bootstrap.servers": cluster.bootstrap})
     for group in groups:
         jvm.run("org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", cluster.bootstrap, "--alter", "--group", group,
-                "--add-config", "share.auto.offset.reset=earliest").ok()
-    admin.create_topics([NewTopic(topic, partitions, 3)])[topic].result(TIMEOUT_S)
+                "--add-config", ",".join(["share.auto.offset.reset=earliest", *group_settings])).ok()
+    admin.create_topics([NewTopic(topic, partitions, 3, config=topic_settings or {})])[topic].result(TIMEOUT_S)
     cluster.wait_for(lambda: all(cluster.partitions(topic, seat) for seat in cluster.up()), f"{topic} exists")
-    producer = Producer(CLIENT | {"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
+    producer = Producer(CLIENT | {"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "compression.type": codec})
     # Otherwise librdkafka looks up a new topic only on its next one-second timer.
     producer.list_topics(topic, TIMEOUT_S)
     return producer

@@ -24,6 +24,10 @@ const VERSION: i16 = 1;
 const FINAL_EPOCH: i32 = -1;
 /// The acknowledgement type that accepts a record.
 const ACCEPT: i8 = 1;
+/// The acknowledgement type that releases a record.
+const RELEASE: i8 = 2;
+/// With key order, a response can have records of several batches, so this many for each consumer stay unread.
+const ORDERED_RESERVE_BATCHES: usize = 4;
 /// The Java consumer's default for `fetch.max.wait.ms`.
 const MAX_WAIT_MS: i32 = 500;
 /// Kafka scans all batches within this limit on every fetch, so the Java default of 50 MiB would count against it.
@@ -48,7 +52,22 @@ pub struct Totals {
     pub acknowledged: usize,
     /// The latency of each request.
     pub latencies: Histogram,
+    /// The size of all batches in the responses, including their records that were not acquired.
+    pub batch_bytes: usize,
     pub elapsed: Duration,
+}
+
+impl Totals {
+    /// Acknowledged records per second.
+    pub fn rate(&self) -> f64 {
+        self.acknowledged as f64 / self.elapsed.as_secs_f64()
+    }
+}
+
+/// The key of an offset, below `keys`. It is pseudo-random, because keys that take turns would never block a record.
+pub fn key_of(offset: usize, keys: usize) -> usize {
+    let mixed = (offset as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    ((mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 32) as usize % keys
 }
 
 struct Consumer {
@@ -62,6 +81,12 @@ struct Consumer {
 
 /// The state of one group's consumers. A consumer has the index of its connection.
 pub struct ShareLoad<'a> {
+    /// Whether offset 0 is released. The group's back-off must outlast the run.
+    pub releases_first: bool,
+    /// The number of keys for [`key_of`], if the group orders by key.
+    pub ordered_keys: Option<usize>,
+    /// Called once, when a tenth of the partition has been delivered.
+    pub after_a_tenth: Option<&'a dyn Fn()>,
     group: &'a str,
     client_id: &'a str,
     partition: FilledPartition,
@@ -69,7 +94,7 @@ pub struct ShareLoad<'a> {
     /// Consumers whose next request can be sent now.
     sendable: VecDeque<usize>,
     open_sessions: usize,
-    /// Whether each offset has been delivered. Every delivery is accepted, so a second one is an error.
+    /// Whether each offset has been delivered. A second delivery is an error.
     is_delivered: Vec<bool>,
     delivered: usize,
     delivered_at: Instant,
@@ -99,6 +124,9 @@ impl<'a> ShareLoad<'a> {
             sent_at: now,
         };
         ShareLoad {
+            releases_first: false,
+            ordered_keys: None,
+            after_a_tenth: None,
             group,
             client_id,
             partition,
@@ -132,12 +160,29 @@ impl<'a> ShareLoad<'a> {
             return Err(failure);
         }
         // After an interrupt, the missing offsets may be in responses that were not read.
-        match self.is_delivered[..self.delivered].iter().position(|is_delivered| !is_delivered) {
+        match self.skipped_offset() {
             Some(offset) if self.open_sessions == 0 => {
                 Err(Failure::new("LOAD", format!("group {}: offset {offset} was skipped", self.group)))
             }
             _ => Ok(()),
         }
+    }
+
+    /// An undelivered offset that a later one has overtaken. With key order, only one with the same key counts.
+    fn skipped_offset(&self) -> Option<usize> {
+        let Some(keys) = self.ordered_keys else {
+            return self.is_delivered[..self.delivered].iter().position(|is_delivered| !is_delivered);
+        };
+        let mut undelivered: Vec<Option<usize>> = vec![None; keys];
+        for (offset, is_delivered) in self.is_delivered.iter().copied().enumerate() {
+            let earlier = &mut undelivered[key_of(offset, keys)];
+            if !is_delivered {
+                *earlier = Some(offset);
+            } else if earlier.is_some() {
+                return *earlier;
+            }
+        }
+        None
     }
 
     fn handle_partition(&mut self, now: Instant, connection: usize, data: &PartitionData<'_>) -> Result<(), Failure> {
@@ -155,6 +200,7 @@ impl<'a> ShareLoad<'a> {
                 return Err(Failure::from_error_code(code, what, data.error_message.as_deref()));
             }
         }
+        self.totals.batch_bytes += data.records.as_ref().map_or(0, |records| records.bytes().len());
         for range in &data.acquired_records {
             let (first_offset, last_offset) = (range.first_offset, range.last_offset);
             let invalid = |reason: &str| {
@@ -173,8 +219,18 @@ impl<'a> ShareLoad<'a> {
             flags.fill(true);
             self.delivered += flags.len();
             self.delivered_at = now;
-            let batch = AcknowledgementBatch { first_offset, last_offset, acknowledge_types: vec![ACCEPT] };
+            let mut acknowledge_types = vec![ACCEPT];
+            if self.releases_first && first_offset == 0 {
+                acknowledge_types[0] = RELEASE;
+                acknowledge_types.resize(flags.len(), ACCEPT);
+            }
+            let batch = AcknowledgementBatch { first_offset, last_offset, acknowledge_types };
             self.consumers[connection].acquired.push(batch);
+        }
+        if self.delivered >= self.partition.records / 10
+            && let Some(notify) = self.after_a_tenth.take()
+        {
+            notify();
         }
         Ok(())
     }
@@ -182,7 +238,9 @@ impl<'a> ShareLoad<'a> {
     /// Whether every consumer could get another batch. A fetch at the end of the partition would wait, and delay the
     /// confirmation of its acknowledgements.
     fn has_records_left(&self) -> bool {
-        self.delivered + self.consumers.len() * usize::from(self.partition.records_per_batch) <= self.partition.records
+        let batches_each = if self.ordered_keys.is_some() { ORDERED_RESERVE_BATCHES } else { 1 };
+        let batches = self.consumers.len() * batches_each;
+        self.delivered + batches * usize::from(self.partition.records_per_batch) <= self.partition.records
     }
 }
 
@@ -287,6 +345,18 @@ mod tests {
         load.failure = load.handle_partition(Instant::now(), 0, &data).err();
         load.open_sessions = 0;
         load.finish().err().map(|failure| failure.message)
+    }
+
+    #[test]
+    fn with_key_order_only_other_keys_may_overtake() {
+        let partition = FilledPartition { topic_id: TopicId::ZERO, records: 30, records_per_batch: 10 };
+        let mut totals = Totals::default();
+        let mut load = ShareLoad::new("g", "kq", partition, 1, &mut totals);
+        load.ordered_keys = Some(3);
+        load.is_delivered = (0..30).map(|offset| key_of(offset, 3) != key_of(0, 3)).collect();
+        assert_eq!(load.skipped_offset(), None);
+        load.is_delivered[1..].fill(true);
+        assert_eq!(load.skipped_offset(), Some(0));
     }
 
     #[test]

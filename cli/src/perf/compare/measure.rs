@@ -77,7 +77,7 @@ pub enum Measure {
     WriteGrowth,
     /// The same for [`Measure::StartKilled`].
     RestartGrowth,
-    /// The same for [`Measure::PeakMemory`].
+    /// The same for [`Measure::PeakMemory`]. In `share-waiting`, the base is the peak after a tenth of the records.
     MemoryGrowth,
     /// CPU time of kqd's event loop per request, in microseconds.
     LoopCpuPerRequest,
@@ -99,12 +99,16 @@ pub enum Measure {
     DiskWritesPerSec,
     /// Bytes that the block devices wrote for each byte of values sent, per broker.
     DiskBytesPerByte,
+    /// A share group's rate with key order, in percent of its rate without.
+    ShareOfUnordered,
+    /// Bytes of batches in ShareFetch responses for each byte of the acquired records.
+    SentBytesPerByte,
 }
 
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 48] = [
+pub const MEASURES: [Measure; 50] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -153,6 +157,8 @@ pub const MEASURES: [Measure; 48] = [
     ShareOfBare,
     DiskWritesPerSec,
     DiskBytesPerByte,
+    ShareOfUnordered,
+    SentBytesPerByte,
 ];
 
 impl Measure {
@@ -207,6 +213,8 @@ impl Measure {
             ShareOfBare => "share_of_bare_percent",
             DiskWritesPerSec => "disk_writes_per_sec",
             DiskBytesPerByte => "disk_bytes_per_byte",
+            ShareOfUnordered => "share_of_unordered_percent",
+            SentBytesPerByte => "sent_bytes_per_byte",
         }
     }
 
@@ -261,6 +269,8 @@ impl Measure {
             ShareOfBare => ("share of the bare server's throughput", "%"),
             DiskWritesPerSec => ("disk writes", "/s"),
             DiskBytesPerByte => ("disk bytes per byte", ""),
+            ShareOfUnordered => ("share of the unordered rate", "%"),
+            SentBytesPerByte => ("bytes sent per byte delivered", ""),
         }
     }
 

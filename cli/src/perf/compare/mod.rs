@@ -24,6 +24,7 @@ pub mod scaling;
 pub mod secure;
 pub mod serial;
 pub mod share;
+pub(crate) mod share_waits;
 pub mod shared;
 pub(crate) mod steady;
 pub mod svg;

@@ -138,6 +138,10 @@ pub enum Workload {
     Transactions(Transactions),
     /// Share consumers that accept every record, synced.
     Share(ShareConsumers),
+    /// Like [`Workload::Share`], but one released record waits while the given number of others are accepted.
+    ShareWaiting(ShareConsumers, usize),
+    /// Like [`Workload::Share`] with the given number of keys, once without ordering and once ordered by key.
+    ShareKeys(ShareConsumers, usize),
     /// A copy from Apache Kafka into kqd, by a mirror or by MirrorMaker 2.
     Mirror(MirrorLoad),
     /// Wall-clock time of the command that lists topics.
@@ -174,6 +178,8 @@ impl Workload {
             | Workload::Killed(_)
             | Workload::KilledAfterAppends(_)
             | Workload::GroupLoad(_)
+            | Workload::ShareWaiting(..)
+            | Workload::ShareKeys(..)
             | Workload::Cluster(_) => &[],
         }
     }

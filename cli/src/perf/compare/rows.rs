@@ -80,6 +80,7 @@ pub const SERIAL_PARTITIONS: u32 = 8;
 /// Handing work to other threads must not cost much more CPU time than doing it inline.
 pub const THREAD_OVERHEAD_TARGET: (Measure, Goal) = (ThreadOverhead, Within(1.4));
 const STEADY_TARGETS: &[(Measure, Goal)] = &[(P50, AtMostPlus(1.0, 2.0)), (P99, AtMostPlus(1.5, 2.0))];
+const SHARE: ShareConsumers = ShareConsumers { consumers: 8, record_bytes: 100, records_per_batch: 100 };
 const ALWAYS: u32 = u32::MAX;
 /// Approximate wire size of a request with one small record.
 const TINY_BYTES: u32 = 210;
@@ -470,9 +471,29 @@ pub const ROWS: &[Row] = &[
     row(
         "share",
         "8 share consumers on one partition accept 100 records of 100 B a request, synced",
-        Workload::Share(ShareConsumers { consumers: 8, record_bytes: 100, records_per_batch: 100 }),
+        Workload::Share(SHARE),
         &[(RecordsPerSec, AtLeast(2.0))],
     ),
+    Row {
+        kafka_rounds_max: 0,
+        headline: &[RecordsPerSec, PeakMemory],
+        ..row(
+            "share-waiting",
+            "one released record waits while 8 share consumers accept 1,000,000 others, synced",
+            Workload::ShareWaiting(SHARE, 1_000_000),
+            &[(MemoryGrowth, Within(1.2))],
+        )
+    },
+    Row {
+        kafka_rounds_max: 0,
+        headline: &[RecordsPerSec, SentBytesPerByte],
+        ..row(
+            "share-keys",
+            "the share row with 10,000 random keys and share.ordering=key",
+            Workload::ShareKeys(SHARE, 10_000),
+            &[(ShareOfUnordered, Minimum(50.0))],
+        )
+    },
 ];
 
 /// The order in which to run `rows`, as indexes. Rows that share a broker are adjacent, so that it starts only once and
@@ -522,7 +543,7 @@ mod tests {
     #[test]
     fn rows_without_kafka_have_goals_of_their_own() {
         for row in ROWS.iter().filter(|row| row.kafka_rounds_max == 0) {
-            assert!(row.targets.iter().all(|target| matches!(target.1, Within(_))), "{}", row.name);
+            assert!(row.targets.iter().all(|target| matches!(target.1, Within(_) | Minimum(_))), "{}", row.name);
         }
     }
 }

@@ -15,7 +15,7 @@ use super::rows::ONE;
 use super::shared::SharedBroker;
 use super::target::Sample;
 use super::warm_up::{measure_warm, warm_up};
-use crate::client::configs::{Documented, Entity};
+use crate::client::configs::{Change, Documented, Entity, ValidateOnly};
 use crate::client::groups::{Committed, Offsets};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
@@ -26,18 +26,18 @@ use kq::api::share_fetch::ShareFetch;
 use kq::share::SHARE_STATE_TOPIC;
 use std::time::Duration;
 
-const TOPIC: &str = "share";
+pub(super) const TOPIC: &str = "share";
 /// Batches to write beforehand for each second of a run, and the bounds of their total.
 const BATCHES_PER_SECOND: f64 = 4_000.0;
 const BATCHES_MIN: usize = 100;
 const BATCHES_MAX: usize = 10_000;
 
 /// The connections of the consumers, and the partition that one group after another reads.
-struct Consumers {
-    kafka: Kafka,
-    engine: Engine,
+pub(super) struct Consumers {
+    pub kafka: Kafka,
+    pub engine: Engine,
     count: usize,
-    partition: FilledPartition,
+    pub partition: FilledPartition,
     groups_created: u32,
 }
 
@@ -51,34 +51,25 @@ pub fn sample(bench: &Bench<'_>, shared: &SharedBroker, plan: &ShareConsumers) -
     if kafka.link(To::Any)?.connection().version_of::<ShareFetch>().is_err() {
         return Ok(None);
     }
-    let batches = ((bench.seconds * BATCHES_PER_SECOND) as usize).clamp(BATCHES_MIN, BATCHES_MAX);
-    let records = batches * usize::from(plan.records_per_batch);
+    let records = records_for_run(bench, plan);
     let fill = Produce { record_bytes: plan.record_bytes, records_per_batch: plan.records_per_batch.into(), ..ONE };
     shared.fill_once(bench, TOPIC, &fill, records as u64)?;
 
-    kafka.reset_deadline();
-    kafka.require_topics(&[TOPIC])?;
-    let leader = kafka.cluster.leader(TOPIC, 0).map_err(|code| Failure::from_error_code(code, TOPIC, None))?.id;
-    let mut streams = Vec::new();
-    for _ in 0..plan.consumers {
-        streams.push(kafka.open(leader)?.into_stream());
-    }
-    let topic_id = kafka.topic(TOPIC)?.id;
-    let mut consumers = Consumers {
-        kafka,
-        engine: Engine::new(streams)?,
-        count: plan.consumers,
-        partition: FilledPartition { topic_id, records, records_per_batch: plan.records_per_batch },
-        groups_created: 0,
-    };
+    let mut consumers = Consumers::connect(kafka, plan, records)?;
     // The first group makes the broker create its internal topics, which must not be measured.
-    consumers.create_group()?;
+    consumers.create_group(None)?;
     check_state_is_synced(&mut consumers.kafka, broker.kind)?;
     if shared.previous.is_none() {
         warm_up(bench, shared, |seconds| consumers.measure(bench, broker, seconds))?;
     }
     sync_filesystem(&bench.work);
     measure_warm(bench, || consumers.measure(bench, broker, bench.seconds)).map(Some)
+}
+
+/// The number of records to write beforehand, in whole batches.
+pub(super) fn records_for_run(bench: &Bench<'_>, plan: &ShareConsumers) -> usize {
+    let batches = ((bench.seconds * BATCHES_PER_SECOND) as usize).clamp(BATCHES_MIN, BATCHES_MAX);
+    batches * usize::from(plan.records_per_batch)
 }
 
 /// The state topic inherits the broker's flush setting. With `flush.messages=1`, Kafka syncs within the append, before
@@ -93,35 +84,69 @@ fn check_state_is_synced(kafka: &mut Kafka, kind: Kind) -> Result<(), Failure> {
 }
 
 impl Consumers {
+    /// Connects to the leader of the filled topic.
+    pub fn connect(mut kafka: Kafka, plan: &ShareConsumers, records: usize) -> Result<Consumers, Failure> {
+        kafka.reset_deadline();
+        kafka.require_topics(&[TOPIC])?;
+        let leader = kafka.cluster.leader(TOPIC, 0).map_err(|code| Failure::from_error_code(code, TOPIC, None))?.id;
+        let mut streams = Vec::new();
+        for _ in 0..plan.consumers {
+            streams.push(kafka.open(leader)?.into_stream());
+        }
+        let topic_id = kafka.topic(TOPIC)?.id;
+        Ok(Consumers {
+            kafka,
+            engine: Engine::new(streams)?,
+            count: plan.consumers,
+            partition: FilledPartition { topic_id, records, records_per_batch: plan.records_per_batch },
+            groups_created: 0,
+        })
+    }
+
     /// Creates a share group whose start offset is 0, and returns its id.
-    fn create_group(&mut self) -> Result<String, Failure> {
+    pub fn create_group(&mut self, setting: Option<(&str, &str)>) -> Result<String, Failure> {
         self.groups_created += 1;
         let group = format!("compare-{}-{}", now_ms(), self.groups_created);
         let offsets = Offsets::from([((TOPIC.to_string(), 0), Committed::at(0))]);
         self.kafka.reset_deadline();
+        if let Some((name, value)) = setting {
+            let change = (Change::Set, name.to_owned(), Some(value.to_owned()));
+            self.kafka.alter_configs(&Entity::Group(group.clone()), &[change], ValidateOnly::No)?;
+        }
         self.kafka.set_start_offsets(&group, &offsets)?.into_values().collect::<Result<(), Failure>>()?;
         Ok(group)
     }
 
-    /// Consumes for `seconds` in total.
-    fn measure(&mut self, bench: &Bench<'_>, broker: &Broker, seconds: f64) -> Result<Sample, Failure> {
+    /// Consumes for `seconds` in total. Given the partition's number of keys, the groups order by key.
+    pub fn consume(
+        &mut self,
+        bench: &Bench<'_>,
+        kind: Kind,
+        seconds: f64,
+        ordered_keys: Option<usize>,
+    ) -> Result<Totals, Failure> {
         let (duration, mut totals) = (Duration::from_secs_f64(seconds), Totals::default());
-        let ((), cpu) = measure_cpu(broker, || {
-            while totals.elapsed < duration {
-                let (group, remaining) = (self.create_group()?, duration - totals.elapsed);
-                let client_id = self.kafka.settings().client_id();
-                let load = ShareLoad::new(&group, client_id, self.partition, self.count, &mut totals);
-                load.run(&mut self.engine, remaining, &bench.stop)?;
-                check_interrupt(&bench.stop)?;
-            }
-            Ok(())
-        })?;
-        let Totals { acknowledged, latencies, elapsed } = totals;
-        if acknowledged == 0 {
-            return Err(Failure::new("LOAD", format!("{} delivered no records in {elapsed:?}", broker.kind)));
+        let setting = ordered_keys.map(|_| ("share.ordering", "key"));
+        while totals.elapsed < duration {
+            let (group, remaining) = (self.create_group(setting)?, duration - totals.elapsed);
+            let client_id = self.kafka.settings().client_id();
+            let mut load = ShareLoad::new(&group, client_id, self.partition, self.count, &mut totals);
+            load.ordered_keys = ordered_keys;
+            load.run(&mut self.engine, remaining, &bench.stop)?;
+            check_interrupt(&bench.stop)?;
         }
+        if totals.acknowledged == 0 {
+            return Err(Failure::new("LOAD", format!("{kind} delivered no records in {:?}", totals.elapsed)));
+        }
+        Ok(totals)
+    }
+
+    /// Measures groups with default settings for `seconds` in total.
+    pub fn measure(&mut self, bench: &Bench<'_>, broker: &Broker, seconds: f64) -> Result<Sample, Failure> {
+        let (totals, cpu) = measure_cpu(broker, || self.consume(bench, broker.kind, seconds, None))?;
+        let latencies = &totals.latencies;
         let mut sample = Sample::from([
-            (RecordsPerSec, acknowledged as f64 / elapsed.as_secs_f64()),
+            (RecordsPerSec, totals.rate()),
             (P50, latencies.quantile_ms(0.5)),
             (P99, latencies.quantile_ms(0.99)),
             (P999, latencies.quantile_ms(0.999)),

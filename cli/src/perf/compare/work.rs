@@ -17,6 +17,7 @@ use super::scaling;
 use super::secure;
 use super::serial;
 use super::share;
+use super::share_waits;
 use super::shared::{SharedBroker, SharedBrokers};
 use super::steady;
 use super::target::Sample;
@@ -114,6 +115,8 @@ pub fn sample(
         Workload::GroupCommits(groups, rate) => turn(&|broker| groups::commits(bench, broker, groups as usize, rate)),
         Workload::Transactions(plan) => turn(&|broker| transactions::sample(reporter, bench, broker, &plan)),
         Workload::Share(plan) => turn(&|broker| share::sample(bench, broker, &plan)),
+        Workload::ShareWaiting(plan, others) => share_waits::measure_waiting(bench, &plan, others).map(Some),
+        Workload::ShareKeys(plan, keys) => share_waits::measure_keys(bench, &plan, keys).map(Some),
         Workload::TopicList => turn(&|broker| measure_topic_list(bench, &broker.process).map(Some)),
         Workload::Acls(plan, count) => secure::measure_acls(bench, kind, &plan, count).map(Some),
         Workload::Scaling(topics, partitions) => scaling::sample(bench, kind, topics, partitions).map(Some),
