@@ -21,6 +21,9 @@ use crate::record::inspect::LogValidator;
 use crate::types::LogId;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+const SPARSE_ROUND_LOGS: std::ops::RangeInclusive<usize> = 1..=4;
+const MANY_LOGS: usize = 32;
+
 /// The queue that a job belongs to. The numbers are log directory indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Worker {
@@ -269,6 +272,13 @@ impl<D: Disk> JobResult<D> {
     /// complete until the node's response has taken them.
     pub fn is_cold_fetch(&self) -> bool {
         matches!(&self.0, Outcome::LookedUp(lookup) if matches!(**lookup, Lookup::Locate { .. }))
+    }
+
+    /// Whether the job was a round of group commit for a few of the many logs that are being written.
+    #[doc(hidden)]
+    pub fn is_sparse_round(&self) -> bool {
+        let Outcome::Flushed(result) = &self.0 else { return false };
+        SPARSE_ROUND_LOGS.contains(&result.synced.len()) && result.wal.as_ref().is_some_and(|wal| wal.logs >= MANY_LOGS)
     }
 
     /// For a round of group commit: the directory index and the duration in microseconds.

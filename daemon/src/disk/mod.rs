@@ -2,6 +2,7 @@
 
 mod direct;
 mod file_cache;
+mod flusher;
 pub mod format;
 mod handle;
 mod initial_features;

@@ -70,13 +70,7 @@ impl StorageWorkers {
             let (flush_queue, jobs) = channel::<Job<RealDisk>>();
             let writers = Writers::new(format!("kqd-write-{dir}"), writers_per_dir, mailbox.clone());
             let mailbox = mailbox.clone();
-            // Group commit: each round takes everything that was queued during the previous one.
-            let flush = move || {
-                super::progress::mark_flusher_thread();
-                while let Ok(first) = jobs.recv() {
-                    mailbox.post(Box::new(jobs.try_iter().fold(first, Job::merge).run()));
-                }
-            };
+            let flush = move || super::flusher::run(&jobs, &mailbox);
             let flusher = std::thread::Builder::new().name(format!("kqd-flush-{dir}")).spawn(flush);
             Ok(DirWorkers {
                 writers,

@@ -30,6 +30,8 @@ pub(in crate::storage) struct RoundReport<F> {
     pub steps: Vec<Step<F>>,
     pub new_file: Option<NewFile<F>>,
     pub used_bytes: u64,
+    /// The number of logs that have appends in it.
+    pub logs: usize,
     pub is_nearly_full: bool,
     /// The appends since startup that found no room.
     pub overflows: u64,
@@ -182,7 +184,14 @@ impl<F: DiskFile> WriteAheadLog<F> {
         let is_checkpoint_due = is_checkpoint_due || (has_appends && used_bytes >= capacity / 2);
         let steps = if is_checkpoint_due { self.start_checkpoint() } else { Vec::new() };
         let is_nearly_full = used_bytes > capacity / 4 * 3;
-        Ok(RoundReport { steps, new_file, used_bytes, is_nearly_full, overflows: self.overflows })
+        Ok(RoundReport {
+            steps,
+            new_file,
+            used_bytes,
+            logs: self.logs.len(),
+            is_nearly_full,
+            overflows: self.overflows,
+        })
     }
 
     /// Syncs the segments and removes the write-ahead log, at a clean shutdown.
