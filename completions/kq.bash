@@ -4408,7 +4408,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__consumer)
-            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --queue --exec --max-backoff --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --no-registry --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --queue --exec --max-backoff --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --no-registry --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4536,6 +4536,22 @@ _kq() {
                     ;;
                 --consumer.config)
                     COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --retry-backoff)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --retry-backoff-max)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --delay)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ordering)
+                    COMPREPLY=($(compgen -W "none key" -- "${cur}"))
                     return 0
                     ;;
                 --registry)
@@ -5416,7 +5432,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__group__subcmd__describe)
-            opts="-b -C -X -o -v -q -h --group --offsets --members --tasks --state --only-lag --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --group --offsets --members --tasks --state --waiting --only-lag --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7106,7 +7122,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__push)
-            opts="-t -g -H -b -C -X -v -q -h --topic --group --url --from-beginning --header --header-file --hmac-file --hmac-env --batch --decode --max-in-flight --request-timeout --max-backoff --reject-status --reject-immediately --max-hold --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -g -H -b -C -X -v -q -h --topic --group --url --from-beginning --header --header-file --hmac-file --hmac-env --batch --decode --max-in-flight --request-timeout --max-backoff --reject-status --reject-immediately --max-hold --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7174,6 +7190,22 @@ _kq() {
                     ;;
                 --max-hold)
                     COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --retry-backoff)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --retry-backoff-max)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --delay)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ordering)
+                    COMPREPLY=($(compgen -W "none key" -- "${cur}"))
                     return 0
                     ;;
                 --registry)

@@ -345,7 +345,7 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l timeout-ms -d
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s g -l group -d 'Join this consumer group, sharing partitions with its members and resuming from its committed offsets' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l queue -d 'Join this share group: each record goes to one member, and is accepted once it is printed' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; any other releases it after a pause, or drops it at the group\'s delivery limit' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the record' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the record. It does not apply if the group has a back-off' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'Isolation level; with read_committed, a partition ends at its oldest open transaction' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field, such as \'v.total>100\'; if repeated, all must match' -r
@@ -365,6 +365,11 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l property -d '
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l command-property -d 'Client setting, same as -X' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l consumer-property -d 'Old name of --command-property' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l consumer.config -d 'Old name of --command-config' -r -F
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l retry-backoff -d 'Set the group\'s share.retry.backoff.ms: a failed record waits this long on the broker, and twice as long each further time, while other records flow. If the broker lacks the setting, kq pauses as without this flag' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l retry-backoff-max -d 'Set the group\'s share.retry.backoff.max.ms, at which that wait stops doubling' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l delay -d 'Set the group\'s share.delivery.delay.ms: each record is delivered this long after it was written' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l ordering -d 'Set the group\'s share.ordering. With key, records with the same key are delivered one at a time and in order' -r -f -a "none\t''
+key\t''"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l registry -d 'Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -396,6 +401,11 @@ complete -c kq -n "__fish_kq_using_subcommand push" -l request-timeout -d 'Retry
 complete -c kq -n "__fish_kq_using_subcommand push" -l max-backoff -d 'Longest pause between retries, unless Retry-After asks for more' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l reject-status -d 'Statuses that reject a record, unless the response has Retry-After' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a record that has been failing for this long and blocks its partition while later records are complete. This uses one of its delivery attempts' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l retry-backoff -d 'Set the group\'s share.retry.backoff.ms: a failed record waits this long on the broker, and twice as long each further time, while other records flow. If the broker lacks the setting, kq pauses as without this flag' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l retry-backoff-max -d 'Set the group\'s share.retry.backoff.max.ms, at which that wait stops doubling' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l delay -d 'Set the group\'s share.delivery.delay.ms: each record is delivered this long after it was written' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l ordering -d 'Set the group\'s share.ordering. With key, records with the same key are delivered one at a time and in order' -r -f -a "none\t''
+key\t''"
 complete -c kq -n "__fish_kq_using_subcommand push" -l registry -d 'Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -636,6 +646,7 @@ complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l members -d 'Show one row per member'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l tasks -d 'Show the tasks of streams groups, with their members and lag'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l state -d 'Show the state of each group'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l waiting -d 'Show only the records of share groups that wait for a back-off, a delay or their key. The table of offsets is followed by them in any case'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -l only-lag -d 'Show only partitions with lag'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only errors'

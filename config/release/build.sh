@@ -3,11 +3,11 @@
 # architecture and for each ARCH (x86_64, aarch64). It writes them to target/dist, with this machine's kq.
 #
 # It needs Rust and Python with venv. It installs zig, which has the symbols of old versions of glibc, into target/zig.
-# KQ_BUILD_PROFILE   Cargo's profile (default: release)
+# KQ_BUILD_PROFILE   Cargo's profile (default: dist)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 GLIBC=2.17
-profile=${KQ_BUILD_PROFILE:-release}
+profile=${KQ_BUILD_PROFILE:-dist}
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 own=$(uname -m)
 fail() { echo "build.sh: $1" >&2; exit "${2:-1}"; }

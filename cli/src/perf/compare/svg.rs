@@ -14,9 +14,9 @@ const HEADING_HEIGHT: u32 = 58;
 const BAR_HEIGHT: u32 = 36;
 /// With more measured rows than this list has, the chart shows only these, so that it fits on a screen.
 const MAIN_ROWS: [&str; 10] =
-    ["tiny", "tiny-synced", "16k-16", "16k-16-zstd", "1m-4", "fetch-1m", "tls-16k", "memory", "txn", "share"];
+    ["steady-100", "tiny", "16k-16", "16k-16-zstd", "1m-4", "fetch-1m", "tls-16k", "memory", "txn", "share"];
 const STYLE: &str = "\
-text{font:12px system-reporter,sans-serif;fill:#1f2328}.dim{fill:#59636e}.title{font-size:15px;font-weight:600}\
+text{font:12px system-ui,sans-serif;fill:#1f2328}.dim{fill:#59636e}.title{font-size:15px;font-weight:600}\
 .page{fill:#fff}.bar{fill:#2f6fde}.worse{fill:#c2453b}.estimate{fill:#cfe0fc;stroke:#2f6fde;stroke-dasharray:3 2}\
 .axis{stroke:#8c959f}@media(prefers-color-scheme:dark){text{fill:#e6edf3}.dim{fill:#9198a1}.page{fill:#0d1117}\
 .bar{fill:#5b9bff}.worse{fill:#ff7b72}.estimate{fill:#1b2f52;stroke:#5b9bff}}";
