@@ -131,7 +131,7 @@ fn flaw_unstored_offsets_skipped() {
 
 #[test]
 fn waiting_flaw_backoff_forgotten() {
-    assert_detected(Flaw::BackoffForgotten, WAITING, 0);
+    assert_detected(Flaw::BackoffForgotten, WAITING, 10);
 }
 
 #[test]

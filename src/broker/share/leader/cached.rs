@@ -134,6 +134,10 @@ impl CachedPartition {
         hosted.leader().ok().filter(|leader| !changes_producers(self.leader_epoch, leader.epoch))
     }
 
+    pub fn is_of_current_epoch(&self, replicas: &ReplicaManager) -> bool {
+        self.leader(replicas).is_some_and(|leader| leader.epoch == self.leader_epoch)
+    }
+
     /// Whether a mirror may be clamping the stored state, which an acknowledgement would undo. A fenced topic counts,
     /// because the group's coordinator may learn of the truncation before this broker.
     pub fn awaits_truncation(&self, image: &Image) -> bool {

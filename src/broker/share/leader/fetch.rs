@@ -345,7 +345,7 @@ impl SharePartitionManager {
         }
         let Some(fetch) = self.requests.get_mut(&at.request).and_then(|pending| pending.fetch.as_mut()) else { return };
         (fetch.is_reading, fetch.cursor) = (false, at.index + 1);
-        let Some(cached) = cached else { return };
+        let Some(cached) = cached.filter(|_| fetch.parts[at.index].source.is_ok()) else { return };
         let Some(result) = result else {
             fetch.parts[at.index].is_skipped = true;
             return;

@@ -184,7 +184,15 @@ impl SharePartitionManager {
 
     /// Drops the log's share-partitions. Their locks end, and the next leader loads the stored state.
     pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
-        while let Some(&(_, id)) = self.by_log.range((log, 0)..=(log, CacheId::MAX)).next() {
+        let ids: Vec<CacheId> = self.by_log.range((log, 0)..=(log, CacheId::MAX)).map(|(_, id)| *id).collect();
+        let is_suspended = replicas.check_not_suspended(log).is_err();
+        for id in ids {
+            // A suspended leader may resume, and its members still hold their locks then.
+            if let Some(cached) = self.cache.get_mut(&id).filter(|c| is_suspended && c.is_of_current_epoch(replicas)) {
+                let fetches = std::mem::take(&mut cached.fetches);
+                self.fail_fetches(cx, fetches, &ErrorCode::NotLeaderOrFollower.into());
+                continue;
+            }
             let is_deleted = self.cache.get(&id).is_some_and(|c| cx.image.topic_by_id(c.key.topic_id).is_none());
             let code = if is_deleted { ErrorCode::UnknownTopicId } else { ErrorCode::NotLeaderOrFollower };
             self.evict(cx, id, &code.into());
@@ -478,7 +486,11 @@ impl SharePartitionManager {
             cached.acknowledgements.into_values().flatten().collect(),
             Some(error),
         );
-        for (request, index) in cached.fetches {
+        self.fail_fetches(cx, cached.fetches, error);
+    }
+
+    fn fail_fetches(&mut self, cx: &mut Cx<'_, '_>, fetches: BTreeMap<RequestId, usize>, error: &ShareError) {
+        for (request, index) in fetches {
             if let Some(fetch) = self.requests.get_mut(&request).and_then(|pending| pending.fetch.as_mut()) {
                 fetch.fail(cx, index, error.clone());
                 self.runnable.insert(request);

@@ -56,3 +56,10 @@ fn a_fenced_broker_is_unfenced_only_after_catching_up() {
         "#]],
     );
 }
+
+#[test]
+fn an_overdue_commit_does_not_count_against_sessions() {
+    let script = "register 1; beat 1; register 2; beat 2; freeze 40000; wait 1000; beat 1; wait 6000";
+    let out = super::script_runner::ScriptRunner::default().run_script(script);
+    assert!(!out.contains("broker 1 is fenced") && out.contains("broker 2 is fenced"), "{out}");
+}
