@@ -17,7 +17,8 @@ pub(crate) fn combine(stored: &[StateBatch], new: &[StateBatch], start_offset: O
             boundaries.extend([(first, priority), (end, priority)]);
         }
     }
-    boundaries.sort_unstable();
+    // Both lists are usually ascending, and this sort merges such runs in one pass.
+    boundaries.sort_by_key(|(offset, _)| *offset);
 
     let mut combined: Vec<StateBatch> = Vec::new();
     // The batches that cover the offsets from `first_offset` up to the next boundary.
