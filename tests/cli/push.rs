@@ -282,6 +282,28 @@ fn a_record_that_blocks_its_partition_uses_up_its_attempts() {
 }
 
 #[test]
+fn under_key_order_a_failing_record_ends_and_an_outage_uses_no_attempt() {
+    for (status, flags) in [(400, ""), (500, "--retry-backoff 10ms"), (403, "")] {
+        let topic = format!("one-key-{status}");
+        run(broker(), &format!("topic create {topic} -p 1 --wait -q"));
+        run_with_stdin(broker(), &format!("console-producer -t {topic} --key k -q"), "bad\ngood\n");
+        run(broker(), &format!("config set group {topic} share.delivery.count.limit=2"));
+        let requests = AtomicUsize::new(0);
+        let receiver = Receiver::start(move |request| {
+            if request.body == "bad" {
+                return status;
+            }
+            [429, 502, 503, 504].get(requests.fetch_add(1, SeqCst) / 3).copied().unwrap_or(200)
+        });
+        let push = Push::start(&topic, &receiver, &format!("--ordering key --max-hold 10ms {flags}"));
+        wait_until("the next record has arrived", &mut || delivered(&receiver) == 1);
+        let stderr = push.stop();
+        assert!(stderr.contains("at offset 0 dropped after delivery 2"), "{stderr}");
+        assert_eq!(receiver.answered(200)[0].headers["kq-delivery-count"], "1");
+    }
+}
+
+#[test]
 fn a_large_batch_is_not_downloaded_for_every_few_records() {
     const RECORDS: usize = 1000;
     run(broker(), "topic create bulky -p 1 --wait -q");

@@ -35,7 +35,7 @@ fn a_delay_is_checked_against_the_topic_and_reported_at_exit() {
         let text = stderr(&line, 0);
         assert!(text.contains("retention.ms") && text.contains("LogAppendTime"), "{text}");
     }
-    wait_until("kq reports the records", &mut || stderr(&format!("{consume} 2h"), 0).contains("2 records wait"));
+    wait_until("kq reports the records", &mut || stderr(&format!("{consume} 2h"), 0).contains("up to 2 records wait"));
     assert!(stderr(&format!("{consume} 1s"), 2).contains("has share.delivery.delay.ms=7200000"));
 }
 

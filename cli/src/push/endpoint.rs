@@ -49,9 +49,23 @@ pub enum Outcome {
 
 pub struct Response {
     pub outcome: Outcome,
+    pub status: Option<u16>,
     pub retry_after: Option<Duration>,
     /// The status or the error, for messages.
     pub description: String,
+}
+
+impl Response {
+    /// Whether the receiver is down or overloaded, which says nothing about the record.
+    pub fn is_outage(&self) -> bool {
+        match self.outcome {
+            Outcome::Accepted | Outcome::Refused => false,
+            Outcome::Unreachable => true,
+            Outcome::Failed | Outcome::Unavailable => {
+                self.retry_after.is_some() || matches!(self.status, Some(429 | 502..=504))
+            }
+        }
+    }
 }
 
 /// The receiver's URL, and what every request to it contains.
@@ -135,7 +149,12 @@ impl Endpoint {
                 let _ = std::io::copy(&mut response.take(RESPONSE_BYTES_MAX), &mut std::io::sink());
                 let outcome = classify(status.as_u16(), retry_after.is_some(), &self.reject_statuses);
                 let advice = if outcome == Outcome::Unavailable { advice(status.as_u16()) } else { "" };
-                Response { outcome, retry_after, description: format!("the receiver answered {status}{advice}") }
+                Response {
+                    outcome,
+                    status: Some(status.as_u16()),
+                    retry_after,
+                    description: format!("the receiver answered {status}{advice}"),
+                }
             }
             Err(error) => {
                 // In TLS 1.3, a server refuses a client only after the client's handshake has ended.
@@ -143,7 +162,7 @@ impl Endpoint {
                 let outcome = if is_tls || error.is_connect() { Outcome::Unreachable } else { Outcome::Failed };
                 let what = if is_tls { "TLS failed with" } else { "no response from" };
                 let description = format!("{what} {}: {}", self.origin(), root_cause(error));
-                Response { outcome, retry_after: None, description }
+                Response { outcome, status: None, retry_after: None, description }
             }
         }
     }

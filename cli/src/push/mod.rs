@@ -3,7 +3,7 @@
 //! One thread polls the share consumer and asks the [`Scheduler`] which requests to start. Each request runs on a
 //! thread of its own. A failed request is retried while its records stay locked, so an outage of the receiver uses no
 //! delivery attempts, and the backlog stays on the brokers. If the group has a back-off, a record that fails while
-//! others succeed is released to wait there.
+//! others succeed is released to wait there. Under key order, a failing record is released even if none succeed.
 
 mod concurrency;
 mod endpoint;
@@ -61,7 +61,7 @@ pub fn run(
     let (sender, responses) = channel::<(Request, Response, Instant)>();
     let result = std::thread::scope(|scope| -> Result<(), Failure> {
         while !stop.load(Ordering::Relaxed) {
-            responses.try_iter().for_each(|(request, response, at)| pusher.finish(request, &response, at));
+            responses.try_iter().for_each(|(request, response, at)| pusher.finish(request, response, at));
             let now = Instant::now();
             while let Some(request) = pusher.scheduler.start(now, &|id| consumer.holds(id)) {
                 let sender = sender.clone();
@@ -87,7 +87,7 @@ pub fn run(
         // Acquire no more. Records that were not sent are released when the consumer closes.
         consumer.poll(reporter, 0, Duration::ZERO, &mut |_| Ok(()))
     });
-    responses.try_iter().for_each(|(request, response, at)| pusher.finish(request, &response, at));
+    responses.try_iter().for_each(|(request, response, at)| pusher.finish(request, response, at));
     reporter.note(&format!("Delivered {} records and rejected {}", pusher.accepted, pusher.rejected));
     result
 }
@@ -139,17 +139,32 @@ impl Pusher<'_> {
     }
 
     /// Acknowledges the records of a finished request, unless it is retried.
-    fn finish(&mut self, request: Request, response: &Response, now: Instant) {
+    fn finish(&mut self, request: Request, mut response: Response, now: Instant) {
         let ids: Vec<RecordId> = request.messages.iter().map(|message| message.id).collect();
         let Some(&Message { id: first, delivery_count, .. }) = request.messages.first() else { return };
-        let result = self.scheduler.finish(request, response, now, &mut |id| self.group.is_blocked_by(self.topic, id));
+        let is_ordered = response.outcome != Outcome::Accepted && self.group.orders_by_key();
+        // With few keys, too few records fail in an outage to outweigh the earlier successes.
+        if is_ordered && response.outcome == Outcome::Failed && response.is_outage() {
+            response.outcome = Outcome::Unavailable;
+        }
+        // Other keys run far ahead of a busy one, so their progress is no evidence against its record.
+        let mut is_blocking = |id: RecordId| !is_ordered && self.group.is_blocked_by(self.topic, id);
+        let result = self.scheduler.finish(request, &response, now, &mut is_blocking);
+        if result.is_none()
+            && is_ordered
+            && self.scheduler.cancel_ordered_retry(&response, self.group.has_backoff(), now)
+        {
+            self.consumer.acknowledge(&ids, AcknowledgeType::Release);
+            let action = self.group.describe_release(delivery_count, &response.description);
+            return self.reporter.warn(&format!("{}{first} {action}", self.topic));
+        }
         // A record in its last attempt is kept, so that giving it up needs the same evidence as without a back-off.
         let mut can_release = || self.group.has_backoff() && self.group.is_last_delivery(delivery_count) == Some(false);
         if result.is_none() && response.outcome == Outcome::Failed && self.scheduler.cancel_own_retry(&mut can_release)
         {
             self.consumer.acknowledge(&ids, AcknowledgeType::Release);
         }
-        let Some(kind) = result else { return self.report_retry(first, response, now) };
+        let Some(kind) = result else { return self.report_retry(first, &response, is_ordered, now) };
         self.consumer.acknowledge(&ids, kind);
         let why = &response.description;
         let action = match kind {
@@ -174,10 +189,13 @@ impl Pusher<'_> {
         self.reporter.warn(&format!("{}{first} {action}", self.topic));
     }
 
-    fn report_retry(&mut self, record: RecordId, response: &Response, now: Instant) {
+    fn report_retry(&mut self, record: RecordId, response: &Response, is_ordered: bool, now: Instant) {
         let (topic, why, is_paused) = (self.topic, &response.description, self.scheduler.is_paused());
         let paused = format!("delivery is paused at {topic}{record}, and no attempts are used: {why}");
         let message = match (is_paused, response.outcome == Outcome::Refused) {
+            _ if is_ordered && !response.is_outage() => {
+                format!("{topic}{record} blocks its key, and uses an attempt if it keeps failing: {why}")
+            }
             (true, true) => format!("{paused} to every record; if they are all invalid, use --reject-immediately"),
             (true, false) => paused,
             (false, true) => format!("{topic}{record} is kept until the receiver accepts another record: {why}"),

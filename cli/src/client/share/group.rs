@@ -1,7 +1,7 @@
 //! What becomes of a share group's failed records: its delivery limit and its dead-letter topic (KIP-1191).
 
 use super::RecordId;
-use super::wait_settings::{BACKOFF, can_wait, has_waits};
+use super::wait_settings::{BACKOFF, can_wait, has_key_order, has_waits};
 use super::waits;
 use crate::client::configs::{Documented, Entity, ResourceKind};
 use crate::client::offsets::LATEST;
@@ -90,11 +90,18 @@ impl ShareGroup {
 
     /// Whether the broker is known to make a released record wait.
     pub fn has_backoff(&mut self) -> bool {
-        // After a rollback, a broker may list a stored setting that it ignores.
-        self.configs().is_some_and(|configs| configs.positive(BACKOFF).is_some()) && {
-            self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
-            has_waits(&mut self.kafka).unwrap_or(false)
-        }
+        self.configs().is_some_and(|configs| configs.positive(BACKOFF).is_some()) && self.broker_has_waits()
+    }
+
+    /// Whether the broker is known to deliver the records of a key one at a time.
+    pub(crate) fn orders_by_key(&mut self) -> bool {
+        self.configs().is_some_and(has_key_order) && self.broker_has_waits()
+    }
+
+    /// After a rollback, a broker may list a stored setting that it ignores.
+    fn broker_has_waits(&mut self) -> bool {
+        self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
+        has_waits(&mut self.kafka).unwrap_or(false)
     }
 
     /// A warning for a member that leaves for lack of records, if the broker holds some of `topic` back.

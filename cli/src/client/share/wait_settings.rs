@@ -6,7 +6,8 @@ use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::api::describe_share_waits::DescribeShareWaits;
-use kq::config::share_wait_warnings;
+use kq::config::{excerpt, share_wait_warnings};
+use kq::error::ErrorCode;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -68,10 +69,26 @@ impl WaitOptions {
         Ok(())
     }
 
+    /// Adds the flags, the right and an administrator's command to a denial. `ALTER_CONFIGS` implies the right to read.
+    fn explain_denial(&self, mut failure: Failure, group: &str) -> Failure {
+        if failure.code != ErrorCode::GroupAuthorizationFailed.name() {
+            return failure;
+        }
+        let (flags, pairs): (Vec<&str>, Vec<String>) =
+            self.given().into_iter().map(|(flag, name, value)| (flag, format!("{name}={value}"))).unzip();
+        let (flags, pairs, group) = (flags.join(" and "), pairs.join(" "), excerpt(group));
+        failure.message = format!("setting {flags} needs ALTER_CONFIGS on the group: {}", failure.message);
+        failure.hint(format!(
+            "ask an administrator to run `kq config set group {group} {pairs}`; kq then needs only DESCRIBE_CONFIGS"
+        ))
+    }
+
     /// A value that the group already has is never replaced, because its other members rely on it.
     fn store(&self, kafka: &mut Kafka, reporter: &dyn Reporter, group: &str) -> Result<(), Failure> {
         let entity = Entity::Group(group.to_owned());
-        let settings = kafka.describe_configs(std::slice::from_ref(&entity), Documented::No)?.remove(0)?;
+        let described = kafka.describe_configs(std::slice::from_ref(&entity), Documented::No);
+        let settings =
+            described.and_then(|mut all| all.remove(0)).map_err(|failure| self.explain_denial(failure, group))?;
         let (mut changes, mut pairs) = (Vec::new(), Vec::new());
         for (flag, name, wanted) in self.given() {
             let current = settings.iter().find(|setting| setting.name == name);
@@ -90,7 +107,9 @@ impl WaitOptions {
             }
         }
         if !changes.is_empty() {
-            kafka.alter_configs(&entity, &changes, ValidateOnly::No)?;
+            kafka
+                .alter_configs(&entity, &changes, ValidateOnly::No)
+                .map_err(|failure| self.explain_denial(failure, group))?;
             reporter.note(&format!("Set {} for all members of group {group}", pairs.join(" ")));
         }
         Ok(())
@@ -108,8 +127,11 @@ pub(super) fn has_waits(kafka: &mut Kafka) -> Result<bool, Failure> {
 
 /// Whether a group with these configs holds records back.
 pub(super) fn can_wait(configs: &Configs) -> bool {
-    configs.positive(BACKOFF).or(configs.positive(DELAY)).is_some()
-        || configs.get(ORDERING).is_some_and(|ordering| ordering.eq_ignore_ascii_case("key"))
+    configs.positive(BACKOFF).or(configs.positive(DELAY)).is_some() || has_key_order(configs)
+}
+
+pub(super) fn has_key_order(configs: &Configs) -> bool {
+    configs.get(ORDERING).is_some_and(|ordering| ordering.eq_ignore_ascii_case("key"))
 }
 
 /// Warns if the topics of `group` do not suit its configs once `values` are set.
@@ -163,6 +185,16 @@ fn topic_warnings(kafka: &mut Kafka, configs: &Configs, topic: &str) -> Result<V
 mod tests {
     use super::*;
     use crate::report::Silent;
+
+    #[test]
+    fn a_denial_names_the_flag_the_right_and_the_command() {
+        let options =
+            WaitOptions { retry_backoff: None, retry_backoff_max: None, delay: None, ordering: Some("key".into()) };
+        let denial = Failure::from_error_code(ErrorCode::GroupAuthorizationFailed, "group g", None);
+        let failure = options.explain_denial(denial, "g");
+        assert!(failure.message.contains("--ordering needs ALTER_CONFIGS"), "{failure}");
+        assert!(failure.hint.unwrap().contains("`kq config set group g share.ordering=key`"));
+    }
 
     #[test]
     fn only_the_backoff_has_a_fallback() {

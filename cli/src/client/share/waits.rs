@@ -158,10 +158,11 @@ pub(super) fn exit_warning(kafka: &mut Kafka, group: &str, topic: &str) -> Resul
     let partitions = select_partitions(kafka, topic, &[])?;
     let mut waits = Waits::fetch(kafka, group, &partitions);
     waits.partitions.retain(|row| row.partition.0 == topic);
+    // The broker counts offsets, which include transaction markers and aborted records.
     let records = match waits.total() {
         0 => return waits.failure.map_or(Ok(None), Err),
-        1 => "1 record waits".to_owned(),
-        total => format!("{total} records wait"),
+        1 => "up to 1 record waits".to_owned(),
+        total => format!("up to {total} records wait"),
     };
     let due = waits.partitions.iter().filter_map(|row| row.next_due).min();
     let due = due.map(|at| format!("; the next is due at {}", format_time(at))).unwrap_or_default();

@@ -11,6 +11,9 @@
 //! | Any but [`Outcome::Unreachable`] | After [`Limits::hold_max`], its partition has stopped for it | Released |
 //!
 //! The last kind of evidence comes from the broker, so it outlasts a restart.
+//!
+//! Under key order, a failing record holds back those that could be the evidence, so
+//! [`Scheduler::cancel_ordered_retry`] needs none.
 
 use super::concurrency::ConcurrencyLimit;
 use super::endpoint::{Outcome, Response};
@@ -66,6 +69,8 @@ pub struct Request {
     own_failures: i32,
     /// The start of the current run of failures, other than [`Outcome::Unreachable`].
     failing_since: Option<Instant>,
+    /// The start of the current run of failures that show no outage.
+    suspect_since: Option<Instant>,
     /// The number of the current attempt, among those of all requests.
     attempt: u64,
     /// The number of attempts that had started when the current run of refusals began.
@@ -84,6 +89,7 @@ impl Request {
             failures: 0,
             own_failures: 0,
             failing_since: None,
+            suspect_since: None,
             attempt: 0,
             refused_after: None,
             is_refusal_final: false,
@@ -281,6 +287,22 @@ impl Scheduler {
         is_own && can_release() && self.retries.pop().is_some()
     }
 
+    /// Under key order, cancels the retry that [`Scheduler::finish`] has just scheduled, if its only record has failed
+    /// for long enough outside an outage. The caller then releases the record.
+    pub fn cancel_ordered_retry(&mut self, response: &Response, has_backoff: bool, now: Instant) -> bool {
+        let blames_record = response.status.is_some() && matches!(response.outcome, Outcome::Refused | Outcome::Failed);
+        let hold = match (blames_record, has_backoff) {
+            (true, true) => Duration::ZERO,
+            // The broker delivers the record again at once, so a brief fault would use all of its attempts.
+            (true, false) => self.limits.backoff_max.min(self.limits.hold_max),
+            (false, _) => self.limits.hold_max,
+        };
+        let is_due = self.retries.last().is_some_and(|request| {
+            request.messages.len() == 1 && request.suspect_since.is_some_and(|since| now >= since + hold)
+        });
+        is_due && self.retries.pop().is_some()
+    }
+
     /// Whether a new request should test the receiver. Few records are held meanwhile, because Kafka takes an attempt
     /// from each of them if kq stops.
     fn needs_probe(&self) -> bool {
@@ -320,6 +342,7 @@ impl Scheduler {
         self.paused_until = self.paused_until.max(now + response.retry_after.unwrap_or_default());
         request.refused_after = (outcome == Outcome::Refused).then_some(request.refused_after.unwrap_or(self.attempts));
         request.failing_since = (outcome != Outcome::Unreachable).then_some(request.failing_since.unwrap_or(now));
+        request.suspect_since = (!response.is_outage()).then_some(request.suspect_since.unwrap_or(now));
         request.start_at = now + self.backoff(request.failures, request.sequence);
     }
 

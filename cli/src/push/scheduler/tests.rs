@@ -54,7 +54,7 @@ fn run(limits: Limits, receiver: &mut dyn FnMut(u64, &[u8]) -> Outcome) -> Run {
         for request in requests {
             let records: Vec<u8> = request.messages.iter().map(|message| message.body[0]).collect();
             let outcome = receiver(second, &records);
-            let response = Response { outcome, retry_after: None, description: String::new() };
+            let response = Response { outcome, status: None, retry_after: None, description: String::new() };
             let at = now + Duration::from_millis(1);
             let result = scheduler.finish(request, &response, at, &mut |_| run.is_blocked_by(records[0].into()));
             records.iter().for_each(|index| run.results[usize::from(*index)] = result);
@@ -127,7 +127,8 @@ fn retry_after_pauses_all_requests_and_lost_locks_end_retries() {
     let mut scheduler = Scheduler::new(LIMITS, now);
     (0..2).for_each(|_| scheduler.add(Message::default()));
     let request = scheduler.start(now, &|_| true).unwrap();
-    let response = Response { outcome: Unavailable, retry_after: Some(pause), description: String::new() };
+    let response =
+        Response { outcome: Unavailable, status: None, retry_after: Some(pause), description: String::new() };
     assert_eq!(scheduler.finish(request, &response, now, &mut |_| false), None);
     assert!(scheduler.start(now + pause / 2, &|_| true).is_none());
     assert!(scheduler.start(now + pause, &|_| false).is_none());
