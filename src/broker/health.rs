@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 /// Less free space is a warning, as in the alert `KqDiskSpaceLow`.
 const FREE_PERCENT_MIN: u64 = 15;
-/// Maximum number of warnings about share groups, whose number clients choose.
+/// Maximum number of warnings of each kind about share groups, whose number clients choose.
 const SHARE_WARNINGS_MAX: usize = 20;
 
 /// The evidence that no other component keeps.
@@ -83,6 +83,7 @@ impl HealthView<'_> {
         }));
         problems.extend(self.metadata.controller_problems());
         problems.extend(self.share_warnings());
+        problems.extend(self.share_pauses());
         problems.sort_by_key(|problem| problem.is_warning);
         problems
     }
@@ -181,6 +182,33 @@ impl HealthView<'_> {
                     if problems.len() == SHARE_WARNINGS_MAX {
                         return problems;
                     }
+                }
+            }
+        }
+        problems
+    }
+
+    /// The share-partitions that have paused first deliveries at the limit of waiting records.
+    fn share_pauses(&self) -> Vec<Problem> {
+        let (image, mut problems) = (&self.state.image, Vec::new());
+        for group in image.groups_with_waits() {
+            let first = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
+            let loaded = self.share_partitions.progress_from(Some(&first));
+            for (key, ..) in loaded.take_while(|(key, ..)| key.group == first.group) {
+                if !self.share_partitions.is_paused(key) {
+                    continue;
+                }
+                let Some(topic) = image.topic_by_id(key.topic_id) else { continue };
+                let cause = format!(
+                    "share group {}: {}-{} is at the limit of waiting records and delivers no new ones",
+                    excerpt(group).escape_debug(),
+                    topic.name,
+                    key.partition
+                );
+                let hint = "`kq group describe GROUP --waiting -o wide` shows why they wait";
+                problems.push(Problem { is_warning: true, ..self.problem("share_partition_paused", cause, hint) });
+                if problems.len() == SHARE_WARNINGS_MAX {
+                    return problems;
                 }
             }
         }

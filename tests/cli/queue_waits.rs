@@ -40,6 +40,20 @@ fn a_delay_is_checked_against_the_topic_and_reported_at_exit() {
 }
 
 #[test]
+fn a_group_that_is_not_loaded_has_warnings_and_delayed_records() {
+    run(broker(), "topic create unloaded -p 1 -c message.timestamp.type=LogAppendTime --wait -q");
+    run_with_stdin(broker(), "console-producer -t unloaded -q", "a\nb\n");
+    run(broker(), "group seek unloaded --share --topic unloaded --to earliest -y");
+    run(broker(), "config set group unloaded share.delivery.delay.ms=1h");
+    assert!(!stderr("config set topic unloaded retention.ms=2h", 0).contains("may delete"));
+    assert!(stderr("config set topic unloaded retention.ms=9m", 0).contains("share group unloaded: topic unloaded"));
+    let text = stderr("group describe unloaded", 0);
+    assert!(text.contains("may delete") && text.contains("is not loaded"), "{text}");
+    let json: Value = serde_json::from_str(&run(broker(), "group describe unloaded --waiting -o json")).expect("JSON");
+    assert!(json["data"][0]["delayed"] == 2 && json["data"][0]["next_due"].is_string(), "{json}");
+}
+
+#[test]
 fn other_groups_are_unaffected() {
     fill("no-waits", 1, 1);
     run(broker(), "console-consumer -t no-waits --queue no-waits --from-beginning -n 1");

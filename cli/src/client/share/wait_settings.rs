@@ -13,7 +13,7 @@ use std::time::Duration;
 
 pub(super) const BACKOFF: &str = "share.retry.backoff.ms";
 const BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
-const DELAY: &str = "share.delivery.delay.ms";
+pub(super) const DELAY: &str = "share.delivery.delay.ms";
 const ORDERING: &str = "share.ordering";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
@@ -134,8 +134,46 @@ pub(super) fn has_key_order(configs: &Configs) -> bool {
     configs.get(ORDERING).is_some_and(|ordering| ordering.eq_ignore_ascii_case("key"))
 }
 
-/// Warns if the topics of `group` do not suit its configs once `values` are set.
-pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, values: &[(&str, &str)]) {
+/// Warns if the waits of share groups conflict with their topics once `entity` has these `values`.
+pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, entity: &Entity, values: &[(&str, &str)]) {
+    let affects_waits =
+        values.iter().any(|(name, _)| ["retention.ms", "cleanup.policy", TIMESTAMP_TYPE].contains(name));
+    match entity {
+        Entity::Group(group) => check_group(kafka, reporter, group, values),
+        Entity::Topic(topic) if affects_waits => {
+            check(kafka, reporter, topic, |kafka| reader_warnings(kafka, topic, values));
+        }
+        _ => {}
+    }
+}
+
+/// The conflicts of `topic` with the share groups that have state in it. Groups that cannot be read are skipped.
+fn reader_warnings(kafka: &mut Kafka, topic: &str, values: &[(&str, &str)]) -> Result<Vec<String>, Failure> {
+    if !has_waits(kafka)? {
+        return Ok(Vec::new());
+    }
+    let topic_configs = Configs::read(kafka, ResourceKind::Topic, topic)?.with(values);
+    let groups = kafka.list_groups(&[], &["Share".to_owned()])?;
+    let entities: Vec<Entity> = groups.iter().map(|listed| Entity::Group(listed.group.clone())).collect();
+    let described = kafka.describe_configs(&entities, Documented::No)?;
+    let mut warnings = Vec::new();
+    for (listed, settings) in groups.iter().zip(described) {
+        let Ok(settings) = settings else { continue };
+        let configs = Configs(settings.into_iter().filter_map(|config| Some((config.name, config.value?))).collect());
+        let conflicts = share_wait_warnings(topic, &configs.0, &topic_configs.0);
+        if conflicts.is_empty() {
+            continue;
+        }
+        let partitions = kafka.share_offsets_of(&listed.group).unwrap_or_default().partitions;
+        if partitions.iter().any(|(name, _)| name == topic) {
+            let group = excerpt(&listed.group);
+            warnings.extend(conflicts.iter().map(|text| format!("share group {}: {text}", group.escape_debug())));
+        }
+    }
+    Ok(warnings)
+}
+
+fn check_group(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, values: &[(&str, &str)]) {
     if !values.iter().any(|(name, _)| [BACKOFF, BACKOFF_MAX, DELAY, DELIVERY_LIMIT].contains(name)) {
         return;
     }
@@ -165,16 +203,16 @@ pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, group: &s
 fn check(
     kafka: &mut Kafka,
     reporter: &dyn Reporter,
-    group: &str,
+    name: &str,
     find: impl FnOnce(&mut Kafka) -> Result<Vec<String>, Failure>,
 ) {
     match kafka.with_timeout(LOOKUP_TIMEOUT, find) {
         Ok(warnings) => warnings.iter().for_each(|warning| reporter.warn(warning)),
-        Err(failure) => tracing::debug!("cannot check the topics of group {group}: {failure}"),
+        Err(failure) => tracing::debug!("cannot check the waits of {name}: {failure}"),
     }
 }
 
-fn topic_warnings(kafka: &mut Kafka, configs: &Configs, topic: &str) -> Result<Vec<String>, Failure> {
+pub(super) fn topic_warnings(kafka: &mut Kafka, configs: &Configs, topic: &str) -> Result<Vec<String>, Failure> {
     if !can_wait(configs) {
         return Ok(Vec::new());
     }

@@ -2,10 +2,10 @@
 
 use super::group::Configs;
 use super::redrive::reader::Reader;
-use super::wait_settings::{can_wait, has_waits};
+use super::wait_settings::{DELAY, can_wait, has_waits, topic_warnings};
 use crate::client::configs::{ResourceKind, check};
-use crate::client::groups::positions::GroupOffsets;
-use crate::client::offsets::{TopicPartition, select_partitions};
+use crate::client::groups::positions::{GroupOffsets, PartitionLag};
+use crate::client::offsets::{OffsetAndTimestamp, TopicPartition, select_partitions};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::time::{format_time, now_ms};
@@ -22,6 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const KEYS_MAX: usize = 10;
 
 /// The waiting records of one partition. They are part of its lag.
+#[derive(Default)]
 pub struct PartitionWaits {
     pub group: String,
     pub partition: TopicPartition,
@@ -48,6 +49,8 @@ impl PartitionWaits {
 pub struct Waits {
     pub partitions: Vec<PartitionWaits>,
     pub warnings: BTreeSet<String>,
+    /// What is unknown about the partitions that their leaders have not loaded.
+    pub notice: Option<String>,
     /// Why a leader's partitions are missing.
     failure: Option<Failure>,
 }
@@ -68,6 +71,14 @@ impl Waits {
         let partitions: Vec<TopicPartition> =
             offsets.partitions.iter().filter_map(|row| row.partition.clone()).collect();
         let mut waits = Waits::fetch(kafka, group, &partitions);
+        if let Ok(configs) = &configs {
+            kafka.with_timeout(TIMEOUT, |kafka| waits.check_topics(kafka, configs, &partitions));
+            // A leader that did not answer may have loaded its partitions.
+            if waits.failure.is_none() {
+                let added = kafka.with_timeout(TIMEOUT, |kafka| waits.add_unloaded(kafka, configs, offsets));
+                waits.failure = added.err();
+            }
+        }
         if let Some(failure) = &waits.failure
             && (is_enabled.is_some() || !waits.partitions.is_empty())
         {
@@ -85,6 +96,49 @@ impl Waits {
 
     pub fn total(&self) -> i64 {
         self.partitions.iter().map(PartitionWaits::total).fold(0, i64::saturating_add)
+    }
+
+    /// Adds the warnings for topics that no leader has reported, if the user may read their configs.
+    fn check_topics(&mut self, kafka: &mut Kafka, configs: &Configs, partitions: &[TopicPartition]) {
+        let topics: BTreeSet<&str> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
+        let reported: BTreeSet<&str> = self.partitions.iter().map(|row| row.partition.0.as_str()).collect();
+        for topic in topics.difference(&reported) {
+            self.warnings.extend(topic_warnings(kafka, configs, topic).unwrap_or_default());
+        }
+    }
+
+    /// Counts the delayed offsets of partitions with lag that no leader has reported, from the log's timestamps.
+    fn add_unloaded(&mut self, kafka: &mut Kafka, configs: &Configs, offsets: &GroupOffsets) -> Result<(), Failure> {
+        let loaded: BTreeSet<&TopicPartition> = self.partitions.iter().map(|row| &row.partition).collect();
+        let (keys, rows): (Vec<TopicPartition>, Vec<&PartitionLag>) = offsets
+            .partitions
+            .iter()
+            .filter_map(|row| Some((row.partition.clone()?, row)))
+            .filter(|(key, row)| !loaded.contains(key) && row.lag().is_some_and(|lag| lag > 0))
+            .unzip();
+        if keys.is_empty() {
+            return Ok(());
+        }
+        self.notice = Some(format!(
+            "group {} is not loaded in {} of its partitions; back-offs and blocked keys are known only while it is \
+             loaded, which takes a recent fetch",
+            excerpt(&offsets.described.group),
+            keys.len()
+        ));
+        let Some(delay) = configs.positive(DELAY) else { return Ok(()) };
+        let found = kafka.list_offsets(&keys, now_ms().saturating_sub(delay).max(0))?;
+        let mut result = Ok(());
+        for (key, row) in keys.into_iter().zip(rows) {
+            match found.get(&key) {
+                Some(Ok(first)) => self.partitions.push(delayed_from(key, row, *first, delay)),
+                Some(Err(code)) => {
+                    result = Err(Failure::new(code.name(), format!("cannot search {}-{} by time", key.0, key.1)));
+                }
+                None => {}
+            }
+        }
+        self.partitions.sort_by(|a, b| a.partition.cmp(&b.partition));
+        result
     }
 
     /// Asks the leaders of `partitions`, which must be in the cached metadata.
@@ -138,6 +192,22 @@ impl Waits {
             }
         }
     }
+}
+
+/// The waits of a partition in which `first` is the first record that is younger than `delay`.
+fn delayed_from(
+    partition: TopicPartition,
+    row: &PartitionLag,
+    first: OffsetAndTimestamp,
+    delay: i64,
+) -> PartitionWaits {
+    let (offset, timestamp) = first;
+    let young = row.end.filter(|_| offset >= 0).map_or(0, |end| end.saturating_sub(offset).max(0));
+    let delayed = young.min(row.lag().unwrap_or(0));
+    // A record that the group has passed does not show when the next one is due.
+    let is_next = delayed > 0 && row.committed.as_ref().is_none_or(|start| start.offset <= offset);
+    let next_due = is_next.then(|| timestamp.min(now_ms()).saturating_add(delay));
+    PartitionWaits { group: row.group.clone(), partition, delayed, next_due, ..PartitionWaits::default() }
 }
 
 fn read_key(kafka: &mut Kafka, partition: &TopicPartition, offset: i64) -> Result<Option<String>, Failure> {

@@ -106,10 +106,6 @@ fn change(
     for warning in kafka.ineffective_settings(entity, set) {
         ui.warn(warning);
     }
-    if let Entity::Group(group) = entity {
-        let values = changes.iter().filter_map(|(_, name, value)| Some((name.as_str(), value.as_deref()?)));
-        check_wait_settings(&mut kafka, ui, group, &values.collect::<Vec<_>>());
-    }
     let row = |(change, name, value): &(Change, String, Option<String>)| {
         let setting = find(name);
         Row {
@@ -123,5 +119,8 @@ fn change(
             },
         }
     };
-    ui.rows(COLUMNS, &changes.iter().map(row).collect::<Vec<_>>())
+    let rows: Vec<Row> = changes.iter().map(row).collect();
+    let values: Vec<_> = rows.iter().filter_map(|row| Some((row.name.as_str(), row.after.as_deref()?))).collect();
+    check_wait_settings(&mut kafka, ui, entity, &values);
+    ui.rows(COLUMNS, &rows)
 }

@@ -165,6 +165,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             if args.waiting || (offsets && ui.is_for_people()) {
                 let waits = Waits::of(&mut kafka, &group);
                 waits.warnings.iter().for_each(|warning| ui.warn(warning));
+                if let Some(notice) = waits.notice {
+                    ui.note(notice);
+                }
                 waiting.extend(waits.partitions.into_iter().filter(|row| !args.only_lag || row.total() > 0));
             }
             tasks.extend(task_rows(&group));

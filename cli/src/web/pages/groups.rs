@@ -136,6 +136,7 @@ pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         group => heading(&offsets.described),
         chart => request.lag_history.chart(name),
         waiting_total => waits.total(),
+        waiting_notice => waits.notice,
         waiting_warnings => waits.warnings,
         lag_max => summary.max_lag,
         lag_notice => uncommitted_notice(offsets.partitions.iter()),

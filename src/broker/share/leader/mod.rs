@@ -263,6 +263,11 @@ impl SharePartitionManager {
         Some(ShareWaits { is_paused: cached.window.is_paused, ..cached.partition()?.waits()? })
     }
 
+    /// Whether a share-partition is at the limit of waiting records. Unlike `waits_of`, it scans no keys.
+    pub(crate) fn is_paused(&self, key: &SharePartitionKey) -> bool {
+        self.by_key.get(key).and_then(|id| self.cache.get(id)).is_some_and(|cached| cached.window.is_paused)
+    }
+
     fn update_session(&mut self, cx: &Cx<'_, '_>, request: &ShareRequest) -> Result<(), ErrorCode> {
         let ShareRequest { session, epoch, partitions, .. } = request;
         if request.fetch.is_none() {
