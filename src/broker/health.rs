@@ -18,6 +18,8 @@ use std::collections::BTreeMap;
 
 /// Less free space is a warning, as in the alert `KqDiskSpaceLow`.
 const FREE_PERCENT_MIN: u64 = 15;
+/// A directory is slow if its probes take longer than the stall timeout divided by this.
+const SLOW_DIVISOR: Millis = 5;
 /// Maximum number of warnings of each kind about share groups, whose number clients choose.
 const SHARE_WARNINGS_MAX: usize = 20;
 
@@ -36,6 +38,7 @@ enum DirProblem {
     Stalled,
     Full,
     Unsynced,
+    Slow,
     NearlyFull,
 }
 
@@ -49,6 +52,8 @@ impl DirProblem {
         } else if synced_age_ms / 2 > stall_timeout_ms {
             // The margin covers the intervals between probes and between reports.
             Some(DirProblem::Unsynced)
+        } else if dir.probe_ms > stall_timeout_ms / SLOW_DIVISOR {
+            Some(DirProblem::Slow)
         } else {
             dir.space.is_some_and(is_low).then_some(DirProblem::NearlyFull)
         }
@@ -156,6 +161,7 @@ impl HealthView<'_> {
             let (kind, what, hint) = match found {
                 Some(DirProblem::Stalled) => ("disk_stalled", "has a write or sync that hangs", inspect.as_str()),
                 Some(DirProblem::Unsynced) => ("disk_unsynced", "has no recent synced write", inspect.as_str()),
+                Some(DirProblem::Slow) => ("disk_slow", "is so slow that writes may time out", inspect.as_str()),
                 Some(DirProblem::Full) => ("disk_full", "is full", free),
                 Some(DirProblem::NearlyFull) => ("disk_nearly_full", "is nearly full", free),
                 None => continue,
