@@ -4,8 +4,8 @@
 
 use crate::world::Verbosity;
 use crate::{
-    CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, LOST_PAGE_CACHE, MIRRORS, SHARES, STREAMS, TIERED,
-    TIERED_SCENARIOS, TRANSACTIONS, WAITING, WRITE_AHEAD, attempt, number,
+    CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, LOST_PAGE_CACHE, LOST_SYNCED_DATA, MIRRORS, SHARES, STREAMS,
+    TIERED, TIERED_SCENARIOS, TRANSACTIONS, WAITING, WRITE_AHEAD, attempt, number,
 };
 use kq::engine::{Flaw, Planted};
 use std::io::{self, Write};
@@ -51,7 +51,7 @@ fn assert_detected(flaw: Flaw, kind: Kind, recorded: u64) {
 
 #[test]
 fn flaw_old_epoch_resumed() {
-    assert_detected(Flaw::OldEpochResumed, CLUSTER, 0);
+    assert_detected(Flaw::OldEpochResumed, CLUSTER, 13);
 }
 
 #[test]
@@ -61,37 +61,37 @@ fn flaw_earlier_fetch_counted() {
 
 #[test]
 fn flaw_joining_not_counted() {
-    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 121);
+    assert_detected(Flaw::JoiningNotCounted, CLUSTER, 76);
 }
 
 #[test]
 fn flaw_late_answer_taken() {
-    assert_detected(Flaw::LateAnswerTaken, LATE_ANSWER, 1);
+    assert_detected(Flaw::LateAnswerTaken, LATE_ANSWER, 7);
 }
 
 #[test]
 fn flaw_cut_at_high_watermark() {
-    assert_detected(Flaw::CutAtHighWatermark, CLUSTER, 485);
+    assert_detected(Flaw::CutAtHighWatermark, CLUSTER, 227);
 }
 
 #[test]
 fn flaw_too_few_commit() {
-    assert_detected(Flaw::TooFewCommit, CLUSTER, 23);
+    assert_detected(Flaw::TooFewCommit, CLUSTER, 17);
 }
 
 #[test]
 fn flaw_damage_untold() {
-    assert_detected(Flaw::DamageUntold, CLUSTER, 425);
+    assert_detected(Flaw::DamageUntold, LOST_SYNCED_DATA, 0);
 }
 
 #[test]
 fn flaw_unclean_stop_trusted() {
-    assert_detected(Flaw::UncleanStopTrusted, LOST_PAGE_CACHE, 0);
+    assert_detected(Flaw::UncleanStopTrusted, LOST_PAGE_CACHE, 22);
 }
 
 #[test]
 fn flaw_checkpoint_before_sync() {
-    assert_detected(Flaw::CheckpointBeforeSync, DATA, 107);
+    assert_detected(Flaw::CheckpointBeforeSync, DATA, 38);
 }
 
 #[test]
@@ -101,12 +101,12 @@ fn flaw_future_log_not_synced() {
 
 #[test]
 fn flaw_sync_overtakes_write() {
-    assert_detected(Flaw::SyncOvertakesWrite, DATA, 645);
+    assert_detected(Flaw::SyncOvertakesWrite, DATA, 515);
 }
 
 #[test]
 fn flaw_verification_skipped() {
-    assert_detected(Flaw::VerificationSkipped, TRANSACTIONS, 21);
+    assert_detected(Flaw::VerificationSkipped, TRANSACTIONS, 1);
 }
 
 #[test]
@@ -116,17 +116,17 @@ fn flaw_markers_not_resent() {
 
 #[test]
 fn flaw_marker_not_retried() {
-    assert_detected(Flaw::MarkerNotRetried, TRANSACTIONS, 1);
+    assert_detected(Flaw::MarkerNotRetried, TRANSACTIONS, 19);
 }
 
 #[test]
 fn flaw_accept_answered_before_write() {
-    assert_detected(Flaw::AcceptAnsweredBeforeWrite, SHARES, 2);
+    assert_detected(Flaw::AcceptAnsweredBeforeWrite, SHARES, 4);
 }
 
 #[test]
 fn flaw_unstored_offsets_skipped() {
-    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 16);
+    assert_detected(Flaw::UnstoredOffsetsSkipped, SHARES, 14);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn waiting_flaw_key_freed_early() {
 
 #[test]
 fn flaw_task_assigned_before_release() {
-    assert_detected(Flaw::TaskAssignedBeforeRelease, STREAMS, 11);
+    assert_detected(Flaw::TaskAssignedBeforeRelease, STREAMS, 4);
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn flaw_open_transactions_kept() {
 
 #[test]
 fn flaw_manifest_overwritten() {
-    assert_detected(Flaw::ManifestOverwritten, TIERED, 3);
+    assert_detected(Flaw::ManifestOverwritten, TIERED, 12);
 }
 
 #[test]

@@ -55,7 +55,9 @@ fn seeds((name, _): Kind) -> u64 {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
         "KQ_SHARE_SEED" => all / 2,
         "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" | "KQ_WAITING_SEED" => all / 5,
-        "KQ_LOST_PAGE_CACHE_SEED" | "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => (all / 25).max(4),
+        "KQ_LOST_PAGE_CACHE_SEED" | "KQ_LOST_SYNCED_DATA_SEED" | "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => {
+            (all / 25).max(4)
+        }
         "KQ_HEALING_SEED" | "KQ_RECREATED_TOPIC_SEED" | "KQ_TIERED_SCENARIO_SEED" => all / 10,
         "KQ_WRITE_AHEAD_SEED" => (all / 50).max(4),
         _ => all,
@@ -89,6 +91,7 @@ const FAILBACKS: Kind = ("KQ_FAILBACK_SEED", cluster::mirror::failback::run);
 const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::scenarios::earlier_fetch);
 const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::scenarios::late_answer);
 const LOST_PAGE_CACHE: Kind = ("KQ_LOST_PAGE_CACHE_SEED", cluster::scenarios::lost_page_cache);
+const LOST_SYNCED_DATA: Kind = ("KQ_LOST_SYNCED_DATA_SEED", cluster::scenarios::lost_synced_data);
 const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::scenarios::meeting_changes);
 const RECREATED_TOPIC: Kind = ("KQ_RECREATED_TOPIC_SEED", cluster::scenarios::recreated_topic);
 /// Half-dead brokers, damage and lost hosts, which the cluster must get past by itself.
@@ -101,7 +104,7 @@ const TIERED: Kind = ("KQ_TIERED_SEED", cluster::tiering::run);
 const TIERED_SCENARIOS: Kind = ("KQ_TIERED_SCENARIO_SEED", cluster::tiering::scenarios::run);
 /// Storage with a write-ahead log, and a power cut at every step.
 const WRITE_AHEAD: Kind = ("KQ_WRITE_AHEAD_SEED", write_ahead::run);
-const KINDS: [Kind; 20] = [
+const KINDS: [Kind; 21] = [
     DATA,
     GROUPS,
     QUORUM,
@@ -115,6 +118,7 @@ const KINDS: [Kind; 20] = [
     EARLIER_FETCH,
     LATE_ANSWER,
     LOST_PAGE_CACHE,
+    LOST_SYNCED_DATA,
     MEETING_CHANGES,
     RECREATED_TOPIC,
     HEALING,
@@ -417,8 +421,9 @@ fn a_lost_quorum_is_recovered_with_all_records() {
 }
 
 #[test]
-fn a_replica_that_lost_its_page_cache_does_not_lead() {
+fn a_replica_that_lost_records_does_not_lead() {
     scenario_seeds(LOST_PAGE_CACHE);
+    scenario_seeds(LOST_SYNCED_DATA);
 }
 
 #[test]

@@ -103,6 +103,19 @@ pub fn lost_page_cache(seed: u64, verbosity: Verbosity) -> Result<Summary, Strin
     // A retention check would sync the log, and a checkpointed high watermark would reveal the loss.
     cluster.tuning += "log.retention.check.interval.ms=60000\nreplica.high.watermark.checkpoint.interval.ms=60000\n";
     cluster.tuning += &format!("log.flush.interval.messages={}\n", i64::MAX);
+    last_replica_returns_first(cluster, false, verbosity)
+}
+
+/// The same with a replica whose disk has lost synced records.
+pub fn lost_synced_data(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+    last_replica_returns_first(
+        cluster_of(seed, &[[Role::Broker; NODES], [Role::Controller; NODES]].concat()),
+        true,
+        verbosity,
+    )
+}
+
+fn last_replica_returns_first(cluster: Cluster, is_damaged: bool, verbosity: Verbosity) -> Result<Summary, String> {
     run_scenario(cluster, verbosity, |cluster| {
         if cluster.open().is_none() {
             return;
@@ -111,6 +124,7 @@ pub fn lost_page_cache(seed: u64, verbosity: Verbosity) -> Result<Summary, Strin
         cluster.write_for(100);
         let cut = cluster.cut(both_ways(&[1, 2], &[0, 3, 4, 5]), STEP_MS_MAX);
         cluster.advance(cluster.now + 300);
+        cluster.hosts[0].is_damaged = is_damaged;
         cluster.end(0, StopKind::PowerCut, 100);
         cluster.advance(cluster.now + 600);
         cluster.heal(cut);
@@ -189,6 +203,8 @@ impl Cluster {
                 cluster.invariants.last().filter(|observation| observation.in_sync && observation.brokers == NODES);
             observation.is_some() && cluster.leader().is_some()
         };
+        // A fetch returns one segment at most, so with tiny ones a late follower may catch up only without the load.
+        self.busy = self.advance_until(STEP_MS_MAX / 3, whole);
         if !self.advance_until(STEP_MS_MAX, whole) {
             let what = format!("the cluster is not ready for the scenario: {}", self.invariants.broken());
             self.oracle.violated(what);
