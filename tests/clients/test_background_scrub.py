@@ -3,7 +3,6 @@ import time
 
 import confluent_kafka
 import pytest
-
 import raw
 from conftest import KIND
 

@@ -2,7 +2,6 @@
 import json
 
 import pytest
-
 import raw
 from clients import kq
 from cluster import Cluster

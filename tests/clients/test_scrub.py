@@ -1,9 +1,8 @@
 """`kq cluster scrub` on three real brokers whose segments have flipped bits."""
 import json
 
-import pytest
-
 import clients
+import pytest
 from cluster import Cluster
 from conftest import KIND
 

@@ -5,7 +5,6 @@ import uuid
 
 import confluent_kafka
 import pytest
-
 import raw
 from conftest import KIND
 
