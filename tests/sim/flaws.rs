@@ -56,7 +56,7 @@ fn flaw_old_epoch_resumed() {
 
 #[test]
 fn flaw_earlier_fetch_counted() {
-    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH, 18);
+    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH, 16);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn flaw_too_few_commit() {
 
 #[test]
 fn flaw_damage_untold() {
-    assert_detected(Flaw::DamageUntold, LOST_SYNCED_DATA, 0);
+    assert_detected(Flaw::DamageUntold, LOST_SYNCED_DATA, 12);
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub(super) fn read(fd: BorrowedFd<'_>, buffer: &mut [u8], position: u64) -> Resu
             Ok(Some(buffer.len()))
         }
         Err(Errno::IO) => Err(Errno::IO),
-        // An ordinary read tells a short file from a short read.
+        // An ordinary read distinguishes a short file from a short read.
         _ => Ok(None),
     }
 }

@@ -192,7 +192,7 @@ impl<D: Disk> Log<D> {
         end
     }
 
-    /// Indexes segment `i` anew, up to offset `to` or an invalid header that has no mark. Also returns its end offset.
+    /// Indexes segment `i` again, up to offset `to` or an invalid header that has no mark. Also returns its end offset.
     pub(super) fn index_batches(&mut self, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
         let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
         let file = self.segment_file(base)?;
