@@ -287,6 +287,8 @@ fn under_key_order_a_failing_record_ends_and_an_outage_uses_no_attempt() {
         let topic = format!("one-key-{status}");
         run(broker(), &format!("topic create {topic} -p 1 --wait -q"));
         run_with_stdin(broker(), &format!("console-producer -t {topic} --key k -q"), "bad\ngood\n");
+        run(broker(), &format!("topic create dlq.{topic} -p 1 -c errors.deadletterqueue.group.enable=true --wait -q"));
+        run(broker(), &format!("config set group {topic} errors.deadletterqueue.topic.name=dlq.{topic}"));
         run(broker(), &format!("config set group {topic} share.delivery.count.limit=2"));
         let requests = AtomicUsize::new(0);
         let receiver = Receiver::start(move |request| {
@@ -299,6 +301,23 @@ fn under_key_order_a_failing_record_ends_and_an_outage_uses_no_attempt() {
         wait_until("the next record has arrived", &mut || delivered(&receiver) == 1);
         let stderr = push.stop();
         assert!(stderr.contains("at offset 0 dropped after delivery 2"), "{stderr}");
+        assert_eq!(receiver.answered(200)[0].headers["kq-delivery-count"], "1");
+    }
+}
+
+#[test]
+fn under_key_order_a_broken_receiver_loses_nothing_without_a_dead_letter_topic() {
+    for (status, flags) in [(400, ""), (500, "--retry-backoff 10ms"), (403, "")] {
+        let topic = format!("kept-key-{status}");
+        run(broker(), &format!("topic create {topic} -p 1 --wait -q"));
+        run_with_stdin(broker(), &format!("console-producer -t {topic} --key k -q"), "first\nsecond\n");
+        run(broker(), &format!("config set group {topic} share.delivery.count.limit=2"));
+        let requests = AtomicUsize::new(0);
+        let receiver = Receiver::start(move |_| if requests.fetch_add(1, SeqCst) < 25 { status } else { 200 });
+        let push = Push::start(&topic, &receiver, &format!("--ordering key --max-hold 10ms {flags}"));
+        push.wait_for("fix the receiver, or set the group config");
+        wait_until("both records have arrived", &mut || delivered(&receiver) == 2);
+        assert!(push.stop().ends_with("Delivered 2 records and rejected 0\n"));
         assert_eq!(receiver.answered(200)[0].headers["kq-delivery-count"], "1");
     }
 }

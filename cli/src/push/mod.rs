@@ -3,7 +3,8 @@
 //! One thread polls the share consumer and asks the [`Scheduler`] which requests to start. Each request runs on a
 //! thread of its own. A failed request is retried while its records stay locked, so an outage of the receiver uses no
 //! delivery attempts, and the backlog stays on the brokers. If the group has a back-off, a record that fails while
-//! others succeed is released to wait there. Under key order, a failing record is released even if none succeed.
+//! others succeed is released to wait there. Under key order, a failing record is released even if none succeed,
+//! provided that the group has a dead-letter topic.
 
 mod concurrency;
 mod endpoint;
@@ -150,8 +151,10 @@ impl Pusher<'_> {
         // Other keys run far ahead of a busy one, so their progress is no evidence against its record.
         let mut is_blocking = |id: RecordId| !is_ordered && self.group.is_blocked_by(self.topic, id);
         let result = self.scheduler.finish(request, &response, now, &mut is_blocking);
+        // Without a dead-letter topic, a receiver that fails every request would empty the queue.
         if result.is_none()
             && is_ordered
+            && self.group.has_dead_letter_topic()
             && self.scheduler.cancel_ordered_retry(&response, self.group.has_backoff(), now)
         {
             self.consumer.acknowledge(&ids, AcknowledgeType::Release);
@@ -193,6 +196,10 @@ impl Pusher<'_> {
         let (topic, why, is_paused) = (self.topic, &response.description, self.scheduler.is_paused());
         let paused = format!("delivery is paused at {topic}{record}, and no attempts are used: {why}");
         let message = match (is_paused, response.outcome == Outcome::Refused) {
+            _ if is_ordered && !response.is_outage() && !self.group.has_dead_letter_topic() => format!(
+                "{topic}{record} blocks its key: {why}; fix the receiver, or set the group config \
+                 errors.deadletterqueue.topic.name to let later records pass"
+            ),
             _ if is_ordered && !response.is_outage() => {
                 format!("{topic}{record} blocks its key, and uses an attempt if it keeps failing: {why}")
             }

@@ -98,6 +98,11 @@ impl ShareGroup {
         self.configs().is_some_and(has_key_order) && self.broker_has_waits()
     }
 
+    /// Whether the group is known to name a dead-letter topic.
+    pub(crate) fn has_dead_letter_topic(&mut self) -> bool {
+        self.configs().is_some_and(|configs| configs.get(DEAD_LETTER_TOPIC).is_some())
+    }
+
     /// After a rollback, a broker may list a stored setting that it ignores.
     fn broker_has_waits(&mut self) -> bool {
         self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
