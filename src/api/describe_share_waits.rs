@@ -43,7 +43,7 @@ message! {
         delayed: i64 [0..],
         /// The time until the next record is due, or -1.
         next_due_in_ms: i64 [0.., default -1],
-        /// Whether so many records wait that first deliveries have paused.
+        /// Whether first deliveries are paused at the limit of waiting records.
         is_paused: bool [0..],
         /// The first unfinished record of the key that blocks the most, or -1. Reading the key needs READ on the topic.
         blocking_offset: i64 [0.., default -1],

@@ -31,7 +31,7 @@ pub struct PartitionWaits {
     pub blocked_by_key: i64,
     /// In epoch milliseconds.
     pub next_due: Option<i64>,
-    /// Whether so many records wait that first deliveries have paused.
+    /// Whether first deliveries are paused at the limit of waiting records.
     pub is_paused: bool,
     /// The first unfinished offset of the key that blocks the most, and the number of records behind it.
     pub blocker: Option<(i64, i64)>,

@@ -88,7 +88,7 @@ const WAITING: &[Column<PartitionWaits>] = &[
     Column::wide("delayed", "integer: offsets that wait for the group's delay", |w| json!(w.delayed)),
     Column::wide("blocked_by_key", "integer: records behind another with the same key", |w| json!(w.blocked_by_key)),
     Column::new("next_due", "string or null: when the next wait ends", |w| json!(w.next_due.map(format_time))),
-    Column::new("paused", "boolean: whether so many wait that no new records are delivered", |w| json!(w.is_paused)),
+    Column::new("paused", "boolean: whether the waiting limit has paused first deliveries", |w| json!(w.is_paused)),
     Column::new("blocking_offset", "integer or null: first unfinished record of the key that blocks the most", |w| {
         json!(w.blocker.map(|(offset, _)| offset))
     }),
