@@ -45,6 +45,9 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "user" -d 'List, create and de
 complete -c kq -n "__fish_kq_needs_command" -f -a "token" -d 'List, create, renew and expire delegation tokens'
 complete -c kq -n "__fish_kq_needs_command" -f -a "acl" -d 'List, add and remove ACLs, and explain access decisions'
 complete -c kq -n "__fish_kq_needs_command" -f -a "quota" -d 'List, set and delete client quotas'
+complete -c kq -n "__fish_kq_needs_command" -f -a "export" -d 'Print the topics, group settings, users, ACLs, quotas and schemas as TOML for `kq apply`'
+complete -c kq -n "__fish_kq_needs_command" -f -a "diff" -d 'Show how the cluster\'s topics, users, ACLs, quotas and schemas differ from files'
+complete -c kq -n "__fish_kq_needs_command" -f -a "apply" -d 'Create and change topics, users, ACLs, quotas and schemas as files declare them'
 complete -c kq -n "__fish_kq_needs_command" -f -a "playground" -d 'Start local test brokers with a schema registry on 127.0.0.1; Ctrl-C stops them'
 complete -c kq -n "__fish_kq_needs_command" -f -a "ui" -d 'Serve a web console for the cluster on 127.0.0.1; Ctrl-C stops it'
 complete -c kq -n "__fish_kq_needs_command" -f -a "install" -d 'Install a kq release: broker, CLI, configuration, completions and man pages'
@@ -2635,6 +2638,74 @@ complete -c kq -n "__fish_kq_using_subcommand quota; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand quota; and __fish_seen_subcommand_from delete" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand quota; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand quota; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand export" -l only -d 'Only these kinds: topics, groups, users, acls, quotas, schemas' -r
+complete -c kq -n "__fish_kq_using_subcommand export" -l scope -d 'Only the resources whose full name matches this regex. ACLs and quotas have the name of their user' -r
+complete -c kq -n "__fish_kq_using_subcommand export" -l registry -d 'Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]' -r
+complete -c kq -n "__fish_kq_using_subcommand export" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand export" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand export" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand export" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand export" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand export" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand export" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand export" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand export" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand diff" -s f -l file -d 'Files or directories with kq\'s TOML or Strimzi\'s YAML, or - for standard input' -r -F
+complete -c kq -n "__fish_kq_using_subcommand diff" -l only -d 'Only these kinds: topics, groups, users, acls, quotas, schemas' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l strimzi-cluster -d 'Skip Strimzi\'s resources whose label strimzi.io/cluster has another value' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l principal -d 'Your principal, for the lockout check under Kerberos, OAuth or mapped certificates' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l registry -d 'Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand diff" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand diff" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand diff" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand diff" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand diff" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand apply" -l password-dir -d 'A directory with a password file for each user, named after it, where the files supply none' -r -F
+complete -c kq -n "__fish_kq_using_subcommand apply" -l reset-password -d 'Set this user\'s password although the user exists; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l throttle -d 'Limit the copying for a new replication factor to this many bytes per second for each broker; 0 for no limit' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -s f -l file -d 'Files or directories with kq\'s TOML or Strimzi\'s YAML, or - for standard input' -r -F
+complete -c kq -n "__fish_kq_using_subcommand apply" -l only -d 'Only these kinds: topics, groups, users, acls, quotas, schemas' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l strimzi-cluster -d 'Skip Strimzi\'s resources whose label strimzi.io/cluster has another value' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l principal -d 'Your principal, for the lockout check under Kerberos, OAuth or mapped certificates' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l registry -d 'Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand apply" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand apply" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand apply" -l allow-data-loss -d 'Allow changes that delete records: pruned topics, a shorter retention, another cleanup policy'
+complete -c kq -n "__fish_kq_using_subcommand apply" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand apply" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand apply" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand apply" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand apply" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand playground; and not __fish_seen_subcommand_from kill restart" -s n -l brokers -d 'Number of brokers in the cluster' -r
 complete -c kq -n "__fish_kq_using_subcommand playground; and not __fish_seen_subcommand_from kill restart" -l data-dir -d 'Keep the data in this directory across runs [default: a temporary directory, removed on exit]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand playground; and not __fish_seen_subcommand_from kill restart" -l port -d 'First port to listen on; more brokers use the following ports [default: 9092 if it is free, else any free port]' -r

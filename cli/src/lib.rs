@@ -16,6 +16,7 @@ mod perf;
 mod playground;
 mod push;
 mod report;
+mod resources;
 mod scripts;
 mod signal;
 mod time;

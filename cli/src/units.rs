@@ -22,7 +22,8 @@ pub fn parse_size(text: &str) -> Option<f64> {
     Some(number.parse::<f64>().ok()? * factor as f64)
 }
 
-fn find_setting(name: &str) -> Option<&'static Setting> {
+/// The definition of the topic, group or broker setting with this name.
+pub fn find_setting(name: &str) -> Option<&'static Setting> {
     topic::find(name).or_else(|| group_config::find(name)).or_else(|| match table::known(name)? {
         KnownName::Setting(setting) => Some(setting),
         KnownName::Prefix(_) => None,

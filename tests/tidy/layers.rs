@@ -24,10 +24,11 @@ const COMPAT: &str = "compat";
 const CLI_BASE: [&str; 8] = ["diff", "failure", "password", "pattern", "report", "signal", "time", "units"];
 
 /// The other modules of `cli/src`, each with the modules that it may import.
-const CLI_IMPORTS: [(&str, &str); 12] = [
+const CLI_IMPORTS: [(&str, &str); 13] = [
     ("client", ""),
     ("log_files", "client"),
     ("push", "client"),
+    ("resources", "client"),
     ("playground", "client"),
     ("output", "client log_files"),
     ("input", "client output"),
@@ -35,7 +36,7 @@ const CLI_IMPORTS: [(&str, &str); 12] = [
     ("fleet", "client"),
     ("perf", "client"),
     ("web", "client output"),
-    ("cmd", "args client fleet input output perf playground push web"),
+    ("cmd", "args client fleet input output perf playground push resources web"),
     ("scripts", "args client cmd fleet input output perf"),
 ];
 

@@ -1,7 +1,7 @@
 //! Describes and alters the configs of topics, brokers, loggers, groups and client metrics, through the brokers' or the
 //! controllers' listeners (KIP-919).
 
-use super::{Kafka, To};
+use super::{Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::describe_configs::{
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// Maximum resources in one DescribeConfigs request.
-const RESOURCES_PER_REQUEST_MAX: usize = 500;
+pub const RESOURCES_PER_REQUEST_MAX: usize = 500;
 /// DescribeCluster's endpoint type for controllers.
 const CONTROLLER_ENDPOINTS: i8 = 2;
 
@@ -378,7 +378,7 @@ impl Kafka {
         }
     }
 
-    fn is_kqd(&mut self) -> bool {
+    pub fn is_kqd(&mut self) -> bool {
         self.link(To::Any).is_ok_and(|link| link.is_kqd())
     }
 
@@ -406,32 +406,48 @@ impl Kafka {
         changes: &[Alteration],
         validate_only: ValidateOnly,
     ) -> Result<(), Failure> {
-        let (kind, name) = entity.resource();
-        let configs = changes.iter().map(|(change, name, value)| AlterableConfig {
-            name: name.as_str().into(),
-            config_operation: *change as i8,
-            value: value.as_deref().map(Into::into),
+        self.alter_many_configs(bootstrap, &[(entity, changes)], validate_only)?.remove(0)
+    }
+
+    /// Changes several entities with one request, and so with one metadata commit. A node's own entity must be alone.
+    ///
+    /// # Errors
+    /// If no broker is reachable.
+    pub fn alter_many_configs(
+        &mut self,
+        bootstrap: Bootstrap,
+        batch: &[(&Entity, &[Alteration])],
+        validate_only: ValidateOnly,
+    ) -> Result<Outcomes, Failure> {
+        let Some((first, _)) = batch.first() else { return Ok(Vec::new()) };
+        let resources = batch.iter().map(|(entity, changes)| {
+            let (kind, name) = entity.resource();
+            let configs = changes.iter().map(|(change, name, value)| AlterableConfig {
+                name: name.as_str().into(),
+                config_operation: *change as i8,
+                value: value.as_deref().map(Into::into),
+            });
+            AlterConfigsResource { resource_type: kind as i8, resource_name: name.into(), configs: configs.collect() }
         });
-        let resource =
-            AlterConfigsResource { resource_type: kind as i8, resource_name: name.into(), configs: configs.collect() };
         let validate_only = validate_only == ValidateOnly::Yes;
-        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
+        let request = IncrementalAlterConfigsRequest { resources: resources.collect(), validate_only };
         // A broker validates a change to its own configs and forwards it. A standby controller does not forward.
-        let is_logger = kind == ResourceKind::BrokerLogger;
-        let node = entity.node().filter(|_| is_logger || bootstrap == Bootstrap::Brokers);
-        let mut retry = self.retry();
-        loop {
-            self.refresh_nodes(bootstrap)?;
-            let answer = self.call::<IncrementalAlterConfigs>(node.map_or(To::Controller, To::Broker), &request)?;
-            let response = answer.read()?;
-            let result = response.responses.first().ok_or_else(|| missing_from_response(entity))?;
-            if result.error_code != ErrorCode::NotController.code() || !self.pause(&mut retry) {
-                check(result.error_code, entity, result.error_message.as_deref())?;
-                break;
-            }
-        }
-        // Log levels are not metadata: the node has already applied them.
-        if !validate_only && !is_logger {
+        let is_logger = matches!(first, Entity::BrokerLogger(_));
+        let node = first.node().filter(|_| is_logger || bootstrap == Bootstrap::Brokers);
+        let outcomes = self.batch_with_controller(bootstrap, |kafka| {
+            let answer = kafka.call::<IncrementalAlterConfigs>(node.map_or(To::Controller, To::Broker), &request)?;
+            let results = answer.read()?.responses;
+            let outcomes = batch.iter().map(|(entity, _)| {
+                let (kind, name) = entity.resource();
+                let result = results.iter().find(|r| r.resource_type == kind as i8 && r.resource_name == name);
+                let result = result.ok_or_else(|| missing_from_response(entity))?;
+                check(result.error_code, entity, result.error_message.as_deref())
+            });
+            Ok(outcomes.collect())
+        })?;
+        // Log levels are not metadata: the node has already applied them. The last change stands for all.
+        if let Some(last) = outcomes.iter().rposition(Result::is_ok).filter(|_| !validate_only && !is_logger) {
+            let (entity, changes) = batch[last];
             let nodes = self.cluster.brokers.keys().copied();
             let nodes: Vec<NodeId> = nodes.filter(|id| entity.node().is_none_or(|owner| owner == *id)).collect();
             self.await_propagation(&nodes, |kafka, id| {
@@ -440,7 +456,7 @@ impl Kafka {
                 Ok(changes.iter().all(|change| is_shown(change, &settings, entity.source())))
             });
         }
-        Ok(())
+        Ok(outcomes)
     }
 }
 
@@ -483,4 +499,10 @@ pub enum Documented {
 pub enum ValidateOnly {
     Yes,
     No,
+}
+
+impl From<bool> for ValidateOnly {
+    fn from(dry_run: bool) -> Self {
+        if dry_run { ValidateOnly::Yes } else { ValidateOnly::No }
+    }
 }

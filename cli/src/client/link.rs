@@ -101,6 +101,11 @@ impl Link {
         self.unconfirmed.clone()
     }
 
+    /// Returns this end's address. The broker sees the same one, unless a router translates it.
+    pub fn local_ip(&self) -> Option<std::net::IpAddr> {
+        self.reader.get_ref().socket().local_addr().ok().map(|address| address.ip())
+    }
+
     /// Returns the protocol state: the broker's API versions and the requests in flight.
     pub fn connection(&self) -> &Connection {
         &self.connection

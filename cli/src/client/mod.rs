@@ -5,6 +5,7 @@ pub mod activity;
 pub mod api_keys;
 pub mod backup;
 pub mod brokers;
+mod caller;
 pub mod configs;
 pub mod console;
 pub mod consumer;
@@ -70,6 +71,9 @@ use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+
+/// The result of each item of a batch, in the order of the items.
+pub type Outcomes = Vec<Result<(), Failure>>;
 
 /// The destination of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 
 use super::configs::{Bootstrap, check};
 use super::security_changes::missing_result;
-use super::{Kafka, To};
+use super::{Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::api::alter_client_quotas::{AlterClientQuotas, AlterClientQuotasRequest, EntityData, EntryData, OpData};
 use kq::api::describe_client_quotas::{
@@ -55,6 +55,9 @@ impl fmt::Display for Entity {
 
 /// The name and limit of each quota of one entity.
 pub type Limits = Vec<(String, f64)>;
+
+/// Quotas to set, or to delete if the limit is `None`.
+pub type LimitChanges<'a> = Vec<(&'a str, Option<f64>)>;
 
 /// Whether a filter also selects entities that have further entity types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,31 +122,54 @@ impl Kafka {
         changes: &[(&str, Option<f64>)],
         validate_only: bool,
     ) -> Result<(), Failure> {
-        let names = entity.0.iter().map(|(entity_type, name)| EntityData {
-            entity_type: entity_type.as_str().into(),
-            entity_name: (!name.is_empty()).then_some(name.as_str().into()),
+        self.alter_many_quotas(bootstrap, &[(entity, changes.to_vec())], validate_only)?.remove(0)
+    }
+
+    /// Like [`Kafka::alter_quotas`], for several entities with one request.
+    ///
+    /// # Errors
+    /// Those of [`Kafka::call`].
+    pub fn alter_many_quotas(
+        &mut self,
+        bootstrap: Bootstrap,
+        batch: &[(&Entity, LimitChanges<'_>)],
+        validate_only: bool,
+    ) -> Result<Outcomes, Failure> {
+        let entries = batch.iter().map(|(entity, changes)| {
+            let names = entity.0.iter().map(|(entity_type, name)| EntityData {
+                entity_type: entity_type.as_str().into(),
+                entity_name: (!name.is_empty()).then_some(name.as_str().into()),
+            });
+            let ops = changes.iter().map(|&(key, limit)| OpData {
+                key: key.into(),
+                value: limit.unwrap_or_default(),
+                remove: limit.is_none(),
+            });
+            EntryData { entity: names.collect(), ops: ops.collect() }
         });
-        let ops = changes.iter().map(|&(key, limit)| OpData {
-            key: key.into(),
-            value: limit.unwrap_or_default(),
-            remove: limit.is_none(),
-        });
-        let entries = vec![EntryData { entity: names.collect(), ops: ops.collect() }];
-        let request = AlterClientQuotasRequest { entries, validate_only };
-        let subject = entity.to_string();
-        self.with_controller(bootstrap, |kafka| {
+        let request = AlterClientQuotasRequest { entries: entries.collect(), validate_only };
+        let outcomes = self.batch_with_controller(bootstrap, |kafka| {
             let answer = kafka.call::<AlterClientQuotas>(To::Controller, &request)?;
-            let response = answer.read()?;
-            let result = response.entries.first().ok_or_else(|| missing_result(&subject))?;
-            check(result.error_code, &subject, result.error_message.as_deref())
+            let results = answer.read()?.entries;
+            let outcomes = batch.iter().map(|(entity, _)| {
+                let result = results.iter().find(|result| {
+                    let mut names = result.entity.iter().map(|part| (&part.entity_type, part.entity_name.as_deref()));
+                    names.len() == entity.0.len()
+                        && names.all(|(entity_type, name)| entity.name(entity_type) == Some(name.unwrap_or_default()))
+                });
+                let result = result.ok_or_else(|| missing_result(&entity.to_string()))?;
+                check(result.error_code, entity, result.error_message.as_deref())
+            });
+            Ok(outcomes.collect())
         })?;
-        if !validate_only {
+        if let Some(last) = outcomes.iter().rposition(Result::is_ok).filter(|_| !validate_only) {
+            let (entity, changes) = &batch[last];
             self.await_all_nodes(|kafka, node| {
                 let limits = kafka.quotas_of(node, entity)?;
                 Ok(changes.iter().all(|&(key, limit)| limit_of(&limits, key) == limit))
             });
         }
-        Ok(())
+        Ok(outcomes)
     }
 }
 

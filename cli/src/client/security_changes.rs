@@ -1,7 +1,7 @@
-//! The steps that changes to ACLs, quotas and SCRAM credentials share.
+//! The steps that changes to settings, ACLs, quotas and SCRAM credentials share.
 
 use super::configs::Bootstrap;
-use super::{Kafka, To};
+use super::{Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
@@ -21,6 +21,19 @@ impl Kafka {
                 result => return result,
             }
         }
+    }
+
+    /// Like [`Kafka::with_controller`], for a batch that can be repeated as a whole.
+    pub(super) fn batch_with_controller(
+        &mut self,
+        bootstrap: Bootstrap,
+        send: impl Fn(&mut Kafka) -> Result<Outcomes, Failure>,
+    ) -> Result<Outcomes, Failure> {
+        self.with_controller(bootstrap, |kafka| {
+            let outcomes = send(kafka)?;
+            let mut failures = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
+            failures.find(|failure| failure.code == ErrorCode::NotController.name()).cloned().map_or(Ok(outcomes), Err)
+        })
     }
 
     /// Waits briefly until a committed change `is_applied` on every node.

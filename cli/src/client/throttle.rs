@@ -9,24 +9,21 @@
 //!
 //! Reassignments share a broker's rate. A command does not raise or remove a rate that another's reassignments use.
 
-use crate::client::configs::{Change, Documented, Entity, Setting, Source, ValidateOnly};
+use crate::client::Kafka;
+use crate::client::configs::{Alteration, Bootstrap, Change, Documented, Entity, Setting, Source, ValidateOnly};
 use crate::client::moves::Reassignments;
 use crate::client::placement::Assignments;
-use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::time::now_ms;
-use kq::api::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
-};
 use kq::client::Retry;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 
 const REPLICATION_RATES: &[&str] = &["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
+pub const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 
 const RATE_MARK_MODULUS: u64 = 1_000;
 /// Highest rate in bytes per second. The setting is a signed 64-bit number.
@@ -40,8 +37,6 @@ const LIST_BYTES_MAX: usize = 32_767;
 const PROPAGATION_WAIT_MS_MAX: i64 = 1_000;
 /// Number of topics that one request describes or changes.
 const REQUEST_TOPICS_MAX: usize = 200;
-/// Kafka's `ConfigResource.Type` for a topic.
-const TOPIC_RESOURCE: i8 = 2;
 /// Kafka's `DYNAMIC_BROKER_CONFIG`.
 const BROKER_SOURCE: Source = Source(2);
 
@@ -246,7 +241,7 @@ pub fn set_lists(kafka: &mut Kafka, topics: &[String], added: &Lists, moves: &Re
         if resources.is_empty() {
             continue;
         }
-        alter_topics(kafka, resources)?;
+        alter_topics(kafka, &resources)?;
         changed = true;
         // The next change starts from the lists that the broker reports, so they must include this one.
         let mut retry = Retry::until(now_ms().saturating_add(PROPAGATION_WAIT_MS_MAX));
@@ -341,7 +336,7 @@ fn list_changes(
     topics: &[String],
     added: &Lists,
     moves: &Reassignments,
-) -> Result<Vec<AlterConfigsResource<'static>>, Failure> {
+) -> Result<Vec<(Entity, Vec<Alteration>)>, Failure> {
     let mut resources = Vec::new();
     for (topic, lists) in describe_lists(kafka, topics)? {
         let mut configs = Vec::new();
@@ -354,15 +349,10 @@ fn list_changes(
                 return Err(Failure::new("THROTTLE", message).hint("move fewer of its partitions at a time"));
             }
             let (change, value) = if list.is_empty() { (Change::Unset, None) } else { (Change::Set, Some(list)) };
-            configs.push(AlterableConfig {
-                name: name.into(),
-                config_operation: change as i8,
-                value: value.map(Into::into),
-            });
+            configs.push((change, name.to_owned(), value));
         }
         if !configs.is_empty() {
-            let resource_name = topic.into();
-            resources.push(AlterConfigsResource { resource_type: TOPIC_RESOURCE, resource_name, configs });
+            resources.push((Entity::Topic(topic), configs));
         }
     }
     Ok(resources)
@@ -388,18 +378,16 @@ fn describe_lists(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<Strin
 }
 
 /// Changes many topics with one request, because each request waits for a metadata commit.
-fn alter_topics(kafka: &mut Kafka, resources: Vec<AlterConfigsResource<'_>>) -> Result<(), Failure> {
-    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-    let answer = kafka.call::<IncrementalAlterConfigs>(To::Controller, &request)?;
-    let response = answer.read()?;
-    for result in &response.responses {
-        let code = ErrorCode::from_code(result.error_code);
-        if !code.is_none() && code != ErrorCode::UnknownTopicOrPartition {
-            let what = format!("cannot change the throttled replicas of topic {}", result.resource_name);
-            return Err(Failure::from_error_code(code, what, result.error_message.as_deref()));
+fn alter_topics(kafka: &mut Kafka, topics: &[(Entity, Vec<Alteration>)]) -> Result<(), Failure> {
+    let batch: Vec<_> = topics.iter().map(|(entity, changes)| (entity, changes.as_slice())).collect();
+    let mut failures =
+        kafka.alter_many_configs(Bootstrap::Brokers, &batch, ValidateOnly::No)?.into_iter().filter_map(Result::err);
+    match failures.find(|failure| failure.code != ErrorCode::UnknownTopicOrPartition.name()) {
+        Some(failure) => {
+            Err(Failure { message: format!("cannot change the throttled replicas of {failure}"), ..failure })
         }
+        None => Ok(()),
     }
-    Ok(())
 }
 
 fn entries(list: &str) -> impl Iterator<Item = &str> {

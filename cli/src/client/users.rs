@@ -14,7 +14,7 @@ use kq::api::describe_user_scram_credentials::{
 use kq::config::security::{Mechanism, Secret};
 use kq::error::ErrorCode;
 use kq::meta::SCRAM_MECHANISMS;
-use kq::security::sasl::scram;
+use kq::security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN};
 
 /// What a broker reveals about one credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,6 +126,16 @@ impl Kafka {
 pub fn unknown_user(name: &str) -> Failure {
     Failure::new(ErrorCode::ResourceNotFound.name(), format!("user {name}: no such SCRAM credential"))
         .hint("run `kq user list` to see the existing users")
+}
+
+pub fn parse_mechanism(text: &str) -> Result<Mechanism, String> {
+    let mechanism = Mechanism::from_name(&text.to_uppercase()).filter(|mechanism| mechanism.is_scram());
+    mechanism.ok_or_else(|| "expected SCRAM-SHA-256 or SCRAM-SHA-512".to_owned())
+}
+
+pub fn parse_iterations(text: &str) -> Result<i32, String> {
+    let count = text.parse::<i32>().ok().filter(|count| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(count));
+    count.ok_or_else(|| format!("expected a number from {ITERATIONS_MIN} to {ITERATIONS_MAX}"))
 }
 
 /// The wire value, which is UNKNOWN (0) for a mechanism other than SCRAM.

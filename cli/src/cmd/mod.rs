@@ -33,6 +33,7 @@ mod quorum;
 mod quota;
 mod release;
 mod releases;
+mod resources;
 mod restore;
 mod resume;
 mod schema;
@@ -92,6 +93,11 @@ Security
   token             list, create, renew, expire: delegation tokens for jobs
   acl               list, add, remove, check: `kq acl add alice --producer -t orders`
   quota             list, set, delete: rate limits of users, client ids and IP addresses
+
+Resources as files
+  export            print topics, users, ACLs, quotas and schemas: `kq export > resources.toml`
+  diff              show how the cluster differs from files; exit code 3 on drift
+  apply             make the cluster match files in TOML or Strimzi's YAML: `kq apply -f DIR`
 
 Hosts (over ssh)
   xcall             run a command on all hosts in parallel: `kq xcall -- uptime`
@@ -231,6 +237,9 @@ enum Command {
         #[command(subcommand)]
         verb: quota::Verb,
     },
+    Export(Box<resources::export::Args>),
+    Diff(Box<resources::diff::Args>),
+    Apply(Box<resources::apply::Args>),
     Playground(playground::Args),
     Ui(ui::Args),
     Install(install::Args),
@@ -316,6 +325,15 @@ impl Cli {
             Command::Token { verb } => verb.run(ctx),
             Command::Acl { verb } => verb.run(ctx),
             Command::Quota { verb } => verb.run(ctx),
+            Command::Export(args) => {
+                perform("export", args.verbosity.settings(Format::Table), |ui| resources::export::run(ui, ctx, &args))
+            }
+            Command::Diff(args) => {
+                perform("diff", args.plan.common.settings(), |ui| resources::diff::run(ui, ctx, &args))
+            }
+            Command::Apply(args) => {
+                perform("apply", args.plan.common.settings(), |ui| resources::apply::run(ui, ctx, &args))
+            }
             Command::Playground(args) => args.run(),
             Command::Ui(args) => perform("ui", args.verbosity.settings(Format::Table), |ui| ui::run(ui, ctx, &args)),
             Command::Install(args) => perform("install", args.output.settings(), |ui| install::run(ui, &args)),

@@ -17,7 +17,7 @@ pub mod top;
 pub use crate::report::printable;
 pub use column::{Column, Section, section};
 pub use paint::Paint;
-pub use progress::Progress;
+pub use progress::{LoggedProgress, Progress};
 pub use text::{printable_field, printable_lines};
 
 #[cfg(test)]

@@ -1,9 +1,16 @@
-//! Progress bars on stderr, shown only on a terminal.
+//! Progress bars on stderr, shown only on a terminal, and progress lines for logs.
 
-use super::printable;
+use super::{Ui, print_message, printable};
+use crate::failure::Failure;
+use crate::report::{ProgressFn, Reporter};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
 use std::fmt::Write;
+use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The time between two progress lines in a log.
+const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The bars that may be on the screen, oldest first.
 static BARS: Mutex<Vec<WeakProgressBar>> = Mutex::new(Vec::new());
@@ -83,5 +90,36 @@ impl Drop for Progress {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
+    }
+}
+
+/// For a command that usually runs in CI: without a terminal, progress is a line every few seconds.
+pub struct LoggedProgress<'a>(pub &'a Ui);
+
+impl Reporter for LoggedProgress<'_> {
+    fn note(&self, text: &str) {
+        self.0.note(text);
+    }
+
+    fn warn(&self, text: &str) {
+        self.0.warn(text);
+    }
+
+    fn error(&self, failure: &Failure) {
+        self.0.error(failure);
+    }
+
+    fn progress(&self, what: &str, total: u64) -> ProgressFn {
+        if std::io::stderr().is_terminal() || !self.0.prints_notices() {
+            return Reporter::progress(self.0, what, total);
+        }
+        let (what, last) = (what.to_owned(), Mutex::new(Instant::now()));
+        Box::new(move |done| {
+            let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+            if last.elapsed() >= LINE_INTERVAL {
+                *last = Instant::now();
+                print_message(&format!("{what}: {done} of {total}"));
+            }
+        })
     }
 }

@@ -5,7 +5,7 @@ use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use kq::config::security::AuthorizerSettings;
 use kq::error::ErrorCode;
-use kq::security::acl::{AclFilter, CLUSTER_NAME, Operation, ResourceKind, WILDCARD};
+use kq::security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, ResourceKind, WILDCARD};
 use kq::security::authorizer::{Acls, Decision};
 use std::collections::BTreeSet;
 
@@ -39,7 +39,7 @@ pub struct Explanation {
 }
 
 /// What is known about a cluster's access control.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Policy {
     /// `None` if the cluster has no authorizer.
     acls: Option<Acls>,
@@ -64,7 +64,7 @@ impl Policy {
         }
     }
 
-    fn new(acls: Acls, listed: Result<Vec<Setting>, Failure>) -> Policy {
+    pub fn new(acls: Acls, listed: Result<Vec<Setting>, Failure>) -> Policy {
         // Apache Kafka lists its authorizer's settings only if they are set, and then hides their values.
         let value = |name: &str| match listed.as_ref().ok()?.iter().find(|setting| setting.name == name) {
             Some(setting) if setting.sensitive => None,
@@ -81,6 +81,46 @@ impl Policy {
             custom_authorizer: value("authorizer.class.name")
                 .filter(|class| !class.is_empty() && !KNOWN_AUTHORIZERS.contains(&class.as_str())),
         }
+    }
+
+    pub fn has_authorizer(&self) -> bool {
+        self.acls.is_some()
+    }
+
+    /// All ACLs, sorted.
+    pub fn acls(&self) -> impl Iterator<Item = &Acl> {
+        self.acls.iter().flat_map(Acls::iter)
+    }
+
+    /// `None` if the super users are unknown.
+    pub fn is_super_user(&self, principal: &str) -> Option<bool> {
+        (!self.unreadable.contains(&SUPER_USERS)).then(|| self.settings.super_users.contains(principal))
+    }
+
+    /// Whether everyone may use a resource without ACLs. `None` if that is unknown.
+    pub fn is_open(&self) -> Option<bool> {
+        (!self.unreadable.contains(&ALLOW_IF_NO_ACL)).then_some(self.settings.allow_if_no_acl)
+    }
+
+    /// Whether the principal is a super user or has an ACL.
+    pub fn names(&self, principal: &str) -> bool {
+        self.is_super_user(principal) == Some(true) || self.acls().any(|acl| acl.principal == principal)
+    }
+
+    /// The policy after these changes. Resources without ACLs count as open if that is unknown and `assume_open`.
+    pub fn changed(&self, added: &[&Acl], removed: &[&Acl], assume_open: bool) -> Policy {
+        let mut policy = self.clone();
+        policy.settings.allow_if_no_acl = self.is_open().unwrap_or(assume_open);
+        if let Some(acls) = &mut policy.acls {
+            added.iter().for_each(|acl| acls.insert((*acl).clone()));
+            removed.iter().for_each(|acl| acls.remove(acl));
+        }
+        policy
+    }
+
+    /// The decision without its reason.
+    pub fn allows(&self, request: Request<'_>) -> bool {
+        self.acls.as_ref().is_none_or(|acls| decide(acls, &self.settings, request).is_allowed())
     }
 
     pub fn explain(&self, request: Request<'_>) -> Explanation {
@@ -144,7 +184,8 @@ fn decide<'a>(acls: &'a Acls, settings: &AuthorizerSettings, request: Request<'_
     decision
 }
 
-fn broker_settings(kafka: &mut Kafka) -> Result<Vec<Setting>, Failure> {
+/// The settings of the broker with the lowest id.
+pub fn broker_settings(kafka: &mut Kafka) -> Result<Vec<Setting>, Failure> {
     kafka.refresh::<&str>(&[])?;
     let first = kafka.cluster.brokers.keys().next().copied();
     let id = first.ok_or_else(|| Failure::new("BROKER_NOT_AVAILABLE", "the cluster lists no broker"))?;
@@ -154,7 +195,7 @@ fn broker_settings(kafka: &mut Kafka) -> Result<Vec<Setting>, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::security::acl::{Acl, PatternType, Permission};
+    use kq::security::acl::{PatternType, Permission};
 
     #[test]
     fn unreadable_settings_are_named_where_they_could_reverse_the_decision() {

@@ -202,7 +202,7 @@ pub fn parse_operation(text: &str) -> Result<Operation, String> {
 }
 
 /// One of Kafka's constants as it is written in flags.
-fn lower_case(name: &str) -> String {
+pub fn lower_case(name: &str) -> String {
     name.to_lowercase().replace('_', "-")
 }
 

@@ -14,7 +14,7 @@ use kq::config::excerpt;
 use kq::security::acl::{ANY, Acl, AclFilter, MATCH, Operation, PatternFilter, PatternType, Permission, ResourceKind};
 
 /// Maximum number of ACLs or filters in one request. A controller makes at most 10,000 changes per request.
-const ITEMS_PER_REQUEST_MAX: usize = 1000;
+pub const ITEMS_PER_REQUEST_MAX: usize = 1000;
 
 impl Kafka {
     /// Checks that a client can have this principal. Apache Kafka can be extended with other types than `User`, so

@@ -17,6 +17,7 @@ mod exchange;
 mod flow;
 mod layout;
 mod leaders;
+mod resize;
 mod survey;
 #[cfg(test)]
 mod tests;

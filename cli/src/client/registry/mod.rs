@@ -6,7 +6,7 @@ mod text;
 
 pub use codec::{Decoded, Decoder, Encoder, Part, SchemaChoice};
 pub use http::{Registry, URL_SETTING};
-pub use text::{difference, guess_type, readable};
+pub use text::{difference, guess_type, parse_level, parse_type, read_schema, readable};
 
 use crate::failure::Failure;
 use kq_registry::frame::SchemaId;
@@ -14,7 +14,7 @@ use kq_registry::{Error, Origin, Parsed, Schema};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A version of a subject.
@@ -61,7 +61,7 @@ pub fn is_not_found(failure: &Failure) -> bool {
 }
 
 /// Turns "not found" into `None`.
-fn optional<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+pub fn optional<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
     result.map(Some).or_else(|failure| if is_not_found(&failure) { Ok(None) } else { Err(failure) })
 }
 
@@ -165,6 +165,19 @@ impl Registry {
         listed.iter().map(|it| Ok((typed(it["subject"].clone())?, typed(it["version"].clone())?))).collect()
     }
 
+    /// The other subjects that reference a version of this one.
+    pub fn referrers(&self, subject: &str) -> Result<BTreeSet<String>, Failure> {
+        let mut names = BTreeSet::new();
+        for version in self.versions(subject, false)? {
+            let ids: Vec<i32> =
+                typed(self.get(&["subjects", subject, "versions", &version.to_string(), "referencedby"], &[])?)?;
+            for id in ids {
+                names.extend(self.uses(id)?.into_iter().map(|(name, _)| name).filter(|name| name != subject));
+            }
+        }
+        Ok(names)
+    }
+
     /// Parses a schema of this registry, with its references.
     pub fn parse(&self, schema: &Schema) -> Result<Parsed, Failure> {
         let mut failed = None;
@@ -189,14 +202,20 @@ impl Registry {
         for (name, number) in [("id", id), ("version", version)] {
             number.into_iter().for_each(|number| body[name] = number.into());
         }
-        let mut answer = self.call(Method::POST, &["subjects", subject, "versions"], &query, Some(&body))?;
+        let answer = self.call(Method::POST, &["subjects", subject, "versions"], &query, Some(&body))?;
         let id = typed(answer.get("id").cloned().unwrap_or_default())?;
         // Most registries return only the ID.
         if answer.get("version").is_none() {
-            answer =
-                self.call(Method::POST, &["subjects", subject], &query, Some(&body_of(schema))).unwrap_or_default();
+            return Ok((id, self.lookup(subject, schema, normalize).unwrap_or_default()));
         }
         Ok((id, answer["version"].as_i64().and_then(|number| i32::try_from(number).ok())))
+    }
+
+    /// The version of a subject that has this schema, by the registry's own comparison.
+    pub fn lookup(&self, subject: &str, schema: &Schema, normalize: bool) -> Result<Option<i32>, Failure> {
+        let answer =
+            self.call(Method::POST, &["subjects", subject], &flag("normalize", normalize), Some(&body_of(schema)));
+        optional(answer)?.map(|answer| typed(answer["version"].clone())).transpose()
     }
 
     /// The reasons why a schema is incompatible with one version, or with those that a registration would check.

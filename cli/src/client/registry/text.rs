@@ -1,9 +1,33 @@
-//! The text of schemas for people: its type, a readable layout, and the difference between two.
+//! The text of schemas for people: its file and type, a readable layout, and the difference between two.
 
 use crate::diff::unified;
-use kq_registry::{Schema, SchemaType};
+use crate::failure::Failure;
+use kq::config::text::Legacy;
+use kq_registry::api::Level;
+use kq_registry::{SCHEMA_BYTES_MAX, Schema, SchemaType};
 use serde_json::Value;
 use std::path::Path;
+
+/// Reads a file, or standard input for `-`.
+pub fn read_schema(file: &Path, schema_type: Option<SchemaType>) -> Result<Schema, Failure> {
+    let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
+    // UTF-16 takes twice the bytes, and other registries have other limits.
+    let text = kq_connect::input::read_text(path, 8 * SCHEMA_BYTES_MAX as u64, Legacy::Refuse)
+        .map_err(|error| Failure::usage(format!("cannot read {}", file.display())).because(error))?;
+    if text.trim().is_empty() {
+        return Err(Failure::usage(format!("{} is empty", file.display())));
+    }
+    Ok(Schema::new(schema_type.unwrap_or_else(|| guess_type(file, &text)), text))
+}
+
+pub fn parse_type(text: &str) -> Result<SchemaType, String> {
+    SchemaType::from_name(text).ok_or_else(|| "expected avro, json or protobuf".to_owned())
+}
+
+pub fn parse_level(text: &str) -> Result<Level, String> {
+    let names = || Level::ALL.map(Level::name).join(", ").to_lowercase();
+    Level::from_name(&text.replace('-', "_")).ok_or_else(|| format!("expected one of {}", names()))
+}
 
 /// The type of a schema, from its file's extension or else from its text.
 pub fn guess_type(path: &Path, text: &str) -> SchemaType {

@@ -11,7 +11,7 @@ use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
 const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
 pub(super) const DELIVERY_LIMIT: &str = "share.delivery.count.limit";

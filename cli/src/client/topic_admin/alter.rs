@@ -1,8 +1,8 @@
 //! Changes a topic's settings and partition count.
 
-use super::controller::{TopicResult, change_topics, first_error};
+use super::controller::{TopicResult, change_topics, first_error, outcomes};
 use crate::client::configs::{Alteration, Entity, ValidateOnly};
-use crate::client::{Kafka, To};
+use crate::client::{Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use kq::meta::Refusal;
@@ -50,8 +50,28 @@ impl Kafka {
         topics: &[CreatePartitionsTopic<'_>],
         validate_only: bool,
     ) -> Result<Option<Refusal>, Failure> {
+        self.send_create_partitions(topics, validate_only).map(first_error)
+    }
+
+    /// Like [`Kafka::create_partitions`], with the result of each topic.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn create_many_partitions(
+        &mut self,
+        topics: &[CreatePartitionsTopic<'_>],
+        validate_only: bool,
+    ) -> Result<Outcomes, Failure> {
+        Ok(outcomes(topics.iter().map(|topic| &*topic.name), &self.send_create_partitions(topics, validate_only)?))
+    }
+
+    fn send_create_partitions(
+        &mut self,
+        topics: &[CreatePartitionsTopic<'_>],
+        validate_only: bool,
+    ) -> Result<Vec<TopicResult>, Failure> {
         let names = topics.iter().map(|topic| topic.name.to_string()).collect();
-        let results = change_topics(self, names, |kafka, pending| {
+        change_topics(self, names, |kafka, pending| {
             let pending: BTreeSet<&str> = pending.iter().map(String::as_str).collect();
             let topics = topics.iter().filter(|topic| pending.contains(&*topic.name)).cloned().collect();
             let request = CreatePartitionsRequest { topics, timeout_ms: kafka.timeout_ms(), validate_only };
@@ -59,7 +79,6 @@ impl Kafka {
             let response = answer.read()?;
             let results = response.results.iter();
             Ok(results.map(|r| TopicResult::new(&r.name, r.error_code, r.error_message.as_deref(), ())).collect())
-        })?;
-        Ok(first_error(results))
+        })
     }
 }

@@ -1,8 +1,8 @@
 //! Creates topics.
 
-use super::controller::{TopicResult, change_topics, first_error};
+use super::controller::{TopicResult, change_topics, first_error, outcomes};
 use super::select::sort_as_named;
-use crate::client::{Kafka, To};
+use crate::client::{Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::api::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
@@ -10,6 +10,7 @@ use kq::api::create_topics::{
 use kq::error::ErrorCode;
 use kq::meta::Refusal;
 use kq::types::TopicId;
+use std::collections::BTreeMap;
 
 /// Topics to create, all with the same layout and settings.
 pub struct NewTopics<'a> {
@@ -46,7 +47,8 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
             .collect(),
     };
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    for topic in create_topics(kafka, new.names.to_vec(), &template, new.dry_run)? {
+    let topics = new.names.iter().map(|name| CreatableTopic { name: name.as_str().into(), ..template.clone() });
+    for topic in create_topics(kafka, &topics.collect::<Vec<_>>(), new.dry_run)? {
         let TopicResult { name, code, message, details: (id, partitions, replication_factor) } = topic;
         let result = match code {
             ErrorCode::None if new.dry_run => "valid",
@@ -76,15 +78,14 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
 /// A new topic's id, partition count and replication factor.
 type Created = (TopicId, i32, i16);
 
-/// Creates a topic like `template` under each name.
 fn create_topics(
     kafka: &mut Kafka,
-    names: Vec<String>,
-    template: &CreatableTopic<'_>,
+    topics: &[CreatableTopic<'_>],
     validate_only: bool,
 ) -> Result<Vec<TopicResult<Created>>, Failure> {
-    change_topics(kafka, names, |kafka, pending| {
-        let topics = pending.iter().map(|name| CreatableTopic { name: name.clone().into(), ..template.clone() });
+    let by_name: BTreeMap<&str, _> = topics.iter().map(|topic| (&*topic.name, topic)).collect();
+    change_topics(kafka, topics.iter().map(|topic| topic.name.to_string()).collect(), |kafka, pending| {
+        let topics = pending.iter().filter_map(|name| by_name.get(name.as_str()).copied()).cloned();
         let request = CreateTopicsRequest { topics: topics.collect(), timeout_ms: kafka.timeout_ms(), validate_only };
         let answer = kafka.call::<CreateTopics>(To::Controller, &request)?;
         let response = answer.read()?;
@@ -127,6 +128,18 @@ impl Kafka {
     /// # Errors
     /// See [`Kafka::call`].
     pub fn create_topic(&mut self, topic: &CreatableTopic<'_>) -> Result<Option<Refusal>, Failure> {
-        create_topics(self, vec![topic.name.to_string()], topic, false).map(first_error)
+        create_topics(self, std::slice::from_ref(topic), false).map(first_error)
+    }
+
+    /// Creates different topics with one request.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn create_many_topics(
+        &mut self,
+        topics: &[CreatableTopic<'_>],
+        validate_only: bool,
+    ) -> Result<Outcomes, Failure> {
+        Ok(outcomes(topics.iter().map(|topic| &*topic.name), &create_topics(self, topics, validate_only)?))
     }
 }

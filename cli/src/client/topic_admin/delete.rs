@@ -3,10 +3,10 @@
 //! The first request has the topics' names, which brokers write to their audit logs. A repeated request has their ids,
 //! because another client may have created a topic with the same name since the first one took effect.
 
-use super::controller::{TopicResult, change_topics, first_error};
+use super::controller::{TopicResult, change_topics, first_error, outcomes};
 use super::select::sort_as_named;
 use crate::client::configs::{Documented, Entity};
-use crate::client::{DISCONNECTED, Kafka, To};
+use crate::client::{DISCONNECTED, Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::error::ErrorCode;
@@ -51,6 +51,22 @@ impl Kafka {
     pub fn delete_topics(&mut self, names: &[String]) -> Result<Option<Refusal>, Failure> {
         delete_all(self, names).map(first_error)
     }
+
+    /// Deletes exactly these topics, and none that has taken the name of one. Before Kafka 2.8 the ids are zero, and
+    /// the names are sent. A topic that is already gone counts as deleted.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn delete_topics_by_id(&mut self, topics: &[(&str, TopicId)]) -> Result<Outcomes, Failure> {
+        let ids: BTreeMap<&str, TopicId> = topics.iter().copied().filter(|(_, id)| !id.is_zero()).collect();
+        let names = || topics.iter().map(|(name, _)| *name);
+        let mut results = change_topics(self, names().map(str::to_owned).collect(), |kafka, pending| {
+            let ids: Option<Vec<TopicId>> = pending.iter().map(|name| ids.get(name.as_str()).copied()).collect();
+            send(kafka, pending, ids.as_deref())
+        })?;
+        results.iter_mut().filter(|result| result.is_missing()).for_each(|result| result.code = ErrorCode::None);
+        Ok(outcomes(names(), &results))
+    }
 }
 
 fn delete_all(kafka: &mut Kafka, names: &[String]) -> Result<Vec<TopicResult>, Failure> {
@@ -71,8 +87,7 @@ fn delete_all(kafka: &mut Kafka, names: &[String]) -> Result<Vec<TopicResult>, F
     })?;
     // If the first response was lost, the repeated request finds the topic already deleted.
     for result in &mut results {
-        let is_missing = matches!(result.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
-        if is_missing && kafka.topic(&result.name).is_ok() {
+        if result.is_missing() && kafka.topic(&result.name).is_ok() {
             result.code = ErrorCode::None;
         }
     }

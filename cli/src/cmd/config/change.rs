@@ -73,12 +73,6 @@ pub fn unset(ui: &mut Ui, ctx: &Ctx, args: &UnsetArgs) -> Result<(), Failure> {
     change(ui, ctx, &args.common, &entity, &changes, args.dry_run.into())
 }
 
-impl From<bool> for ValidateOnly {
-    fn from(dry_run: bool) -> Self {
-        if dry_run { ValidateOnly::Yes } else { ValidateOnly::No }
-    }
-}
-
 fn change(
     ui: &mut Ui,
     ctx: &Ctx,

@@ -1,7 +1,7 @@
 //! `kq schema config`.
 
 use super::TargetArgs;
-use crate::client::registry::Config;
+use crate::client::registry::{Config, parse_level};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -43,11 +43,6 @@ const COLUMNS: &[Column<(Option<String>, Config)>] = &[
     Column::new("normalize", "boolean: whether every schema is normalized", |r| json!(r.1.normalize)),
     Column::new("mode", "string or null: READWRITE, READONLY, READONLY_OVERRIDE or IMPORT", |r| json!(r.1.mode)),
 ];
-
-fn parse_level(text: &str) -> Result<Level, String> {
-    let names = || Level::ALL.map(Level::name).join(", ").to_lowercase();
-    Level::from_name(&text.replace('-', "_")).ok_or_else(|| format!("expected one of {}", names()))
-}
 
 fn parse_mode(text: &str) -> Result<String, String> {
     let mode = text.replace('-', "_").to_uppercase();

@@ -10,13 +10,12 @@ mod register;
 
 use super::{Ctx, perform};
 use crate::args::{CommonArgs, RegistryArgs};
-use crate::client::registry::{Registry, SchemaChoice, guess_type};
+use crate::client::registry::{Registry, SchemaChoice, parse_type, read_schema};
 use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Subcommand;
-use kq::config::text::Legacy;
-use kq_registry::{Reference, SCHEMA_BYTES_MAX, Schema, SchemaType};
-use std::path::{Path, PathBuf};
+use kq_registry::{Reference, Schema, SchemaType};
+use std::path::PathBuf;
 
 /// Subcommands of `kq schema`.
 #[derive(Subcommand, Debug)]
@@ -97,21 +96,6 @@ impl FileArgs {
         }
         Ok(schema)
     }
-}
-
-fn read_schema(file: &Path, schema_type: Option<SchemaType>) -> Result<Schema, Failure> {
-    let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
-    // UTF-16 takes twice the bytes, and other registries have other limits.
-    let text = kq_connect::input::read_text(path, 8 * SCHEMA_BYTES_MAX as u64, Legacy::Refuse)
-        .map_err(|error| Failure::usage(format!("cannot read {}", file.display())).because(error))?;
-    if text.trim().is_empty() {
-        return Err(Failure::usage(format!("{} is empty", file.display())));
-    }
-    Ok(Schema::new(schema_type.unwrap_or_else(|| guess_type(file, &text)), text))
-}
-
-fn parse_type(text: &str) -> Result<SchemaType, String> {
-    SchemaType::from_name(text).ok_or_else(|| "expected avro, json or protobuf".to_owned())
 }
 
 fn parse_reference(text: &str) -> Result<(String, SchemaChoice), String> {

@@ -5,8 +5,8 @@ mod list;
 mod set_password;
 
 use super::{Ctx, perform};
+use crate::client::users::parse_mechanism;
 use clap::Subcommand;
-use kq::config::security::Mechanism;
 
 /// Subcommands of `kq user`.
 #[derive(Subcommand, Debug)]
@@ -33,11 +33,6 @@ impl Verb {
             Verb::Delete(args) => perform("user.delete", args.common.settings(), |ui| delete::run(ui, ctx, &args)),
         }
     }
-}
-
-fn parse_mechanism(text: &str) -> Result<Mechanism, String> {
-    let mechanism = Mechanism::from_name(&text.to_uppercase()).filter(|mechanism| mechanism.is_scram());
-    mechanism.ok_or_else(|| "expected SCRAM-SHA-256 or SCRAM-SHA-512".to_owned())
 }
 
 fn parse_name(text: &str) -> Result<String, String> {

@@ -3,7 +3,7 @@
 use super::{parse_mechanism, parse_name};
 use crate::args::CommonArgs;
 use crate::client::configs::Bootstrap;
-use crate::client::users::{Credential, unknown_user};
+use crate::client::users::{Credential, parse_iterations, unknown_user};
 use crate::client::{Kafka, To};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -11,7 +11,7 @@ use crate::output::{Column, Ui};
 use crate::{input, password};
 use kq::config::security::{Mechanism, Secret};
 use kq::meta::SCRAM_MECHANISMS;
-use kq::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
+use kq::security::sasl::scram::ITERATIONS_MIN;
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -167,9 +167,4 @@ fn mechanism_names(credentials: &[Credential]) -> Vec<&'static str> {
     let mut names: Vec<&'static str> = credentials.iter().map(|credential| credential.mechanism.name()).collect();
     names.sort_unstable();
     names
-}
-
-fn parse_iterations(text: &str) -> Result<i32, String> {
-    let count = text.parse::<i32>().ok().filter(|count| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(count));
-    count.ok_or_else(|| format!("expected a number from {ITERATIONS_MIN} to {ITERATIONS_MAX}"))
 }

@@ -16,7 +16,7 @@ use std::process::Command;
 use tar::{Builder, EntryType, Header};
 
 /// The text files bundled with every release, by path.
-const TEXTS: [(&str, &str); 12] = [
+const TEXTS: [(&str, &str); 13] = [
     ("CHANGELOG.md", include_str!("../../../../CHANGELOG.md")),
     ("LICENSE", include_str!("../../../../LICENSE")),
     ("config/consumer.properties", include_str!("../../../../config/consumer.properties")),
@@ -26,6 +26,7 @@ const TEXTS: [(&str, &str); 12] = [
     ("config/producer.properties", include_str!("../../../../config/producer.properties")),
     ("config/prometheus/alerts.yml", include_str!("../../../../config/prometheus/alerts.yml")),
     ("config/prometheus/prometheus.yml", include_str!("../../../../config/prometheus/prometheus.yml")),
+    ("config/resources.toml", include_str!("../../../../config/resources.toml")),
     ("config/server.properties", include_str!("../../../../config/server.properties")),
     ("config/server.toml", include_str!("../../../../config/server.toml")),
     ("config/zookeeper.properties", include_str!("../../../../config/zookeeper.properties")),

@@ -53,15 +53,18 @@ impl Level {
         Level::ALL.into_iter().find(|level| level.name().eq_ignore_ascii_case(name))
     }
 
-    fn is_transitive(self) -> bool {
+    #[doc(hidden)]
+    pub fn is_transitive(self) -> bool {
         matches!(self, Level::BackwardTransitive | Level::ForwardTransitive | Level::FullTransitive)
     }
 
-    fn is_backward(self) -> bool {
+    #[doc(hidden)]
+    pub fn is_backward(self) -> bool {
         !matches!(self, Level::None | Level::Forward | Level::ForwardTransitive)
     }
 
-    fn is_forward(self) -> bool {
+    #[doc(hidden)]
+    pub fn is_forward(self) -> bool {
         !matches!(self, Level::None | Level::Backward | Level::BackwardTransitive)
     }
 }

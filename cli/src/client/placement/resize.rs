@@ -1,0 +1,74 @@
+//! Changes the replication factor of topics, and moves no replica that stays.
+
+use super::{Assignments, CandidateBroker, Storage};
+use crate::client::offsets::TopicPartition;
+use std::collections::BTreeMap;
+
+/// A new replica starts on this broker, which is then drained like any other.
+const PLACEHOLDER: i32 = i32::MAX;
+
+impl Storage {
+    /// Returns the replicas of the partitions whose count differs from their topic's entry in `factors`. `all` is every
+    /// partition of the cluster. Replicas that are out of sync are the first to go, and a preferred leader the last.
+    ///
+    /// # Errors
+    /// The partitions for which no further broker exists.
+    pub fn resize(
+        &self,
+        all: &Assignments,
+        factors: &BTreeMap<&str, usize>,
+        brokers: &[CandidateBroker],
+        is_in_sync: impl Fn(&TopicPartition, i32) -> bool,
+    ) -> Result<Assignments, Vec<TopicPartition>> {
+        let mut plan = all.clone();
+        let mut loads: BTreeMap<i32, usize> = BTreeMap::new();
+        all.values().flatten().for_each(|id| *loads.entry(*id).or_default() += 1);
+        let rack = |id: i32| brokers.iter().find(|broker| broker.id == id).and_then(|broker| broker.rack.as_ref());
+        loop {
+            let mut has_grown = false;
+            for (partition, replicas) in &mut plan {
+                let Some(&factor) = factors.get(partition.0.as_str()) else { continue };
+                while replicas.len() > factor {
+                    let rank = |at: &usize| {
+                        let id = replicas[*at];
+                        let in_rack = replicas.iter().filter(|other| rack(**other) == rack(id)).count();
+                        (!is_in_sync(partition, id), *at > 0, in_rack, loads[&id])
+                    };
+                    let at = (0..replicas.len()).max_by_key(rank).expect("there is a replica");
+                    loads.entry(replicas.remove(at)).and_modify(|load| *load -= 1);
+                }
+                if replicas.len() < factor {
+                    replicas.push(PLACEHOLDER);
+                    has_grown = true;
+                }
+            }
+            if !has_grown {
+                plan.retain(|partition, replicas| all[partition] != *replicas);
+                return Ok(plan);
+            }
+            plan.extend(self.drain(&plan, PLACEHOLDER, brokers)?);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replicas_span_racks_and_stay_in_sync() {
+        let brokers =
+            [(1, "a"), (2, "a"), (3, "b"), (4, "c")].map(|(id, rack)| CandidateBroker { id, rack: Some(rack.into()) });
+        for (replicas, factor, behind, expected) in [
+            (vec![1], 3, 0, Some(vec![1, 3, 4])),
+            (vec![1], 5, 0, None),
+            (vec![1, 2, 3], 2, 0, Some(vec![1, 3])),
+            (vec![1, 2, 3], 2, 3, Some(vec![1, 2])),
+            (vec![1, 3], 1, 1, Some(vec![3])),
+        ] {
+            let all = [(("t".into(), 0), replicas), (("other".into(), 0), vec![1])].into();
+            let plan = Storage::default().resize(&all, &[("t", factor)].into(), &brokers, |_, id| id != behind);
+            assert_eq!(plan.ok(), expected.map(|replicas| [(("t".into(), 0), replicas)].into()));
+        }
+    }
+}

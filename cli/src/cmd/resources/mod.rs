@@ -1,0 +1,86 @@
+//! `kq export`, `kq diff` and `kq apply`, and the flags that the last two share.
+
+pub mod apply;
+pub mod diff;
+pub mod export;
+mod plan_text;
+
+use super::Ctx;
+use crate::args::{CommonArgs, RegistryArgs};
+use crate::client::To;
+use crate::client::acls::grant::parse_principal;
+use crate::client::topic_admin::select::full_match_regex;
+use crate::failure::Failure;
+use crate::output::Ui;
+use crate::pattern::Regex;
+use crate::resources::declared::Declared;
+use crate::resources::plan::{self, Options, Plan};
+use crate::resources::{Kind, Target, files};
+use std::path::PathBuf;
+
+#[derive(clap::Args, Debug)]
+pub struct PlanArgs {
+    /// Files or directories with kq's TOML or Strimzi's YAML, or - for standard input
+    #[arg(short = 'f', long = "file", value_name = "PATH", required = true, num_args = 1..)]
+    files: Vec<PathBuf>,
+    /// Only these kinds: topics, groups, users, acls, quotas, schemas
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',')]
+    only: Option<Vec<Kind>>,
+    /// Plan the deletion of the resources of these kinds that are in --scope, but not in the files
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',', requires = "scope")]
+    prune: Option<Vec<Kind>>,
+    /// A regex for the full names that --prune may delete. ACLs and quotas have the name of their user
+    #[arg(long, value_name = "RE", value_parser = parse_scope, requires = "prune")]
+    scope: Option<Regex>,
+    /// Skip Strimzi's resources whose label strimzi.io/cluster has another value
+    #[arg(long, value_name = "NAME")]
+    strimzi_cluster: Option<String>,
+    /// Your principal, for the lockout check under Kerberos, OAuth or mapped certificates
+    #[arg(long, value_name = "NAME", value_parser = parse_principal)]
+    principal: Option<String>,
+    #[command(flatten)]
+    registry: RegistryArgs,
+    #[command(flatten)]
+    pub common: CommonArgs,
+}
+
+/// A plan and its inputs.
+struct Planned {
+    target: Target,
+    declared: Declared,
+    options: Options,
+    plan: Plan,
+}
+
+impl PlanArgs {
+    /// Reads the files and the cluster, and prints the target and the plan.
+    fn plan(&self, ui: &mut Ui, ctx: &Ctx, reset_passwords: &[String]) -> Result<Planned, Failure> {
+        let declared = files::read(&self.files, self.strimzi_cluster.as_deref())?;
+        declared.warnings.iter().for_each(|warning| ui.warn(warning));
+        let options = Options {
+            kinds: self.only.clone().unwrap_or(Kind::ALL.to_vec()),
+            prune: self.prune.clone().zip(self.scope.clone()),
+            reset_passwords: reset_passwords.to_vec(),
+            principal: self.principal.clone(),
+        };
+        let connect = self.registry.add_to(self.common.connect.clone());
+        let mut target = Target::new(ctx.kafka(ui, &connect, self.common.timeout.get())?);
+        let plan = plan::plan(&mut target, &declared, &options)?;
+        let address = target.kafka.link(To::Any)?.address().to_owned();
+        ui.note(format!("cluster {} at {address}", target.kafka.cluster.id.as_deref().unwrap_or_default()));
+        if ui.is_for_people() {
+            ui.text(&plan_text::text(&plan.changes, ui.colored(&std::io::stdout())))
+                .and_then(|()| ui.flush())
+                // A closed pipe usually ends a command with 0, which here would mean that the cluster is as declared.
+                .map_err(|failure| {
+                    Failure::new("STDOUT", "cannot print the plan; nothing was changed").because(failure)
+                })?;
+        }
+        plan.warnings.iter().for_each(|warning| ui.warn(warning));
+        Ok(Planned { target, declared, options, plan })
+    }
+}
+
+fn parse_scope(text: &str) -> Result<Regex, &'static str> {
+    full_match_regex(text).map_err(|_| "expected a regular expression, such as 'billing-.*', or '.*' for all names")
+}

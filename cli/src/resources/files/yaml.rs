@@ -1,0 +1,111 @@
+//! Builds documents from the events of the YAML parser, with aliases and merge keys. Only this file knows the parser.
+
+use super::BYTES_MAX;
+use super::node::{DEPTH_MAX, Entry, Node, Value, syntax_error, too_deep};
+use crate::failure::Failure;
+use crate::resources::declared::Location;
+use granit_parser::{Event, Parser, ScalarStyle};
+use kq::config::excerpt;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::rc::Rc;
+
+const TEMPLATE_HINT: &str = "kq expands no templates; pipe in the output of `helm template` with -f -";
+
+/// A node, with the size and depth that it has when its aliases are expanded.
+#[derive(Clone)]
+struct Expanded {
+    node: Node,
+    bytes: u64,
+    depth: usize,
+}
+
+/// A list or table that has not ended yet.
+struct Open {
+    at: Location,
+    anchor: usize,
+    children: Vec<Node>,
+    bytes: u64,
+    depth: usize,
+}
+
+/// Returns the documents of a file, and adds the size of what aliases repeat to `bytes_read`.
+///
+/// # Errors
+/// The text is invalid or exceeds a limit.
+pub fn parse(file: &Rc<Path>, text: &str, bytes_read: &mut u64) -> Result<Vec<Node>, Failure> {
+    let locate = |line: usize| Location { file: file.clone(), line };
+    let (mut documents, mut open, mut anchors) = (Vec::new(), Vec::<Open>::new(), BTreeMap::<usize, Expanded>::new());
+    for event in Parser::new_from_str(text) {
+        let (event, span) = event.map_err(|error| {
+            let hint = if text.contains("{{") { TEMPLATE_HINT } else { "check the quotes, and indent with spaces" };
+            syntax_error("YAML", &error.info(), text, &locate(error.marker().line())).hint(hint)
+        })?;
+        let at = locate(span.start.line());
+        let (done, anchor) = match event {
+            Event::SequenceStart { anchor_id, .. } | Event::MappingStart { anchor_id, .. } => {
+                open.push(Open { at, anchor: anchor_id, children: Vec::new(), bytes: 1, depth: 1 });
+                continue;
+            }
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
+                let Open { at, anchor, children, bytes, depth } = open.pop().expect("the parser pairs its events");
+                let is_list = matches!(event, Event::SequenceEnd { .. });
+                let value = if is_list { Value::List(children.into()) } else { Value::Table(table(&children)?.into()) };
+                (Expanded { node: Node { value, at }, bytes, depth }, anchor)
+            }
+            Event::Scalar { value, style, anchor_id, .. } => {
+                let is_null = matches!(style, ScalarStyle::Plain { .. })
+                    && matches!(&*value, "" | "~" | "null" | "Null" | "NULL");
+                let bytes = value.len() as u64 + 1;
+                let value = if is_null { Value::Null } else { Value::Text(Rc::from(&*value)) };
+                (Expanded { node: Node { value, at }, bytes, depth: 0 }, anchor_id)
+            }
+            Event::Alias { anchor_id, .. } => {
+                let target = anchors.get(&anchor_id).ok_or_else(|| at.mistake("the alias is inside its own anchor"))?;
+                *bytes_read += target.bytes;
+                if *bytes_read > BYTES_MAX {
+                    return Err(at.mistake(format!("aliases expand beyond the limit of {} MiB", BYTES_MAX >> 20)));
+                }
+                (target.clone(), 0)
+            }
+            _ => continue,
+        };
+        if open.len() + done.depth > DEPTH_MAX {
+            return Err(too_deep(&done.node.at));
+        }
+        if anchor != 0 {
+            anchors.insert(anchor, done.clone());
+        }
+        match open.last_mut() {
+            Some(parent) => {
+                (parent.bytes, parent.depth) = (parent.bytes + done.bytes, parent.depth.max(done.depth + 1));
+                parent.children.push(done.node);
+            }
+            None if matches!(done.node.value, Value::Null) => {}
+            None => documents.push(done.node),
+        }
+    }
+    Ok(documents)
+}
+
+/// Pairs keys with values. A table's own keys take precedence over those that `<<` merges in.
+fn table(children: &[Node]) -> Result<Vec<Entry>, Failure> {
+    let (mut entries, mut merged, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for [key, value] in children.as_chunks().0 {
+        let Value::Text(name) = &key.value else {
+            return Err(key.at.mistake("expected the name of a field").hint(TEMPLATE_HINT));
+        };
+        if &**name == "<<" {
+            merged.extend(value.items());
+        } else if names.insert(name) {
+            entries.push((name.clone(), Node { value: value.value.clone(), at: key.at.clone() }));
+        } else {
+            let failure = key.at.mistake(format!("the field {} appears twice", excerpt(name)));
+            return Err(failure.hint("remove one, or separate the resources by a line with ---"));
+        }
+    }
+    for source in merged {
+        entries.extend(source.entries()?.iter().filter(|(name, _)| names.insert(name)).cloned());
+    }
+    Ok(entries)
+}

@@ -1,0 +1,106 @@
+//! Compares the files with the cluster. Planning sends no request that changes anything.
+
+mod access;
+mod lockout;
+mod prune;
+pub(super) mod schema_graph;
+mod schemas;
+mod settings;
+mod topics;
+
+use super::change::{Action, Change, Field, Phase, Step};
+use super::declared::{Declared, Location};
+use super::{Kind, Target};
+use crate::failure::Failure;
+use crate::pattern::Regex;
+use kq::config::excerpt;
+
+#[derive(Clone)]
+pub struct Options {
+    /// The kinds to compare. The files' other resources are ignored.
+    pub kinds: Vec<Kind>,
+    /// The kinds to prune, and the names that may be pruned.
+    pub prune: Option<(Vec<Kind>, Regex)>,
+    /// The users whose passwords are set although they exist.
+    pub reset_passwords: Vec<String>,
+    /// The caller's principal, where its login does not show it.
+    pub principal: Option<String>,
+}
+
+impl Options {
+    fn prunes_kind(&self, kind: Kind) -> bool {
+        self.kinds.contains(&kind) && self.prune.as_ref().is_some_and(|(kinds, _)| kinds.contains(&kind))
+    }
+
+    fn prunes(&self, kind: Kind, name: &str) -> bool {
+        self.prunes_kind(kind) && self.prune.as_ref().is_some_and(|(_, scope)| scope.is_match(name))
+    }
+}
+
+#[derive(Default)]
+pub struct Plan {
+    /// In the order of execution.
+    pub changes: Vec<Change>,
+    /// The reasons why the plan must not run.
+    pub refusals: Vec<Failure>,
+    pub warnings: Vec<String>,
+    pub(super) schemas: schema_graph::Graph,
+    /// The topics that are still on their way to the declared replication factor.
+    pub(super) resizing: Vec<String>,
+    /// The declared topics with a replication throttle, which an interrupted run may have left.
+    pub(super) throttled: Vec<String>,
+}
+
+impl Plan {
+    /// Records a difference that cannot be applied.
+    fn conflict(&mut self, kind: Kind, name: &str, at: &Location, field: Field, why: &str, hint: &str) {
+        self.changes.push(Change::new(Phase::Topics, Step::None, Action::Conflict, kind, name, Some(at)).with([field]));
+        let failure = Failure::refusal("CONFLICT", format!("{} {}: {why}", kind.noun(), excerpt(name)));
+        self.refusals.push(at.locate(failure).hint(hint));
+    }
+
+    /// Records why a resource in the scope of pruning stays.
+    fn keep(&mut self, what: &str, why: &str) {
+        self.warnings.push(format!("{} is not pruned: {why}", excerpt(what)));
+    }
+}
+
+/// # Errors
+/// The cluster cannot be read or is not the one that the files name, or a file has a mistake that only it reveals.
+pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Result<Plan, Failure> {
+    let kafka = &mut target.kafka;
+    kafka.reset_deadline();
+    kafka.refresh::<&str>(&[])?;
+    let actual = kafka.cluster.id.as_deref().unwrap_or_default();
+    if let Some((id, at)) = declared.cluster_ids.iter().find(|(id, _)| id != actual) {
+        let failure = at.mistake(format!("the file is for the cluster {}, but this is {actual}", excerpt(id)));
+        return Err(Failure { code: "WRONG_CLUSTER".into(), ..failure }.hint("choose the cluster with -b or -C"));
+    }
+    let mut plan = Plan::default();
+    let options = &prune::without_mirrored_kinds(kafka, options, &mut plan)?;
+    let covers = |kind| options.kinds.contains(&kind) && (declared.has(kind) || options.prunes_kind(kind));
+    if covers(Kind::Topic) {
+        topics::plan(kafka, declared, options, &mut plan)?;
+    }
+    if covers(Kind::Group) {
+        settings::plan_groups(kafka, declared, options, &mut plan)?;
+    }
+    if covers(Kind::Quota) {
+        access::plan_quotas(kafka, declared, options, &mut plan)?;
+    }
+    if covers(Kind::User) || covers(Kind::Acl) {
+        access::plan(kafka, declared, options, &mut plan)?;
+    }
+    if covers(Kind::Schema) {
+        let is_kqd = kafka.is_kqd();
+        schemas::plan(target.registry()?, is_kqd, declared, options, &mut plan)?;
+    }
+    let is_set =
+        |user: &&String| plan.changes.iter().any(|it| it.name == **user && matches!(it.step, Step::SetCredentials(_)));
+    if let Some(user) = options.reset_passwords.iter().find(|user| !is_set(user)) {
+        return Err(Failure::usage(format!("--reset-password {user}: the plan covers no such SCRAM user")));
+    }
+    prune::refuse_unrelated_files(declared, &mut plan);
+    plan.changes.sort_by_key(|change| change.phase);
+    Ok(plan)
+}

@@ -1,0 +1,181 @@
+//! The guards of `--prune`, and the pruning of topics. Absence from a file is weak evidence that a topic is unused.
+
+use super::{Options, Plan};
+use crate::client::Kafka;
+use crate::client::mirror::state::Mirror;
+use crate::client::offsets::TopicPartition;
+use crate::client::share::DEAD_LETTER_TOPIC;
+use crate::client::topic_admin::delete::{delete_failure, is_deletion_disabled};
+use crate::client::topic_admin::describe::sizes;
+use crate::failure::Failure;
+use crate::resources::Kind;
+use crate::resources::change::{Action, Change, Phase, Step};
+use crate::resources::declared::Declared;
+use crate::resources::snapshot::{self, Topic};
+use crate::units::format_size;
+use kq::config::excerpt;
+use kq::error::ErrorCode;
+use std::collections::BTreeMap;
+
+/// The topics that mirrors copy into this cluster, each with its mirror.
+pub fn mirrored_topics(mirrors: &[Mirror]) -> impl Iterator<Item = (&str, &str)> {
+    mirrors.iter().flat_map(|mirror| {
+        let topics = mirror.topics.iter().filter(|topic| topic.state != "stopped");
+        topics.map(|topic| (topic.name.as_str(), mirror.name.as_str()))
+    })
+}
+
+/// Stops the pruning of the kinds that a mirror copies: a client cannot tell the copies from the cluster's own.
+pub fn without_mirrored_kinds(kafka: &mut Kafka, options: &Options, plan: &mut Plan) -> Result<Options, Failure> {
+    let mut options = options.clone();
+    let Some((kinds, _)) = &mut options.prune else { return Ok(options) };
+    for mirror in snapshot::mirrors(kafka)?.iter().filter(|mirror| !mirror.is_stopped()) {
+        let is_on =
+            |name: &str, default| mirror.settings.get(name).map_or(default, |it| it.eq_ignore_ascii_case("true"));
+        let is_copied = |kind: &mut Kind| match kind {
+            Kind::Acl => is_on("acls.enable", false),
+            Kind::User => is_on("users.enable", false),
+            Kind::Quota => is_on("quotas.enable", true),
+            Kind::Group => true,
+            // A topic has its own guard, and a mirrored registry is read-only.
+            Kind::Topic | Kind::Schema => false,
+        };
+        for kind in kinds.extract_if(.., is_copied) {
+            plan.warnings.push(format!("no {} is pruned while the mirror {} copies them", kind.noun(), mirror.name));
+        }
+    }
+    Ok(options)
+}
+
+/// Files without any resource of a kind were probably not meant for pruning it.
+pub fn refuse_unrelated_files(declared: &Declared, plan: &mut Plan) {
+    for kind in Kind::ALL.into_iter().filter(|kind| !declared.has(*kind)) {
+        let is_costly = !matches!(kind, Kind::Group | Kind::Quota) || !Kind::ALL.iter().any(|kind| declared.has(*kind));
+        if is_costly && plan.changes.iter().any(|change| change.kind == kind) {
+            let noun = kind.noun();
+            let failure = Failure::refusal("NOTHING_DECLARED", format!("--prune {noun}s: the files declare no {noun}"));
+            plan.refusals.push(failure.hint(format!("check -f, or delete the last ones with `kq {noun}`")));
+        }
+    }
+}
+
+/// Plans the deletion of those `undeclared` topics that nothing is known to use.
+pub fn topics(
+    kafka: &mut Kafka,
+    declared: &Declared,
+    mut undeclared: BTreeMap<String, Topic>,
+    plan: &mut Plan,
+) -> Result<(), Failure> {
+    if undeclared.is_empty() {
+        return Ok(());
+    }
+    let uses = uses(kafka, declared).map_err(|failure| Failure {
+        message: format!("cannot check that the topics to prune are unused: {failure}"),
+        ..failure
+    })?;
+    undeclared.retain(|name, topic| {
+        let why = uses.get(name).map(String::as_str).or_else(|| owner_by_name(name, topic));
+        why.inspect(|why| plan.keep(&format!("topic {name}"), why)).is_none()
+    });
+    let Some(first) = undeclared.keys().next() else { return Ok(()) };
+    kafka.reset_deadline();
+    if is_deletion_disabled(kafka) {
+        plan.refusals.push(delete_failure(ErrorCode::TopicDeletionDisabled, first));
+    }
+    let partitions =
+        |name: &str, topic: &Topic| Vec::from_iter((0..topic.partitions).map(|index| (name.to_owned(), index)));
+    let keys: Vec<TopicPartition> = undeclared.iter().flat_map(|(name, topic)| partitions(name, topic)).collect();
+    let mut largest: BTreeMap<TopicPartition, u64> = BTreeMap::new();
+    for size in sizes(kafka, &keys)? {
+        let bytes = largest.entry(size.key).or_default();
+        *bytes = size.bytes.try_into().unwrap_or(0).max(*bytes);
+    }
+    let has_backup = kafka.backup_status()?.is_some();
+    let backs_up_all = has_backup && !is_false(snapshot::broker_setting(kafka, "log.remote.backup.enable")?.as_deref());
+    for (name, topic) in undeclared {
+        let is_tiered = !is_false(topic.settings.effective("remote.storage.enable").or(Some("false")));
+        let own = topic.settings.effective("remote.backup.enable");
+        let is_backed_up = has_backup && (is_tiered || own.map_or(backs_up_all, |own| !is_false(Some(own))));
+        let bytes: Option<u64> = partitions(&name, &topic).iter().map(|key| largest.get(key)).sum();
+        let note = format!(
+            "{} on the brokers{}; {}",
+            bytes.map_or_else(|| "an unknown size".to_owned(), format_size),
+            if is_tiered { ", besides its tiered records" } else { "" },
+            if is_backed_up { "`kq restore` can bring it back during the grace period" } else { "it has no backup" }
+        );
+        let step = Step::DeleteTopic { id: topic.id, is_backed_up };
+        let change = Change::new(Phase::TopicRemovals, step, Action::Delete, Kind::Topic, name, None).note(note);
+        plan.changes.push(Change { deletes_records: true, ..change });
+    }
+    Ok(())
+}
+
+fn is_false(value: Option<&str>) -> bool {
+    value.is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
+}
+
+/// Other programs create these topics, and only the names show it.
+fn owner_by_name(name: &str, topic: &Topic) -> Option<&'static str> {
+    let has_ending = |endings: &[&str]| endings.iter().any(|ending| name.ends_with(ending));
+    let is_compacted = topic.settings.effective("cleanup.policy").is_none_or(|policy| policy.contains("compact"));
+    if name.starts_with('_') {
+        Some("a leading underscore marks the topic of a system")
+    } else if has_ending(&["-changelog", "-repartition"])
+        || (has_ending(&["-topic"]) && name.to_lowercase().contains("-subscription-"))
+    {
+        Some("it is named like an internal topic of Kafka Streams")
+    } else if is_compacted
+        && has_ending(&["config", "configs", "offset", "offsets", "status", "statuses", ".internal", "heartbeats"])
+    {
+        Some("it looks like the state of Kafka Connect or MirrorMaker")
+    } else {
+        None
+    }
+}
+
+/// The topics that are in use, each with one of its uses.
+fn uses(kafka: &mut Kafka, declared: &Declared) -> Result<BTreeMap<String, String>, Failure> {
+    let mut uses = BTreeMap::new();
+    kafka.reset_deadline();
+    // Otherwise brokers leave groups out of their listings, without an error.
+    if kafka.is_allowed_on_cluster(kq::security::acl::Operation::Describe)? == Some(false) {
+        return Err(Failure::from_error_code(ErrorCode::ClusterAuthorizationFailed, "cannot list all groups", None));
+    }
+    if kafka.topic(kq::group::OFFSETS_TOPIC).is_ok_and(|topic| topic.partitions.iter().any(|it| it.leader.is_none())) {
+        return Err(
+            Failure::new("COORDINATOR_NOT_AVAILABLE", "a group coordinator is offline").hint("see `kq cluster health`")
+        );
+    }
+    let active = kafka.list_groups(&[], &[])?.into_iter().filter(|listed| listed.state != "Empty");
+    for (name, group) in kafka.describe_any_groups(&active.map(|listed| listed.group).collect::<Vec<_>>())? {
+        let group = match group {
+            Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => continue,
+            group => group?,
+        };
+        let mut topics: Vec<String> = group.topology.into_iter().flat_map(|topology| topology.input_topics).collect();
+        for member in group.members {
+            topics.extend(member.subscribed.into_iter().chain(member.assigned.into_keys()));
+        }
+        // A classic group hides its subscriptions during a rebalance.
+        if topics.is_empty() && group.protocol_type == "consumer" && group.state.ends_with("Rebalance") {
+            let message = format!("group {} is rebalancing", excerpt(&name));
+            return Err(Failure::new("REBALANCE_IN_PROGRESS", message).hint("run the command again"));
+        }
+        uses.extend(topics.into_iter().map(|topic| (topic, format!("the group {} reads it", excerpt(&name)))));
+    }
+    let groups = snapshot::groups(kafka)?.unwrap_or_default();
+    let current = groups.iter().filter_map(|(group, it)| Some((group, it.overrides.get(DEAD_LETTER_TOPIC)?)));
+    let future =
+        declared.groups.iter().filter_map(|(group, it)| Some((group, &it.0.as_ref()?.get(DEAD_LETTER_TOPIC)?.0)));
+    for (group, topic) in current.chain(future) {
+        uses.insert(topic.trim().to_owned(), format!("it is the dead-letter topic of the group {}", excerpt(group)));
+    }
+    for mirror in snapshot::mirrors(kafka)? {
+        uses.extend(
+            mirror.topics.into_iter().map(|topic| (topic.name, format!("it belongs to the mirror {}", mirror.name))),
+        );
+    }
+    let registry_topic = snapshot::broker_setting(kafka, "schema.registry.topic")?;
+    uses.extend(registry_topic.map(|topic| (topic, "it holds the schema registry".to_owned())));
+    Ok(uses)
+}

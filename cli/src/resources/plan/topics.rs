@@ -1,0 +1,148 @@
+//! Plans the creation and the changes of topics. A topic is never deleted in order to change it.
+
+use super::{Options, Plan, prune, settings};
+use crate::client::Kafka;
+use crate::failure::Failure;
+use crate::resources::Kind;
+use crate::resources::change::{Action, Change, Field, Phase, Step};
+use crate::resources::declared::{self, Config, Declared, Location};
+use crate::resources::snapshot::{self, Settings, Topic};
+use kq::config::change::Resource;
+use kq::error::ErrorCode;
+use std::collections::BTreeMap;
+
+const MIN_ISR: &str = "min.insync.replicas";
+const RETENTION: &str = "retention.ms";
+
+pub fn plan(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mut Plan) -> Result<(), Failure> {
+    let is_selected = |name: &str| match declared.topics.get(name) {
+        Some((topic, _)) => !topic.is_paused,
+        None => options.prunes(Kind::Topic, name),
+    };
+    let mut existing = snapshot::topics(kafka, is_selected)?;
+    // A listing hides the topics that the caller may not describe. A request by name reveals them.
+    let unlisted: Vec<&String> = declared.topics.keys().filter(|name| !existing.contains_key(*name)).collect();
+    kafka.refresh(&unlisted)?;
+    let mirrors = snapshot::unless_denied(snapshot::mirrors(kafka))?;
+    let mirrored: BTreeMap<&str, &str> = prune::mirrored_topics(&mirrors).collect();
+    let (is_kqd, mut default_retention) = (kafka.is_kqd(), None);
+    for (name, (wanted, at)) in declared.topics.iter().filter(|(_, (topic, _))| !topic.is_paused) {
+        if snapshot::is_internal(kafka, name) {
+            plan.warnings.push(format!("{at}: the internal topic {name} is left to the brokers"));
+            continue;
+        }
+        let Some(mut actual) = existing.remove(name) else {
+            match kafka.topic(name) {
+                Err(failure) if failure.code != ErrorCode::UnknownTopicOrPartition.name() => {
+                    return Err(at.locate(failure));
+                }
+                _ => create(is_kqd, name, wanted, at, plan)?,
+            }
+            continue;
+        };
+        let fields =
+            wanted.config.as_ref().map(|config| settings::differences(config, &actual.settings)).unwrap_or_default();
+        settings::check(is_kqd, Resource::Topic, wanted.config.as_ref().unwrap_or(&Config::new()), &fields, plan)?;
+        if fields.iter().any(|field| field.name == RETENTION && field.after.is_none()) {
+            let default = default_retention.get_or_insert_with(|| snapshot::default_retention_ms(kafka));
+            actual.settings.inherited.extend(default.map(|ms| (RETENTION, ms.to_string())));
+        }
+        let brokers = kafka.cluster.brokers.len();
+        let Some(mirror) = mirrored.get(name.as_str()) else {
+            update(name, wanted, at, &actual, fields, brokers, plan);
+            continue;
+        };
+        let mut skipped = Plan::default();
+        update(name, wanted, at, &actual, fields, brokers, &mut skipped);
+        if !skipped.changes.is_empty() {
+            plan.warnings.push(format!("{at}: topic {name} differs, but is left to the mirror {mirror}"));
+        }
+    }
+    prune::topics(kafka, declared, existing, plan)
+}
+
+fn create(is_kqd: bool, name: &str, wanted: &declared::Topic, at: &Location, plan: &mut Plan) -> Result<(), Failure> {
+    let empty = Config::new();
+    let config = wanted.config.as_ref().unwrap_or(&empty);
+    let fields = settings::differences(config, &Settings::default());
+    settings::check(is_kqd, Resource::Topic, config, &fields, plan)?;
+    let step = Step::CreateTopic {
+        partitions: wanted.partitions.unwrap_or(-1),
+        replication_factor: wanted.replication_factor.unwrap_or(-1),
+        config: config.iter().map(|(name, (value, _))| (name.clone(), value.clone())).collect(),
+    };
+    let layout = [
+        Field::new("partitions", None, wanted.partitions),
+        Field::new("replication_factor", None, wanted.replication_factor),
+    ];
+    let change = Change::new(Phase::Topics, step, Action::Create, Kind::Topic, name, Some(at));
+    plan.changes.push(change.with(layout.into_iter().filter(|field| field.after.is_some())).with(fields));
+    Ok(())
+}
+
+fn update(
+    name: &str,
+    wanted: &declared::Topic,
+    at: &Location,
+    actual: &Topic,
+    mut fields: Vec<Field>,
+    brokers: usize,
+    plan: &mut Plan,
+) {
+    let change =
+        |phase, step, field| Change::new(phase, step, Action::Update, Kind::Topic, name, Some(at)).with([field]);
+    if let Some(count) = wanted.partitions.filter(|count| *count != actual.partitions) {
+        let field = Field::new("partitions", Some(actual.partitions), Some(count));
+        if count < actual.partitions {
+            let hint = format!("set partitions to {}, or declare a topic with another name", actual.partitions);
+            plan.conflict(Kind::Topic, name, at, field, "partitions cannot be removed", &hint);
+        } else {
+            let change = change(Phase::Partitions, Step::AddPartitions(count), field);
+            plan.changes.push(change.note("keys move to other partitions, so their order across the change is lost"));
+        }
+    }
+    if let Some(factor) = wanted.replication_factor.map(|factor| factor as usize) {
+        let fewest = actual.factors.first().copied().unwrap_or(factor);
+        let min_isr = actual.settings.effective(MIN_ISR).and_then(|text| text.parse().ok()).unwrap_or(1);
+        let raises = |field: &mut Field| {
+            field.name == MIN_ISR
+                && field.after.as_ref().and_then(|text| text.parse().ok()).is_none_or(|n: usize| n > min_isr)
+        };
+        if let Some(field) =
+            fields.extract_if(.., |field| (fewest < factor || actual.is_resizing) && raises(field)).next()
+        {
+            plan.changes.push(settings::change(Phase::MinIsr, Kind::Topic, name, Some(at), vec![field]));
+        }
+        let before: Vec<String> = actual.factors.iter().map(usize::to_string).collect();
+        let field = Field::new("replication_factor", Some(before.join(" and ")), Some(factor.to_string()));
+        if actual.factors.iter().all(|count| *count == factor) {
+            plan.resizing.extend(actual.is_resizing.then(|| name.to_owned()));
+        } else if fewest < factor && brokers < factor {
+            let why = format!("{factor} replicas need as many brokers, and the cluster has {brokers} online");
+            plan.conflict(Kind::Topic, name, at, field, &why, "see `kq broker list`");
+        } else {
+            let mut change = change(Phase::Replicas, Step::SetReplicationFactor(factor), field);
+            change = change.note(if fewest < factor {
+                "the records are copied to more brokers"
+            } else {
+                "fewer copies of each record stay"
+            });
+            if fewest < min_isr.min(factor) && fields.iter().all(|field| field.name != MIN_ISR) {
+                change =
+                    change.note(format!("{MIN_ISR} is {min_isr}, so writes with acks=all fail until the copy ends"));
+            }
+            plan.changes.push(change);
+        }
+        plan.throttled.extend(actual.settings.is_throttled.then(|| name.to_owned()));
+    }
+    if !fields.is_empty() {
+        let notes = settings::losses(&actual.settings, &fields);
+        let deletes_records = !notes.is_empty();
+        let phase = if deletes_records { Phase::LossySettings } else { Phase::TopicSettings };
+        plan.changes.push(Change {
+            notes,
+            deletes_records,
+            ..settings::change(phase, Kind::Topic, name, Some(at), fields)
+        });
+    }
+}

@@ -1,0 +1,202 @@
+//! Reads the resources of a cluster. A listing that fails is an error, never an empty list.
+
+use super::declared::Limits;
+use crate::client::acls::explain::broker_settings;
+use crate::client::configs::{Documented, Entity, RESOURCES_PER_REQUEST_MAX, ResourceKind, Setting};
+use crate::client::mirror::NO_MIRRORS;
+use crate::client::mirror::state::Mirror;
+use crate::client::quotas::{self, Matching};
+use crate::client::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
+use crate::client::{Kafka, To};
+use crate::failure::Failure;
+use kq::api::list_config_resources::ListConfigResources;
+use kq::config::security::Mechanism;
+use kq::error::ErrorCode;
+use kq::security::quota_config::QuotaEntity;
+use kq::types::TopicId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The settings whose effective values a plan needs. Of the others, only overrides are kept.
+const EFFECTIVE: [&str; 8] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "min.insync.replicas",
+    "remote.backup.enable",
+    "remote.storage.enable",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// The settings of a topic or group.
+#[derive(Debug, Default)]
+pub struct Settings {
+    pub overrides: BTreeMap<String, String>,
+    /// The values of [`EFFECTIVE`] that apply without an override, as far as the broker reports them.
+    pub inherited: BTreeMap<&'static str, String>,
+    pub is_throttled: bool,
+}
+
+impl Settings {
+    fn new(entity: &Entity, described: Vec<Setting>) -> Settings {
+        let mut settings = Settings::default();
+        for Setting { name, value, source, synonyms, .. } in described {
+            let is_own = source == entity.source();
+            if let Some(known) = EFFECTIVE.into_iter().find(|known| *known == name) {
+                // A synonym in hours or minutes has another unit.
+                let synonym = synonyms.into_iter().find(|synonym| synonym.source != source);
+                let synonym = synonym.filter(|synonym| synonym.name.ends_with(known)).and_then(|synonym| synonym.value);
+                settings.inherited.extend(if is_own { synonym } else { value.clone() }.map(|value| (known, value)));
+            }
+            match value.filter(|_| is_own) {
+                Some(_) if [LEADER_REPLICAS, FOLLOWER_REPLICAS].contains(&name.as_str()) => {
+                    settings.is_throttled = true
+                }
+                value => settings.overrides.extend(value.map(|value| (name, value))),
+            }
+        }
+        settings
+    }
+
+    pub fn effective(&self, name: &str) -> Option<&str> {
+        self.overrides.get(name).or_else(|| self.inherited.get(name)).map(String::as_str)
+    }
+}
+
+#[derive(Debug)]
+pub struct Topic {
+    pub id: TopicId,
+    pub partitions: i32,
+    /// The replica counts of the partitions, once their reassignments are complete.
+    pub factors: BTreeSet<usize>,
+    /// A reassignment in progress changes the number of replicas.
+    pub is_resizing: bool,
+    pub settings: Settings,
+}
+
+/// The iteration count of each credential of a user.
+pub type Credentials = BTreeMap<Mechanism, i32>;
+
+/// Whether brokers manage the topic themselves.
+pub fn is_internal(kafka: &Kafka, name: &str) -> bool {
+    kq::mirror::is_internal_topic(name) || kafka.topic(name).is_ok_and(|topic| topic.internal)
+}
+
+/// Returns the existing topics that are selected and not internal.
+pub fn topics(kafka: &mut Kafka, is_selected: impl Fn(&str) -> bool) -> Result<BTreeMap<String, Topic>, Failure> {
+    kafka.reset_deadline();
+    let moves = unless_denied(kafka.moves_if_supported())?;
+    kafka.refresh_all()?;
+    let names = kafka.cluster.topics.keys().filter(|name| is_selected(name) && !is_internal(kafka, name));
+    let names: Vec<String> = names.cloned().collect();
+    let mut topics = BTreeMap::new();
+    for (name, settings) in settings(kafka, ResourceKind::Topic, &names)? {
+        let live = kafka.topic(&name)?;
+        let (id, partitions) = (live.id, live.partitions.len() as i32);
+        let mut topic = Topic { id, partitions, factors: BTreeSet::new(), is_resizing: false, settings };
+        for partition in &live.partitions {
+            let moving = moves.get(&(name.clone(), partition.index));
+            topic.factors.insert(moving.map_or(partition.replicas.len(), |moving| moving.target().len()));
+            topic.is_resizing |= moving.is_some_and(|moving| moving.adding.len() != moving.removing.len());
+        }
+        topics.insert(name, topic);
+    }
+    Ok(topics)
+}
+
+/// Returns the settings of topics or groups. A topic that has been deleted meanwhile is left out.
+pub fn settings(
+    kafka: &mut Kafka,
+    kind: ResourceKind,
+    names: &[String],
+) -> Result<BTreeMap<String, Settings>, Failure> {
+    let mut all = BTreeMap::new();
+    for batch in names.chunks(RESOURCES_PER_REQUEST_MAX) {
+        kafka.reset_deadline();
+        let entities: Vec<Entity> = batch.iter().map(|name| Entity::new(kind, name)).collect();
+        let described = kafka.describe_configs_at(To::Any, &entities, Documented::No)?;
+        for ((name, entity), described) in batch.iter().zip(&entities).zip(described) {
+            match described {
+                Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() => {}
+                described => drop(all.insert(name.clone(), Settings::new(entity, described?))),
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Returns all groups that have settings, or `None` before Kafka 4.1, which cannot list them.
+pub fn groups(kafka: &mut Kafka) -> Result<Option<BTreeMap<String, Settings>>, Failure> {
+    kafka.reset_deadline();
+    if !kafka.link(To::Any)?.connection().version_of::<ListConfigResources>().is_ok_and(|version| version >= 1) {
+        return Ok(None);
+    }
+    let names = kafka.list_resources(ResourceKind::Group)?;
+    let mut groups = settings(kafka, ResourceKind::Group, &names)?;
+    groups.retain(|_, settings| !settings.overrides.is_empty());
+    Ok(Some(groups))
+}
+
+pub fn users(kafka: &mut Kafka) -> Result<BTreeMap<String, Credentials>, Failure> {
+    kafka.reset_deadline();
+    let mut users: BTreeMap<String, Credentials> = BTreeMap::new();
+    for credential in kafka.list_credentials(To::Any, None)? {
+        users.entry(credential.user).or_default().insert(credential.mechanism, credential.iterations);
+    }
+    Ok(users)
+}
+
+/// Returns the limits of each entity, with the entity as the broker spells it.
+pub fn quotas(kafka: &mut Kafka) -> Result<BTreeMap<QuotaEntity, (quotas::Entity, Limits)>, Failure> {
+    kafka.reset_deadline();
+    let mut all = BTreeMap::new();
+    for (entity, limits) in kafka.list_quotas(To::Any, &[], Matching::Contains)? {
+        let names =
+            entity.0.iter().map(|(kind, name)| (kind.as_str(), Some(name.as_str()).filter(|it| !it.is_empty())));
+        let key = QuotaEntity::from_components(names).map_err(|why| {
+            Failure::new("UNSUPPORTED_QUOTA", format!("cannot manage the quota of {entity}")).because(why)
+        })?;
+        all.insert(key, (entity, limits.into_iter().collect()));
+    }
+    Ok(all)
+}
+
+pub fn client_entity(entity: &QuotaEntity) -> quotas::Entity {
+    let names = entity.components().into_iter();
+    quotas::Entity(names.map(|(kind, name)| (kind.to_owned(), name.unwrap_or_default().to_owned())).collect())
+}
+
+pub fn mirrors(kafka: &mut Kafka) -> Result<Vec<Mirror>, Failure> {
+    kafka.reset_deadline();
+    kafka.mirrors().or_else(|failure| if failure.code == NO_MIRRORS { Ok(Vec::new()) } else { Err(failure) })
+}
+
+/// A static setting of the broker with the lowest id.
+pub fn broker_setting(kafka: &mut Kafka, name: &str) -> Result<Option<String>, Failure> {
+    Ok(broker_settings(kafka)?.into_iter().find(|setting| setting.name == name).and_then(|setting| setting.value))
+}
+
+/// The shortest default retention of all brokers, if all of them report it. Kafka names no synonym in hours.
+pub fn default_retention_ms(kafka: &mut Kafka) -> Option<i64> {
+    kafka.reset_deadline();
+    let brokers: Vec<Entity> = kafka.cluster.brokers.keys().map(|id| Entity::Broker(*id)).collect();
+    let of_broker = |settings: Vec<Setting>| {
+        let units = [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
+        units.into_iter().find_map(|(name, unit_ms)| {
+            let value: i64 = settings.iter().find(|setting| setting.name == name)?.value.as_ref()?.parse().ok()?;
+            Some(value.saturating_mul(unit_ms).max(-1))
+        })
+    };
+    let described = kafka.describe_configs(&brokers, Documented::No).ok()?;
+    let all: Vec<i64> = described.into_iter().map(|settings| of_broker(settings.ok()?)).collect::<Option<_>>()?;
+    // As an unsigned number, -1 is the longest.
+    all.into_iter().min_by_key(|ms| ms.cast_unsigned())
+}
+
+/// For context that a team with rights on only its own topics can do without. Nothing is pruned on this basis.
+pub fn unless_denied<T: Default>(result: Result<T, Failure>) -> Result<T, Failure> {
+    match result {
+        Err(failure) if failure.code == ErrorCode::ClusterAuthorizationFailed.name() => Ok(T::default()),
+        result => result,
+    }
+}
