@@ -5,6 +5,7 @@
 mod unsynced;
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
+use super::sync_guard::SyncGuard;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -39,6 +40,7 @@ struct State {
     freeze_at_sync: Option<u64>,
     freeze_at_change: Option<u64>,
     fail_sync: Option<u64>,
+    guard: Option<SyncGuard>,
     fail_change: Option<(u64, DiskErrorKind)>,
     capacity_bytes: Option<u64>,
     used_bytes: u64,
@@ -147,6 +149,12 @@ impl MemoryDisk {
         state.fail_sync = Some(state.syncs + n);
     }
 
+    /// Passes syncs through a [`SyncGuard`] until the next crash, as the daemon's disks do.
+    #[doc(hidden)]
+    pub fn guard_syncs(&self) {
+        self.lock().guard = Some(SyncGuard::default());
+    }
+
     /// Makes only the `n`-th change from now fail, without effect.
     pub fn fail_change(&self, n: u64, kind: DiskErrorKind) {
         let mut state = self.lock();
@@ -223,6 +231,7 @@ impl MemoryDisk {
 
 impl State {
     fn revive(&mut self) {
+        self.guard = None;
         self.incarnation += 1;
         self.frozen = false;
         self.freeze_at_sync = None;
@@ -249,7 +258,12 @@ impl State {
         self.elapsed_us += self.sync_us;
         self.frozen |= self.freeze_at_sync.is_some_and(|n| self.syncs >= n);
         self.change("sync", path)?;
-        Ok(self.fail_sync != Some(self.syncs))
+        let works = self.fail_sync != Some(self.syncs);
+        let Some(guard) = &self.guard else { return Ok(works) };
+        guard.check()?;
+        Ok(guard
+            .run(path, || works.then_some(()).ok_or_else(|| error(DiskErrorKind::Io, "sync: injected failure")))
+            .is_ok())
     }
 
     fn find(&self, path: &str) -> Option<u64> {

@@ -119,6 +119,7 @@ mod scanner;
 mod seed;
 mod segment;
 mod side_writes;
+mod sync_guard;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -147,6 +148,8 @@ pub use recover::{Opening, Recovered, exists};
 pub(crate) use roll::PendingRoll;
 pub(crate) use seed::LogSeed;
 pub(crate) use side_writes::{SideResult, SideWrites};
+#[doc(hidden)]
+pub use sync_guard::SyncGuard;
 pub(crate) use tail::{TailAppend, UnsyncedTail, open_if_active};
 pub use transfer::Transfer;
 pub use truncate::Truncation;

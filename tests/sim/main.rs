@@ -508,6 +508,9 @@ fn seeds_that_failed_once() {
     for seed in [4_750, 4_887, 5_151, 5_958] {
         run_seed(TRANSACTIONS, seed, Verbosity::Quiet);
     }
+    for seed in [104, 140, 184] {
+        run_seed(WRITE_AHEAD, seed, Verbosity::Quiet);
+    }
     for (kind, seed) in
         [(SHARES, 2_224), (LOST_QUORUM, 7_004), (RECREATED_TOPIC, 7_032), (TIERED, 89), (TIERED_SCENARIOS, 541)]
     {

@@ -75,6 +75,7 @@ fn load_dir(dir: usize, disk: &MemoryDisk) -> DiskResult<LogDir<MemoryDisk>> {
         node_id: 1,
         directory_id: Uuid([1 + dir as u8; 16]),
     });
+    disk.guard_syncs();
     LogDir::load(format!("/disk{dir}").into(), disk.clone(), meta)
 }
 

@@ -11,7 +11,7 @@ use super::progress::Progress;
 use super::real::disk_error;
 use super::writeback::Writeback;
 use crate::runtime::thread_pool::ThreadPool;
-use kq::log::{DiskError, DiskErrorKind, DiskResult};
+use kq::log::{DiskError, DiskErrorKind, DiskResult, SyncGuard};
 use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, fdatasync, fstat, openat, statat, syncfs};
 use rustix::io::Errno;
@@ -41,6 +41,7 @@ pub(super) struct Directory {
     /// Closes removed files in the background, because freeing the blocks of a large file is slow.
     pub reaper: ThreadPool,
     pub progress: Progress,
+    pub syncs: SyncGuard,
     writeback: Writeback,
     handles: Mutex<Handles>,
 }
@@ -77,7 +78,16 @@ impl Directory {
     pub fn new(path: PathBuf, fd: OwnedFd, cache: Arc<FileCache>, trusts_syncfs: bool) -> Directory {
         let (reaper, writeback) = (ThreadPool::new("kqd-reap", 1), Writeback::new(trusts_syncfs));
         let progress = Progress::new(fstat(&fd).ok().map(|stat| stat.st_dev));
-        Directory { path, fd, cache, reaper, progress, writeback, handles: Mutex::default() }
+        Directory {
+            path,
+            fd,
+            cache,
+            reaper,
+            progress,
+            syncs: SyncGuard::default(),
+            writeback,
+            handles: Mutex::default(),
+        }
     }
 
     /// Opens a descriptor that the cache does not count.
@@ -105,7 +115,7 @@ impl Directory {
 
     pub fn sync_file_system(&self) -> bool {
         let sync = || syncfs(&self.fd).map_err(|e| disk_error(e, "sync the file system of", &self.path));
-        self.progress.during_syncfs(|| self.writeback.sync_file_system(sync))
+        self.progress.during_syncfs(|| self.writeback.sync_file_system(sync)) && self.syncs.check().is_ok()
     }
 
     /// Runs an operation that unlinks the file or directory at `path`, and keeps the handles of those files readable.
@@ -289,7 +299,9 @@ impl Handle {
     }
 
     fn sync_data(&self, file: &File) -> DiskResult<()> {
-        fdatasync(file).map_err(|e| disk_error(e, "sync", &self.path))
+        self.dir
+            .syncs
+            .run(&self.path.to_string_lossy(), || fdatasync(file).map_err(|e| disk_error(e, "sync", &self.path)))
     }
 }
 

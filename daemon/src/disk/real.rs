@@ -155,7 +155,9 @@ impl Disk for RealDisk {
 
     fn sync_dir(&self, path: &str) -> DiskResult<()> {
         let Some(dir) = self.dir.open_for_sync(|| self.open_dir(path))? else { return Ok(()) };
-        rustix::fs::fsync(&dir).map_err(|e| disk_error(e, "sync", &self.dir.path.join(path)))
+        self.dir
+            .syncs
+            .run(path, || rustix::fs::fsync(&dir).map_err(|e| disk_error(e, "sync", &self.dir.path.join(path))))
     }
 
     fn is_dir(&self, path: &str) -> bool {
@@ -317,6 +319,33 @@ mod tests {
         assert!(["5.17.0", "5.19-rc1", "6.1.0-13-amd64"].iter().all(|release| is_syncfs_reliable(ext4, release)));
         assert!(!["5.15.0-91-generic", "4.18.0-553.el8_10", "", "x"].iter().any(|r| is_syncfs_reliable(ext4, r)));
         assert!(![fuse, nfs, overlay].iter().any(|magic| is_syncfs_reliable(*magic, "6.1.0")));
+    }
+
+    #[test]
+    fn a_failed_sync_fails_every_later_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open_root(dir.path()).unwrap();
+        let file = disk.create("a").unwrap();
+        // The kernel refuses to sync a pipe.
+        rustix::fs::mkfifoat(&disk.dir.fd, "pipe", Mode::RWXU).unwrap();
+        let failure = disk.open("pipe").unwrap().sync().unwrap_err();
+        assert_eq!((file.sync(), disk.sync_dir("")), (Err(failure.clone()), Err(failure)));
+        assert!(!disk.try_sync_file_system());
+    }
+
+    #[test]
+    fn a_sync_learns_the_error_of_a_concurrent_one() {
+        let (guard, inside) = (kq::log::SyncGuard::default(), std::sync::Barrier::new(2));
+        let slow_failure = || {
+            inside.wait();
+            std::thread::sleep(std::time::Duration::from_millis(50));
+            Err(disk_error(Errno::NOSPC, "sync", Path::new("0.log")))
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| guard.run("0.log", slow_failure));
+            inside.wait();
+            assert_eq!(guard.run("0.log", || Ok(())).unwrap_err().kind, DiskErrorKind::Io);
+        });
     }
 
     #[test]
