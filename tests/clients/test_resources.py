@@ -5,6 +5,7 @@ import os
 import pathlib
 import pty
 import subprocess
+import threading
 
 import pytest
 import secured
@@ -22,6 +23,7 @@ pytestmark = pytest.mark.skipif(KIND != "kqd", reason="these tests start their o
 SAMPLE = pathlib.Path(__file__).parents[2] / "config" / "resources.toml"
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
               "super.users": "User:ANONYMOUS"}
+SIDES = ("leader", "follower")
 ENVIRONMENT = {"HOME": "/nonexistent", "SHOP_PASSWORD": password("shop"), "OPS_PASSWORD": password("ops")}
 
 
@@ -182,7 +184,26 @@ def test_the_sample_and_a_directory_with_both_formats(start):
     for part in ("[topics.events]\npartitions = 2", '"retention.ms" = 2592000000', "producer_byte_rate = 10485760",
                  '{ group = "invoices", operations = ["read"] }', '[schemas.orders-value]\ncompatibility = "full"'):
         assert part in kq.export()
+    for text in ("[topics.'dlq.invoices']\nconfig = {}", "[groups.g.config]\nerrors.deadletterqueue.topic.name = 'dlq.x'"):
+        assert "would not be usable" in kq.refuse(text)
     assert "retention.ms" in kq.refuse("[topics.t]\nconfig.retension.ms = 1", code=2)
+
+
+@contextlib.contextmanager
+def writing(broker, topic):
+    stop, writer = threading.Event(), producer(broker)
+
+    def write():
+        while not stop.wait(0.02):
+            send(writer, topic, values("live"))
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
 
 
 def test_pruning_spares_what_is_in_use(start, tmp_path):
@@ -190,12 +211,13 @@ def test_pruning_spares_what_is_in_use(start, tmp_path):
     source("topic", "create", "copied")
     kq("mirror", "create", "m", "--from", source.broker.bootstrap, "--topics", "copied")
     kq.apply(SAMPLE.read_text())
-    kq("topic", "create", "unused", "busy", "app-store-changelog", "zone")
+    kq("topic", "create", "unused", "busy", "live", "app-store-changelog", "zone")
     send(producer(kq.broker), "unused", values("last"))
     until("the mirror has the topic", lambda: "copied" in kq.export())
     assert kq.apply("[topics.copied]\npartitions = 9") == []
+    assert "brings back each removed quota" in kq("diff", text="[users.shop]\nquotas = {}", code=3).stderr
     prune = ("--prune", "topics", "--scope", "[^z].*")
-    with consumer(kq.broker, "readers") as reader:
+    with consumer(kq.broker, "readers") as reader, writing(kq.broker, "live"):
         reader.subscribe(["busy"])
         until("the group reads", lambda: reader.poll(0.1) or reader.assignment())
         assert "--scope" in kq.refuse("[topics.orders]", *prune[:2], code=2)
@@ -268,14 +290,25 @@ def test_an_interrupted_apply_is_finished_by_the_next(tmp_path):
         kq.apply("[topics.t]\npartitions = 1\nreplication_factor = 1")
         send(producer(cluster), "t", values(*["x" * 100_000] * 100))
         text = "[topics.t]\npartitions = 2\nreplication_factor = 3\nconfig.min.insync.replicas = 2"
-        with subprocess.Popen(kq.command("apply", "-y", "--throttle", 2_000_000, text=text), env=ENVIRONMENT,
+        with subprocess.Popen(kq.command("apply", "-y", "--throttle", 10_000, text=text), env=ENVIRONMENT,
                               stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
             assert any(b"waiting for" in line for line in process.stderr)
             process.kill()
         assert "throttled" in str(kq.data("config", "diff", "topic", "t"))
+        assert "still being reassigned" in kq("diff", text=text, code=3).stderr
         assert [change["fields"][0]["name"] for change in kq.data("diff", text=text, code=3)] == ["min.insync.replicas"]
+        for broker in cluster.seats:
+            kq("config", "set", "broker", broker, *(f"{side}.replication.throttled.rate=1GiB" for side in SIDES))
         kq.apply(text)
         cluster.wait_isr("t", [1, 2, 3])
         assert "throttled" not in str(kq.data("config", "diff", "topic", "t"))
         kq.apply(text.replace("3", "2"))
         assert "replication_factor = 2" in kq.export() and len(read(cluster, "t", partitions=2)) == 100
+
+        kq.apply("[topics.one]\npartitions = 3\nreplication_factor = 1\nconfig.min.insync.replicas = 2\n"
+                 "[topics.two]\npartitions = 3\nreplication_factor = 2\nconfig.min.insync.replicas = 1")
+        assert "would fail until the copy ends" in kq.refuse("[topics.one]\nreplication_factor = 2")
+        cluster.seats[3].stop()
+        cluster.wait_for(lambda: len(cluster.brokers(cluster.seats[1])) == 2, "broker 3 has left")
+        assert "a partition is offline" in kq.refuse("[topics.one]\nreplication_factor = 2")
+        assert "1 of 2 replicas in sync" in kq.refuse("[topics.two]\nconfig.min.insync.replicas = 2")

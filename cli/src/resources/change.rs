@@ -5,6 +5,7 @@ use super::declared::Location;
 use crate::client::configs::{Alteration, Entity};
 use crate::client::quotas;
 use crate::client::users::Credential;
+use crate::failure::Failure;
 use kq::config::security::Mechanism;
 use kq::security::acl::Acl;
 use kq::types::TopicId;
@@ -46,6 +47,11 @@ impl Change {
     pub fn note(mut self, note: impl Into<String>) -> Change {
         self.notes.push(note.into());
         self
+    }
+
+    /// Puts the file and the line before a failure's message.
+    pub fn locate(&self, failure: Failure) -> Failure {
+        self.at.iter().fold(failure, |failure, at| at.locate(failure))
     }
 
     /// Whether consent to one covers the other. Notes have sizes, which change all the time.
@@ -127,6 +133,8 @@ pub enum Step {
     DeleteTopic {
         id: TopicId,
         is_backed_up: bool,
+        /// The sum of the end offsets.
+        written: i64,
     },
     AlterQuotas(quotas::Entity, Vec<(String, Option<f64>)>),
     AddAcl(Acl),

@@ -45,7 +45,8 @@ fn read_one(user: &str, source: Option<&Password>, directory: Option<&Path>) -> 
         (Some(Password::File(path)), _) => password::from_file(path),
         (Some(Password::Variable(name)), _) => match std::env::var_os(name) {
             Some(value) => password::read(value.as_encoded_bytes(), &format!("the variable {name}")),
-            None => Err(missing(&format!(", but the variable {} is not set", excerpt(name)))),
+            // The name is not quoted, because it may be the password itself.
+            None => Err(missing(", but the variable that password_env names is not set")),
         },
         // Applications read the same Secret, so a line break that kq would remove is part of their password.
         (Some(Password::Secret(what, Some(secret))), _) => match password::read(secret.expose().as_bytes(), what)? {

@@ -1,10 +1,12 @@
 //! Reads the resources of a cluster. A listing that fails is an error, never an empty list.
 
+use super::change::Field;
 use super::declared::Limits;
 use crate::client::acls::explain::broker_settings;
 use crate::client::configs::{Documented, Entity, RESOURCES_PER_REQUEST_MAX, ResourceKind, Setting};
 use crate::client::mirror::NO_MIRRORS;
 use crate::client::mirror::state::Mirror;
+use crate::client::offsets::{LATEST, select_partitions};
 use crate::client::quotas::{self, Matching};
 use crate::client::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use crate::client::{Kafka, To};
@@ -58,6 +60,14 @@ impl Settings {
         settings
     }
 
+    /// The effective value once these overrides have changed.
+    pub fn after<'a>(&'a self, changes: &'a [Field], name: &str) -> Option<&'a str> {
+        match changes.iter().find(|field| field.name == name) {
+            Some(field) => field.after.as_ref().or_else(|| self.inherited.get(name)).map(String::as_str),
+            None => self.effective(name),
+        }
+    }
+
     pub fn effective(&self, name: &str) -> Option<&str> {
         self.overrides.get(name).or_else(|| self.inherited.get(name)).map(String::as_str)
     }
@@ -71,6 +81,8 @@ pub struct Topic {
     pub factors: BTreeSet<usize>,
     /// A reassignment in progress changes the number of replicas.
     pub is_resizing: bool,
+    /// The smallest ISR of the partitions that have a replica out of sync. It is 0 for an offline partition.
+    pub smallest_isr: Option<usize>,
     pub settings: Settings,
 }
 
@@ -93,7 +105,9 @@ pub fn topics(kafka: &mut Kafka, is_selected: impl Fn(&str) -> bool) -> Result<B
     for (name, settings) in settings(kafka, ResourceKind::Topic, &names)? {
         let live = kafka.topic(&name)?;
         let (id, partitions) = (live.id, live.partitions.len() as i32);
-        let mut topic = Topic { id, partitions, factors: BTreeSet::new(), is_resizing: false, settings };
+        let isrs = live.partitions.iter().map(|it| (it.leader.map_or(0, |_| it.isr.len()), it.replicas.len()));
+        let smallest_isr = isrs.filter(|(isr, replicas)| isr < replicas).map(|(isr, _)| isr).min();
+        let mut topic = Topic { id, partitions, factors: BTreeSet::new(), is_resizing: false, smallest_isr, settings };
         for partition in &live.partitions {
             let moving = moves.get(&(name.clone(), partition.index));
             topic.factors.insert(moving.map_or(partition.replicas.len(), |moving| moving.target().len()));
@@ -102,6 +116,23 @@ pub fn topics(kafka: &mut Kafka, is_selected: impl Fn(&str) -> bool) -> Result<B
         topics.insert(name, topic);
     }
     Ok(topics)
+}
+
+/// The sum of each topic's end offsets, which grows while a producer writes.
+pub fn written<'a>(
+    kafka: &mut Kafka,
+    names: impl Iterator<Item = &'a String>,
+) -> Result<BTreeMap<String, i64>, Failure> {
+    let partitions = names.map(|name| select_partitions(kafka, name, &[])).collect::<Result<Vec<_>, _>>()?.concat();
+    let mut sums = BTreeMap::<String, i64>::new();
+    kafka.reset_deadline();
+    for ((topic, index), end) in kafka.list_offsets(&partitions, LATEST)? {
+        let (end, _) =
+            end.map_err(|code| Failure::from_error_code(code, format!("topic {topic}, partition {index}"), None))?;
+        let sum = sums.entry(topic).or_default();
+        *sum = sum.wrapping_add(end);
+    }
+    Ok(sums)
 }
 
 /// Returns the settings of topics or groups. A topic that has been deleted meanwhile is left out.

@@ -65,14 +65,14 @@ impl FromStr for Skip {
 }
 
 /// The topics or the groups that a mirror's settings select.
-struct Selection {
+pub struct Selection {
     include: Option<Regex>,
     exclude: Option<Regex>,
 }
 
 impl Selection {
     /// `kind` is `topics` or `groups`.
-    fn new(settings: &BTreeMap<String, String>, kind: &str) -> Result<Selection, Failure> {
+    pub fn new(settings: &BTreeMap<String, String>, kind: &str) -> Result<Selection, Failure> {
         let compile = |suffix: &str, default: &str| {
             let name = format!("{kind}.{suffix}");
             let pattern = settings.get(&name).map_or(default, String::as_str);
@@ -82,7 +82,7 @@ impl Selection {
         Ok(Selection { include: compile("include", ".*")?, exclude: compile("exclude", "")? })
     }
 
-    fn contains(&self, name: &str) -> bool {
+    pub fn contains(&self, name: &str) -> bool {
         let matches = |pattern: &Option<Regex>| pattern.as_ref().is_some_and(|pattern| pattern.is_match(name));
         matches(&self.include) && !matches(&self.exclude)
     }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
 const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
 pub(super) const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
 const RECORD_LOCKS: &str = "share.partition.max.record.locks";
@@ -212,7 +212,7 @@ impl ShareGroup {
     }
 }
 
-fn creates_dead_letter_topics(kafka: &mut Kafka) -> Result<bool, Failure> {
+pub fn creates_dead_letter_topics(kafka: &mut Kafka) -> Result<bool, Failure> {
     kafka.refresh::<&str>(&[])?;
     let Some(broker) = kafka.cluster.brokers.keys().next().map(ToString::to_string) else { return Ok(false) };
     Ok(Configs::read(kafka, ResourceKind::Broker, &broker)?.is_true(AUTO_CREATE))

@@ -15,7 +15,7 @@ mod state;
 mod wait_settings;
 pub mod waits;
 
-pub use group::{DEAD_LETTER_TOPIC, ShareGroup};
+pub use group::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, ShareGroup, creates_dead_letter_topics};
 pub use records::{RecordId, ShareRecord};
 pub use start::prepare_group;
 pub use wait_settings::{WaitOptions, check_wait_settings};

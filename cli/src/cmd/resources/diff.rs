@@ -25,7 +25,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let plan = args.plan.plan(ui, ctx, &[])?.plan;
     let printed = print_rows(ui, &plan.changes, &[]);
     if plan.changes.is_empty() {
-        ui.note("no differences");
+        ui.note(if plan.warnings.is_empty() { "no differences" } else { "nothing to apply, but see the warnings" });
         return printed;
     }
     print_failures(ui, &plan.refusals);

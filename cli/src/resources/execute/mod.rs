@@ -143,7 +143,7 @@ fn within_quota(
     while !pending.is_empty() && fruitless_rounds < FRUITLESS_ROUNDS_MAX {
         let changes: Vec<&Change> = pending.iter().map(|index| &batch[*index]).collect();
         for (&index, outcome) in pending.iter().zip(send(&changes)?) {
-            outcomes[index] = outcome.map_err(|failure| batch[index].at.iter().fold(failure, |it, at| at.locate(it)));
+            outcomes[index] = outcome.map_err(|failure| batch[index].locate(failure));
         }
         pending.retain(|index| {
             outcomes[*index].as_ref().is_err_and(|it| it.code == ErrorCode::ThrottlingQuotaExceeded.name())

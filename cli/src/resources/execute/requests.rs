@@ -4,10 +4,10 @@ use crate::client::acls::{ITEMS_PER_REQUEST_MAX, exactly};
 use crate::client::configs::{Bootstrap, ValidateOnly};
 use crate::client::{Kafka, Outcomes};
 use crate::failure::Failure;
-use crate::resources::Target;
 use crate::resources::change::{Change, Step};
 use crate::resources::passwords::Passwords;
 use crate::resources::plan::schema_graph::Graph;
+use crate::resources::{Target, snapshot};
 use kq::api::create_partitions::CreatePartitionsTopic;
 use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig};
 use kq::error::ErrorCode;
@@ -158,7 +158,13 @@ fn delete_topics(kafka: &mut Kafka, batch: &[&Change]) -> Result<Outcomes, Failu
             let message = format!("no topic is deleted while its backup is incomplete: {failure}");
             Failure { message, ..failure }.hint("see `kq backup status`, or use `kq topic delete`")
         })?;
-        kafka.reset_deadline();
+    }
+    let now = snapshot::written(kafka, batch.iter().map(|change| &change.name))?;
+    let has_grown =
+        |it: &Change| matches!(it.step, Step::DeleteTopic { written, .. } if now.get(&it.name) != Some(&written));
+    if let Some(change) = batch.iter().find(|change| has_grown(change)) {
+        let message = format!("topic {} is not deleted: it has got records since the plan", change.name);
+        return Err(Failure::new("TOPIC_IN_USE", message).hint("stop its producers, or declare it"));
     }
     let topics =
         items(batch, |name, step| if let Step::DeleteTopic { id, .. } = step { Some((name, *id)) } else { None });

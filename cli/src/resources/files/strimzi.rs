@@ -9,7 +9,6 @@ use crate::failure::Failure;
 use crate::resources::declared::{Declared, Limits, Located, Password, Topic, User, declare};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kq::config::excerpt;
-use kq::config::nearest::nearest;
 use kq::config::security::{Mechanism, Secret};
 use kq::security::acl::{Acl, CLUSTER_NAME, PatternType, Permission, ResourceKind, WILDCARD};
 use kq::security::quota_config::{QuotaEntity, QuotaKind};
@@ -18,6 +17,17 @@ use std::collections::{BTreeMap, BTreeSet};
 const TOPIC: &str = "KafkaTopic";
 const USER: &str = "KafkaUser";
 const API_GROUP: &str = "kafka.strimzi.io/";
+const OTHER_KINDS: [&str; 9] = [
+    "Kafka",
+    "KafkaBridge",
+    "KafkaConnect",
+    "KafkaConnectS2I",
+    "KafkaConnector",
+    "KafkaMirrorMaker",
+    "KafkaMirrorMaker2",
+    "KafkaNodePool",
+    "KafkaRebalance",
+];
 const CLUSTER_LABEL: &[&str] = &["metadata", "labels", "strimzi.io/cluster"];
 const NAMESPACE: &[&str] = &["metadata", "namespace"];
 const QUOTAS: [(&str, QuotaKind); 4] = [
@@ -53,10 +63,8 @@ impl<'a> Sorted<'a> {
                 declare(&mut self.secrets, &format!("the Secret {name}"), key, document, &document.at)?;
             }
             // A topic that is skipped by mistake could be pruned.
-            Some(kind)
-                if api.starts_with(API_GROUP) && nearest(kind, ["kafkatopic", "kafkauser"].into_iter()).is_some() =>
-            {
-                let failure = document.require("kind")?.at.mistake(format!("unknown kind {kind}"));
+            Some(kind) if api.starts_with(API_GROUP) && !OTHER_KINDS.contains(&kind) => {
+                let failure = document.require("kind")?.at.mistake(format!("unknown kind {}", excerpt(kind)));
                 return Err(failure.hint(format!("use {TOPIC} or {USER}")));
             }
             Some(kind) => drop(self.skipped.insert(excerpt(kind))),

@@ -43,6 +43,10 @@ pub fn plan(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mu
         let is_caller = matches!(&login, Some(security::Credentials::Password { username, .. }) if username == name);
         let phase = if is_caller { Phase::OwnPassword } else { Phase::Users };
         let actual = existing.get(name).cloned().unwrap_or_default();
+        let extra = actual.keys().find(|it| user.mechanisms.as_ref().is_some_and(|own| !own.contains(it)));
+        if let Some(extra) = extra.filter(|_| !options.prunes(Kind::User, name)) {
+            plan.warnings.push(format!("{at}: the user also has {}, which only --prune users removes", extra.name()));
+        }
         plan.changes.extend(set_credentials(phase, name, user, at, &actual, options.reset_passwords.contains(name)));
     }
     if options.prunes_kind(Kind::User) {

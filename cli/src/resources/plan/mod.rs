@@ -1,7 +1,9 @@
 //! Compares the files with the cluster. Planning sends no request that changes anything.
 
 mod access;
+mod dead_letters;
 mod lockout;
+mod mirrors;
 mod prune;
 pub(super) mod schema_graph;
 mod schemas;
@@ -10,7 +12,7 @@ mod topics;
 
 use super::change::{Action, Change, Field, Phase, Step};
 use super::declared::{Declared, Location};
-use super::{Kind, Target};
+use super::{Kind, Target, snapshot};
 use crate::failure::Failure;
 use crate::pattern::Regex;
 use kq::config::excerpt;
@@ -77,14 +79,17 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
         return Err(Failure { code: "WRONG_CLUSTER".into(), ..failure }.hint("choose the cluster with -b or -C"));
     }
     let mut plan = Plan::default();
-    let options = &prune::without_mirrored_kinds(kafka, options, &mut plan)?;
+    let mirrors = snapshot::mirrors(kafka);
+    let mirrors = if options.prune.is_some() { mirrors } else { snapshot::unless_denied(mirrors) }?;
+    let options = &mirrors::limit_pruning(&mirrors, options, &mut plan);
     let covers = |kind| options.kinds.contains(&kind) && (declared.has(kind) || options.prunes_kind(kind));
     if covers(Kind::Topic) {
-        topics::plan(kafka, declared, options, &mut plan)?;
+        topics::plan(kafka, declared, options, &mirrors, &mut plan)?;
     }
     if covers(Kind::Group) {
         settings::plan_groups(kafka, declared, options, &mut plan)?;
     }
+    dead_letters::check(kafka, &mut plan)?;
     if covers(Kind::Quota) {
         access::plan_quotas(kafka, declared, options, &mut plan)?;
     }
@@ -100,6 +105,7 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
     if let Some(user) = options.reset_passwords.iter().find(|user| !is_set(user)) {
         return Err(Failure::usage(format!("--reset-password {user}: the plan covers no such SCRAM user")));
     }
+    mirrors::warn(&mirrors, &mut plan)?;
     prune::refuse_unrelated_files(declared, &mut plan);
     plan.changes.sort_by_key(|change| change.phase);
     Ok(plan)

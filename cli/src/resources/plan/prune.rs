@@ -1,6 +1,6 @@
 //! The guards of `--prune`, and the pruning of topics. Absence from a file is weak evidence that a topic is unused.
 
-use super::{Options, Plan};
+use super::Plan;
 use crate::client::Kafka;
 use crate::client::mirror::state::Mirror;
 use crate::client::offsets::TopicPartition;
@@ -16,36 +16,10 @@ use crate::units::format_size;
 use kq::config::excerpt;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-/// The topics that mirrors copy into this cluster, each with its mirror.
-pub fn mirrored_topics(mirrors: &[Mirror]) -> impl Iterator<Item = (&str, &str)> {
-    mirrors.iter().flat_map(|mirror| {
-        let topics = mirror.topics.iter().filter(|topic| topic.state != "stopped");
-        topics.map(|topic| (topic.name.as_str(), mirror.name.as_str()))
-    })
-}
-
-/// Stops the pruning of the kinds that a mirror copies: a client cannot tell the copies from the cluster's own.
-pub fn without_mirrored_kinds(kafka: &mut Kafka, options: &Options, plan: &mut Plan) -> Result<Options, Failure> {
-    let mut options = options.clone();
-    let Some((kinds, _)) = &mut options.prune else { return Ok(options) };
-    for mirror in snapshot::mirrors(kafka)?.iter().filter(|mirror| !mirror.is_stopped()) {
-        let is_on =
-            |name: &str, default| mirror.settings.get(name).map_or(default, |it| it.eq_ignore_ascii_case("true"));
-        let is_copied = |kind: &mut Kind| match kind {
-            Kind::Acl => is_on("acls.enable", false),
-            Kind::User => is_on("users.enable", false),
-            Kind::Quota => is_on("quotas.enable", true),
-            Kind::Group => true,
-            // A topic has its own guard, and a mirrored registry is read-only.
-            Kind::Topic | Kind::Schema => false,
-        };
-        for kind in kinds.extract_if(.., is_copied) {
-            plan.warnings.push(format!("no {} is pruned while the mirror {} copies them", kind.noun(), mirror.name));
-        }
-    }
-    Ok(options)
-}
+/// How long the topics to prune are watched for producers.
+const QUIET_TIME: Duration = Duration::from_secs(1);
 
 /// Files without any resource of a kind were probably not meant for pruning it.
 pub fn refuse_unrelated_files(declared: &Declared, plan: &mut Plan) {
@@ -63,13 +37,14 @@ pub fn refuse_unrelated_files(declared: &Declared, plan: &mut Plan) {
 pub fn topics(
     kafka: &mut Kafka,
     declared: &Declared,
+    mirrors: &[Mirror],
     mut undeclared: BTreeMap<String, Topic>,
     plan: &mut Plan,
 ) -> Result<(), Failure> {
     if undeclared.is_empty() {
         return Ok(());
     }
-    let uses = uses(kafka, declared).map_err(|failure| Failure {
+    let uses = uses(kafka, declared, mirrors).map_err(|failure| Failure {
         message: format!("cannot check that the topics to prune are unused: {failure}"),
         ..failure
     })?;
@@ -77,6 +52,12 @@ pub fn topics(
         let why = uses.get(name).map(String::as_str).or_else(|| owner_by_name(name, topic));
         why.inspect(|why| plan.keep(&format!("topic {name}"), why)).is_none()
     });
+    let earlier = snapshot::written(kafka, undeclared.keys())?;
+    std::thread::sleep(if undeclared.is_empty() { Duration::ZERO } else { QUIET_TIME });
+    let written = snapshot::written(kafka, undeclared.keys())?;
+    for (name, _) in undeclared.extract_if(.., |name, _| earlier.get(name) != written.get(name)) {
+        plan.keep(&format!("topic {name}"), "a producer writes to it");
+    }
     let Some(first) = undeclared.keys().next() else { return Ok(()) };
     kafka.reset_deadline();
     if is_deletion_disabled(kafka) {
@@ -103,7 +84,7 @@ pub fn topics(
             if is_tiered { ", besides its tiered records" } else { "" },
             if is_backed_up { "`kq restore` can bring it back during the grace period" } else { "it has no backup" }
         );
-        let step = Step::DeleteTopic { id: topic.id, is_backed_up };
+        let step = Step::DeleteTopic { id: topic.id, is_backed_up, written: written.get(&name).copied().unwrap_or(0) };
         let change = Change::new(Phase::TopicRemovals, step, Action::Delete, Kind::Topic, name, None).note(note);
         plan.changes.push(Change { deletes_records: true, ..change });
     }
@@ -134,7 +115,7 @@ fn owner_by_name(name: &str, topic: &Topic) -> Option<&'static str> {
 }
 
 /// The topics that are in use, each with one of its uses.
-fn uses(kafka: &mut Kafka, declared: &Declared) -> Result<BTreeMap<String, String>, Failure> {
+fn uses(kafka: &mut Kafka, declared: &Declared, mirrors: &[Mirror]) -> Result<BTreeMap<String, String>, Failure> {
     let mut uses = BTreeMap::new();
     kafka.reset_deadline();
     // Otherwise brokers leave groups out of their listings, without an error.
@@ -170,9 +151,9 @@ fn uses(kafka: &mut Kafka, declared: &Declared) -> Result<BTreeMap<String, Strin
     for (group, topic) in current.chain(future) {
         uses.insert(topic.trim().to_owned(), format!("it is the dead-letter topic of the group {}", excerpt(group)));
     }
-    for mirror in snapshot::mirrors(kafka)? {
+    for mirror in mirrors {
         uses.extend(
-            mirror.topics.into_iter().map(|topic| (topic.name, format!("it belongs to the mirror {}", mirror.name))),
+            mirror.topics.iter().map(|topic| (topic.name.clone(), format!("it belongs to the mirror {}", mirror.name))),
         );
     }
     let registry_topic = snapshot::broker_setting(kafka, "schema.registry.topic")?;

@@ -69,10 +69,7 @@ pub fn change(phase: Phase, kind: Kind, name: &str, at: Option<&Location>, field
 
 /// The reasons why these changes to a topic delete records. An effective value that is unknown counts as the worst.
 pub fn losses(actual: &Settings, fields: &[Field]) -> Vec<String> {
-    let after = |name: &str| match fields.iter().find(|field| field.name == name) {
-        Some(field) => field.after.as_deref().or_else(|| actual.inherited.get(name).map(String::as_str)),
-        None => actual.effective(name),
-    };
+    let after = |name: &str| actual.after(fields, name);
     let has = |policies: &str, policy: &str| list(policies).any(|other| other == policy);
     let will = |policy: &str| after("cleanup.policy").is_none_or(|policies| has(policies, policy));
     // A negative limit is none.

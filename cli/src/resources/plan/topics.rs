@@ -1,7 +1,8 @@
 //! Plans the creation and the changes of topics. A topic is never deleted in order to change it.
 
-use super::{Options, Plan, prune, settings};
+use super::{Options, Plan, mirrors, prune, settings};
 use crate::client::Kafka;
+use crate::client::mirror::state::Mirror;
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
@@ -9,12 +10,17 @@ use crate::resources::declared::{self, Config, Declared, Location};
 use crate::resources::snapshot::{self, Settings, Topic};
 use kq::config::change::Resource;
 use kq::error::ErrorCode;
-use std::collections::BTreeMap;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const RETENTION: &str = "retention.ms";
 
-pub fn plan(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mut Plan) -> Result<(), Failure> {
+pub fn plan(
+    kafka: &mut Kafka,
+    declared: &Declared,
+    options: &Options,
+    mirrors: &[Mirror],
+    plan: &mut Plan,
+) -> Result<(), Failure> {
     let is_selected = |name: &str| match declared.topics.get(name) {
         Some((topic, _)) => !topic.is_paused,
         None => options.prunes(Kind::Topic, name),
@@ -23,8 +29,7 @@ pub fn plan(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mu
     // A listing hides the topics that the caller may not describe. A request by name reveals them.
     let unlisted: Vec<&String> = declared.topics.keys().filter(|name| !existing.contains_key(*name)).collect();
     kafka.refresh(&unlisted)?;
-    let mirrors = snapshot::unless_denied(snapshot::mirrors(kafka))?;
-    let mirrored: BTreeMap<&str, &str> = prune::mirrored_topics(&mirrors).collect();
+    let mirrored = mirrors::topics(mirrors);
     let (is_kqd, mut default_retention) = (kafka.is_kqd(), None);
     for (name, (wanted, at)) in declared.topics.iter().filter(|(_, (topic, _))| !topic.is_paused) {
         if snapshot::is_internal(kafka, name) {
@@ -58,7 +63,7 @@ pub fn plan(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mu
             plan.warnings.push(format!("{at}: topic {name} differs, but is left to the mirror {mirror}"));
         }
     }
-    prune::topics(kafka, declared, existing, plan)
+    prune::topics(kafka, declared, mirrors, existing, plan)
 }
 
 fn create(is_kqd: bool, name: &str, wanted: &declared::Topic, at: &Location, plan: &mut Plan) -> Result<(), Failure> {
@@ -101,37 +106,43 @@ fn update(
             plan.changes.push(change.note("keys move to other partitions, so their order across the change is lost"));
         }
     }
-    if let Some(factor) = wanted.replication_factor.map(|factor| factor as usize) {
-        let fewest = actual.factors.first().copied().unwrap_or(factor);
-        let min_isr = actual.settings.effective(MIN_ISR).and_then(|text| text.parse().ok()).unwrap_or(1);
-        let raises = |field: &mut Field| {
-            field.name == MIN_ISR
-                && field.after.as_ref().and_then(|text| text.parse().ok()).is_none_or(|n: usize| n > min_isr)
-        };
-        if let Some(field) =
-            fields.extract_if(.., |field| (fewest < factor || actual.is_resizing) && raises(field)).next()
-        {
-            plan.changes.push(settings::change(Phase::MinIsr, Kind::Topic, name, Some(at), vec![field]));
+    let [old_min_isr, mut min_isr] = [actual.settings.effective(MIN_ISR), actual.settings.after(&fields, MIN_ISR)]
+        .map(|text| text.and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(1));
+    let factor = wanted.replication_factor.map(|factor| factor as usize);
+    let fewest = actual.factors.first().copied().unwrap_or(0);
+    if let Some(index) = fields.iter().position(|field| field.name == MIN_ISR && min_isr > old_min_isr) {
+        if factor.is_some_and(|factor| fewest < factor || actual.is_resizing) {
+            plan.changes.push(settings::change(Phase::MinIsr, Kind::Topic, name, Some(at), vec![fields.remove(index)]));
+            min_isr = old_min_isr;
+        } else if let Some(isr) = actual.smallest_isr.filter(|isr| *isr < min_isr) {
+            let why =
+                format!("a partition has {isr} of {min_isr} replicas in sync, so writes with acks=all would fail");
+            plan.conflict(Kind::Topic, name, at, fields.remove(index), &why, "wait until `kq cluster health` passes");
         }
+    }
+    if let Some(factor) = factor {
         let before: Vec<String> = actual.factors.iter().map(usize::to_string).collect();
         let field = Field::new("replication_factor", Some(before.join(" and ")), Some(factor.to_string()));
         if actual.factors.iter().all(|count| *count == factor) {
-            plan.resizing.extend(actual.is_resizing.then(|| name.to_owned()));
+            if actual.is_resizing {
+                plan.resizing.push(name.to_owned());
+                plan.warnings.push(format!(
+                    "topic {name} is still being reassigned to {factor} replicas; to raise its throttle, run \
+                     `kq topic move {name} --cancel -y` and apply again"
+                ));
+            }
+        } else if actual.smallest_isr == Some(0) {
+            plan.conflict(Kind::Topic, name, at, field, "a partition is offline", "see `kq cluster health`");
+        } else if fewest < min_isr.min(factor) {
+            let why = format!("{MIN_ISR} is {min_isr}, so writes with acks=all would fail until the copy ends");
+            let hint = format!("apply it once with {MIN_ISR} = {fewest} in its config");
+            plan.conflict(Kind::Topic, name, at, field, &why, &hint);
         } else if fewest < factor && brokers < factor {
             let why = format!("{factor} replicas need as many brokers, and the cluster has {brokers} online");
             plan.conflict(Kind::Topic, name, at, field, &why, "see `kq broker list`");
         } else {
-            let mut change = change(Phase::Replicas, Step::SetReplicationFactor(factor), field);
-            change = change.note(if fewest < factor {
-                "the records are copied to more brokers"
-            } else {
-                "fewer copies of each record stay"
-            });
-            if fewest < min_isr.min(factor) && fields.iter().all(|field| field.name != MIN_ISR) {
-                change =
-                    change.note(format!("{MIN_ISR} is {min_isr}, so writes with acks=all fail until the copy ends"));
-            }
-            plan.changes.push(change);
+            let note = if fewest < factor { "the records are copied to more brokers" } else { "fewer copies stay" };
+            plan.changes.push(change(Phase::Replicas, Step::SetReplicationFactor(factor), field).note(note));
         }
         plan.throttled.extend(actual.settings.is_throttled.then(|| name.to_owned()));
     }
