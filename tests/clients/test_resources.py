@@ -118,6 +118,8 @@ def test_an_export_is_applied_to_another_cluster(guarded, admin, tmp_path):
         connection.allow("CN=odd,O=x", secured.GROUP, "g*", secured.WRITE)
     text = until("the last ACL is exported", admin.export, lambda text: "verbatim" in text)
     assert text.isascii() and "\x1b" not in text and admin.data("diff", text=text) == []
+    denied = logged_in(guarded, Login("SASL", "SCRAM-SHA-512"))("export", "--only", "users", code=1)
+    assert "cannot list users" in denied.stderr and denied.stdout == ""
 
     with secured_broker("kqd", tmp_path / "copy") as broker:
         copy = logged_in(broker.start(), broker.admin)

@@ -30,7 +30,8 @@ impl Kafka {
     /// # Errors
     /// Those of [`Kafka::call`], or the broker's error.
     pub fn list_credentials(&mut self, to: To, user: Option<&str>) -> Result<Vec<Credential>, Failure> {
-        let users = user.map(|name| vec![UserName { name: name.into() }]);
+        // An empty list means all users. So does null, but Apache Kafka sends no response if it denies that request.
+        let users = Some(Vec::from_iter(user.map(|name| UserName { name: name.into() })));
         let answer = self.call::<DescribeUserScramCredentials>(to, &DescribeUserScramCredentialsRequest { users })?;
         let response = answer.read()?;
         check(response.error_code, "cannot list users", response.error_message.as_deref())?;
