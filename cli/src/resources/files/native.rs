@@ -90,11 +90,13 @@ fn likely_fix(section: &str, name: &str, field: &str, value: &Node, fields: &[&'
 }
 
 fn user(declared: &mut Declared, name: String, node: &Node) -> Result<(), Failure> {
+    // Another tool may have stored a credential under such a name, and an export lists it.
+    let is_exported = node.expect_fields(&["mechanisms", "iterations"]).is_ok();
+    if let Some(plain) = name.strip_prefix("User:").filter(|_| !is_exported) {
+        let failure = node.at.mistake("a user's name has no principal type");
+        return Err(failure.hint(format!("write [users.\"{}\"]", excerpt(plain))));
+    }
     if let Some(acls) = node.get("acls") {
-        if let Some(plain) = name.strip_prefix("User:") {
-            let failure = node.at.mistake("a user's name has no principal type");
-            return Err(failure.hint(format!("write [users.\"{}\"]", excerpt(plain))));
-        }
         acls::read(declared, format!("User:{name}"), acls)?;
     }
     if let Some(quotas) = node.get("quotas") {
