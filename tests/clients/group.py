@@ -69,7 +69,8 @@ class Member:
 
     def __str__(self):
         seen = {p: len(offsets) for p, offsets in self.seen.items()}
-        return f"{self.name}: assigned {sorted(self.assigned)}, seen {seen}, exit {self.process.poll()}"
+        state = f"exit {self.process.poll()}" if hasattr(self, "process") else "not started"
+        return f"{self.name}: assigned {sorted(self.assigned)}, seen {seen}, {state}"
 
 
 class KcatMember(Member):

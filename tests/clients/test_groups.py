@@ -45,6 +45,10 @@ def come_and_go(group):
     # One leaves while records flow.
     producing = threading.Thread(target=group.produce, args=[COUNT // 4])
     producing.start()
+    if group.client == "kcat":
+        # At SIGTERM, kcat commits a record that it has polled without printing it.
+        producing.join()
+        group.all_seen()
     b.close()
     group.settled(a, s)
     producing.join()

@@ -148,13 +148,17 @@ fn attempt((name, run): Kind, seed: u64, verbosity: Verbosity) -> Result<Summary
 /// Runs a quarter of the seeds, so that the test harness can use several cores. Returns `None` if a single seed is
 /// selected.
 fn quarter(kind: Kind, first: u64) -> Option<Summary> {
+    every_nth_seed(kind, first, 4)
+}
+
+fn every_nth_seed(kind: Kind, first: u64, step: usize) -> Option<Summary> {
     if KINDS.iter().any(|(name, _)| std::env::var(name).is_ok()) {
         return None;
     }
     let mut all = Summary::default();
     let mut failures = 0;
     let from = number("KQ_FIRST_SEED").unwrap_or(0);
-    for seed in (from + first..from + seeds(kind)).step_by(4) {
+    for seed in (from + first..from + seeds(kind)).step_by(step) {
         let summary = match attempt(kind, seed, Verbosity::Quiet) {
             Ok(summary) => summary,
             Err(failure) if std::env::var("KQ_SIM_GO_ON").is_ok() => {
@@ -409,10 +413,8 @@ fn quorum_last_half() {
 }
 
 fn scenario_seeds(kind: Kind) {
-    for first in 0..4 {
-        let Some(all) = quarter(kind, first) else { return };
-        assert!(all.acks > 0 && all.crashes > 0, "the simulation made no progress");
-    }
+    let Some(all) = every_nth_seed(kind, 0, 1) else { return };
+    assert!(all.acks > 0 && all.crashes > 0, "the simulation made no progress");
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn sysroot(arch: &str) -> String {
 
 /// The operator's kq is too new for the hosts, so they get their agent from the release.
 fn portable_glibc(stage: &mut Stage) {
-    let profile = std::env::var("KQ_BUILD_PROFILE").unwrap_or_else(|_| "release".to_owned());
+    let profile = std::env::var("KQ_BUILD_PROFILE").unwrap_or_else(|_| "dist".to_owned());
     let (built, lib) = (format!("{DIST}/../x86_64-unknown-linux-gnu/{profile}"), sysroot("x86_64") + "/lib64");
     // The hosts' own programs need their own glibc, so only kq and kqd get the old loader.
     let patch = format!("patchelf --set-interpreter '{lib}/ld-2.17.so' --force-rpath --set-rpath '{lib}'");
