@@ -41,8 +41,8 @@ def measure(programs, directory, count):
                 return time.monotonic() - start
 
             applied = seconds("apply", "-y", "-f", file)
-            # The broker opens the new logs in the background.
-            seconds("topic", "offsets", *(f"t{n}" for n in range(count)), "--timeout", "10m")
+            # The broker opens the new logs in the background, in the order of their names.
+            seconds("topic", "offsets", max(f"t{n}" for n in range(count)), "--timeout", "10m")
             diff = statistics.median(seconds("diff", "-q", "-f", file) for _ in range(DIFF_RUNS))
             return applied, seconds("export", "-q"), diff
         finally:
