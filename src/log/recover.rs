@@ -46,7 +46,7 @@ pub struct Recovered {
     pub producers: Producers,
     /// Leader epochs with their start offsets, oldest first.
     pub epochs: Vec<(Epoch, Offset)>,
-    /// The log ends below its recovery point, so synced data was lost or corrupted.
+    /// The log ends below its recovery point, or a crash has left new damage there, so synced data may be lost.
     pub damaged: bool,
     /// Whether the log needed a recovery scan.
     pub scanned: bool,
@@ -129,6 +129,7 @@ impl<D: Disk> Log<D> {
             log.mark_segment(0, end, &|damage| damage.end <= opening.log_start)?;
         }
         log.start = log.start.max(opening.log_start);
+        let known: Vec<_> = log.damaged_ranges().collect();
         match end {
             Some(end) => log.end = end,
             None => {
@@ -139,6 +140,8 @@ impl<D: Disk> Log<D> {
         log.prune_marks(log.end);
         for range in log.damaged_ranges() {
             found.notes.push(format!("{dir}: offsets {} to {} are damaged", range.start, range.end - 1));
+            // Nothing records where the log ended at the crash, so the same fault may have taken its end unnoticed.
+            found.damaged |= !opening.clean && !known.contains(&range);
         }
         let is_trimmed = log.damage.is_kept && opening.recovery_point <= opening.log_start;
         if log.end < opening.recovery_point && !is_trimmed {
