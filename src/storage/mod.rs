@@ -155,7 +155,7 @@ struct Entry<D: Disk> {
     unsynced_recovery: Option<Box<Opened>>,
     /// A job is opening, truncating or promoting the log.
     in_job: bool,
-    /// The source directory, while the log is being promoted in `dir`.
+    /// The source directory, while the log is being promoted in `dir`. The other one, if that ended in a disk error.
     leaving: Option<usize>,
     /// Counts the promotions, which reopen the log within a generation.
     promotions: u32,

@@ -207,7 +207,10 @@ impl<D: Disk> StorageManager<D> {
             // After a failed move, this is the source directory again.
             let abandoned = entry.leaving.take().map(|source| if dir == source { entry.dir } else { source });
             (entry.in_job, entry.dir) = (false, dir);
-            if let Some(other) = abandoned {
+            if done.result.is_err() {
+                // Either copy may be the one that the next start finds, so both keep their log start offset.
+                entry.leaving = abandoned;
+            } else if let Some(other) = abandoned {
                 self.left_dir(other, &done.name);
             }
             match done.result {
