@@ -498,10 +498,10 @@ fn tiered_scenarios_last_half() {
 /// - 7004: the logs are so long that copying them to two empty disks takes five seconds.
 #[test]
 fn seeds_that_failed_once() {
-    for seed in [6_674, 35_619, 62_192, 77_346] {
+    for seed in [1_834, 6_674, 35_619, 62_192, 77_346] {
         run_seed(CLUSTER, seed, Verbosity::Quiet);
     }
-    for seed in [394, 1_467, 3_328, 4_291, 4_370, 6_319, 6_560, 7_995, 9_452] {
+    for seed in [394, 1_467, 2_630, 3_328, 4_291, 4_370, 6_319, 6_560, 7_995, 9_452] {
         run_seed(DATA, seed, Verbosity::Quiet);
     }
     for seed in [1_322, 3_499, 7_316] {
@@ -513,9 +513,14 @@ fn seeds_that_failed_once() {
     for seed in [104, 140, 184] {
         run_seed(WRITE_AHEAD, seed, Verbosity::Quiet);
     }
-    for (kind, seed) in
-        [(SHARES, 2_224), (LOST_QUORUM, 7_004), (RECREATED_TOPIC, 7_032), (TIERED, 89), (TIERED_SCENARIOS, 541)]
-    {
+    for (kind, seed) in [
+        (HEALING, 713),
+        (SHARES, 2_224),
+        (LOST_QUORUM, 7_004),
+        (RECREATED_TOPIC, 7_032),
+        (TIERED, 89),
+        (TIERED_SCENARIOS, 541),
+    ] {
         run_seed(kind, seed, Verbosity::Quiet);
     }
 }

@@ -4,6 +4,7 @@ use crate::Story;
 use crate::cluster::{pids, topology};
 use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
+use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -170,18 +171,23 @@ fn hangs(stage: &mut Stage) {
     println!("  a kqd that hangs: {:?}", said.took);
     stage.machines[1].signal("bin/kqd --config", Signal::CONT);
 
-    // Pause all sshd processes on one host and the kq agent on another, before either has responded.
+    // Pause all sshd processes on one host and the kq agent on another, once the plan is printed. Earlier agents only
+    // compare revisions, which tolerates silent hosts.
     let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
     let started = Instant::now();
-    let kq = command.args(upgrade).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
+    let mut kq = command.args(upgrade).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("kq");
+    let (mut stderr, mut text) = (BufReader::new(kq.stderr.take().expect("a pipe")), String::new());
+    while !text.contains("Plan: ") {
+        assert!(stderr.read_line(&mut text).expect("text") > 0, "{text}");
+    }
     while stage.machines[2].signal("--agent", Signal::STOP) == 0 {
         assert!(started.elapsed() < HANG, "the agent did not start");
     }
     stage.machines[1].signal("sshd", Signal::STOP);
-    let said = kq.wait_with_output().expect("the process exits");
-    let text = String::from_utf8_lossy(&said.stderr);
+    stderr.read_to_string(&mut text).expect("text");
+    let status = kq.wait().expect("the process exits");
     println!("  hosts that hang: {:?}\n{text}", started.elapsed());
-    assert_eq!(said.status.code(), Some(4), "{text}");
+    assert_eq!(status.code(), Some(4), "{text}");
     // One of the two may have answered all requests just before it was paused.
     let hangs = |host: &str| text.contains(&format!("{host} stopped responding: no reply to the "));
     assert!(hangs("kq2") || hangs("kq3"), "{text}");

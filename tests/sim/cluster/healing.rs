@@ -6,7 +6,6 @@ use super::committer::Committer;
 use super::ensemble::SimZooKeeper;
 use super::faults::both_ways;
 use super::host::{CONTROLLER_PORT, DATA_PORT, Role, StopKind};
-use super::lost_quorum::COPY_MS_PER_RECORD;
 use super::observer::Observer;
 use super::{CLIENT_LOCATIONS, Cluster, run_scenario, topic};
 use crate::admin::Admin;
@@ -170,7 +169,8 @@ impl Cluster {
         self.hosts[host].disks.iter().for_each(|disk| disk.set_sync_us(0));
         self.heal_all();
         self.resume_pipes();
-        self.advance_until(COPY_MS_PER_RECORD * self.oracle.acks as Millis, |cluster| cluster.is_in_sync());
+        // A fetch returns one segment at most, so with tiny ones a follower may catch up only without the load.
+        self.busy &= self.advance_until(SERVICE_MS, |cluster| cluster.is_in_sync());
         self.await_state("health does not return", |cluster| cluster.is_in_sync() && cluster.is_reported_healthy())
     }
 

@@ -22,7 +22,7 @@ use kq::types::{Millis, NodeId, Uuid};
 
 const BROKERS: usize = 3;
 /// The time allowed for copying a record to an empty disk. Segments are so small that a fetch returns only a few.
-pub(super) const COPY_MS_PER_RECORD: Millis = 3;
+const COPY_MS_PER_RECORD: Millis = 3;
 
 /// Runs the simulation for one seed.
 ///

@@ -1,3 +1,5 @@
+//! Both formats, from their text to the declared resources or to the message for a mistake.
+
 use super::*;
 use crate::resources::declared::Password;
 use expect_test::expect;
