@@ -1,4 +1,4 @@
-//! What mirrors own. A client can tell their topics from the cluster's own, but not their other copies.
+//! Guards for the resources that mirrors copy. Brokers identify mirrored topics, but not the other copied resources.
 
 use super::{Options, Plan};
 use crate::client::mirror::Selection;
