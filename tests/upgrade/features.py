@@ -131,17 +131,17 @@ class Features:
 
     # The share group.
 
-    def take_jobs(self, member: str, decisions: dict[int, int]) -> dict[int, int]:
+    def take_jobs(self, member: str, decisions: dict[int, int], group: str = SHARE_GROUP, queue: str = JOBS) -> dict[int, int]:
         """Acquires all available records, acknowledges some and releases the others. Returns their delivery counts."""
-        ids = {"GroupId": SHARE_GROUP, "MemberId": member}
+        ids = {"GroupId": group, "MemberId": member}
 
         def heartbeat(epoch: int) -> dict[str, Any]:
-            fields = {"MemberEpoch": epoch, "SubscribedTopicNames": [JOBS] if epoch == 0 else None, **ids}
-            return self.coordinator(GROUP_KEY, SHARE_GROUP, "ShareGroupHeartbeat", 1, **fields)
+            fields = {"MemberEpoch": epoch, "SubscribedTopicNames": [queue] if epoch == 0 else None, **ids}
+            return self.coordinator(GROUP_KEY, group, "ShareGroupHeartbeat", 1, **fields)
 
         eventually(f"{member} has an assignment", lambda: (heartbeat(0)["Assignment"] or {}).get("TopicPartitions"))
-        topic_id = self.client.topics()[JOBS]["id"]
-        with connect(self.client.leader(JOBS, 0)) as connection:
+        topic_id = self.client.topics()[queue]["id"]
+        with connect(self.client.leader(queue, 0)) as connection:
 
             def acquire() -> list[dict[str, int]]:
                 topics = [{"TopicId": topic_id, "Partitions": [{"PartitionIndex": 0}]}]

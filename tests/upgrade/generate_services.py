@@ -55,7 +55,8 @@ def in_the_past(cluster: ServiceCluster) -> ServiceCluster:
     library = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
     assert library, "the Debian package libfaketime is not installed"
     offset_s = PAST_MS // 1000 + 3600 - int(time.time())
-    cluster.first.environment |= generate.CLOCK | {"FAKETIME": f"{offset_s:+}", "LD_PRELOAD": str(library)}
+    for node in cluster.nodes.values():
+        node.environment |= generate.CLOCK | {"FAKETIME": f"{offset_s:+}", "LD_PRELOAD": str(library)}
     return cluster
 
 

@@ -208,8 +208,8 @@ class Cluster:
 
 
 @contextmanager
-def fixture_cluster(layout: str, directory: Path, settings: dict[str, str]) -> Iterator[Cluster]:
-    """A cluster on the fixtures' addresses. Concurrent runs take turns; nothing starts while a port is in use."""
+def fixture_ports() -> Iterator[list[int]]:
+    """Reserves the fixtures' addresses. Concurrent runs take turns; nothing starts while a port is in use."""
     with socket.socket() as lock:
         eventually(
             f"another run of these tests releases {FIXTURE_HOST}:{FIXTURE_LOCK_PORT}",
@@ -217,5 +217,11 @@ def fixture_cluster(layout: str, directory: Path, settings: dict[str, str]) -> I
         )
         if taken := [port for port in FIXTURE_PORTS if not is_free(FIXTURE_HOST, port)]:
             raise RuntimeError(f"the fixtures need the ports {taken} of {FIXTURE_HOST}, which are in use (hint: ss -ltnp)")
-        with Cluster(layout, directory, FIXTURE_HOST, list(FIXTURE_PORTS), settings) as cluster:
-            yield cluster
+        yield list(FIXTURE_PORTS)
+
+
+@contextmanager
+def fixture_cluster(layout: str, directory: Path, settings: dict[str, str]) -> Iterator[Cluster]:
+    """A cluster on the fixtures' addresses."""
+    with fixture_ports() as ports, Cluster(layout, directory, FIXTURE_HOST, ports, settings) as cluster:
+        yield cluster

@@ -1,6 +1,6 @@
-"""The clusters of services.tar.xz, which has a bucket, a mirror, schemas, delegation tokens and a streams group.
+"""The clusters of services.tar.xz and of the scenarios, which have a schema registry and are managed with kq.
 
-A single node connects to no stored address of its own, so these clusters run on any free ports.
+A single node connects to no stored address of its own, so these clusters run on any free ports by default.
 """
 
 import json
@@ -10,7 +10,7 @@ from typing import Any, Self
 
 from cluster_client import Client
 from features import Features
-from nodes import TIMEOUT_S, Cluster, free_ports
+from nodes import FIXTURE_HOST, TIMEOUT_S, Cluster, free_ports
 
 HOST = "127.0.0.1"
 
@@ -19,13 +19,20 @@ class ServiceCluster(Cluster):
     """A cluster that runs from the start of its `with` block, with a schema registry on its first node."""
 
     def __init__(
-        self, binaries: Path, directory: Path, settings: dict[str, str], bucket: Path | None, layout: str = "single"
+        self,
+        binaries: Path,
+        directory: Path,
+        settings: dict[str, str],
+        bucket: Path | None,
+        layout: str = "single",
+        reserved: list[int] | None = None,
     ) -> None:
+        """`reserved` has ports from `fixture_ports`, for a cluster whose address is stored."""
         directory.mkdir(exist_ok=True)
         self.binaries, self.directory, self.bucket = binaries, directory, bucket
         self.registry_port, *ports = free_ports(10)
         store = {"remote.log.storage.url": f"file://{bucket}"} if bucket else {}
-        super().__init__(layout, directory, HOST, ports, settings | store)
+        super().__init__(layout, directory, FIXTURE_HOST if reserved else HOST, reserved or ports, settings | store)
         self.first = self.nodes[1]
         self.first.settings["schema.registry.listener"] = f"{HOST}:{self.registry_port}"
         self.first.settings["schema.registry.security.listener"] = "none"
@@ -53,11 +60,15 @@ class ServiceCluster(Cluster):
         self.client.wait_in_sync()
 
     def kq(self, line: str, codes: tuple[int, ...] = (0,)) -> Any:
-        """Runs kq in the cluster's directory, without the user's profiles. Returns the data of its JSON output."""
-        command = [self.binaries / "kq", *line.split(), "-b", self.bootstrap, "-o", "json"]
+        """Returns the data of the command's JSON output."""
+        return json.loads(self.kq_text(f"{line} -o json", codes))["data"]
+
+    def kq_text(self, line: str, codes: tuple[int, ...] = (0,)) -> str:
+        """Runs kq in the cluster's directory, without the user's profiles. Returns its standard output."""
+        command = [self.binaries / "kq", *line.split(), "-b", self.bootstrap]
         environment = {"HOME": str(self.directory)}
         result = subprocess.run(
             command, cwd=self.directory, env=environment, input="", capture_output=True, text=True, timeout=TIMEOUT_S, check=False
         )
         assert result.returncode in codes, f"kq {line}: exit {result.returncode}\n{result.stdout}{result.stderr}"
-        return json.loads(result.stdout)["data"]
+        return result.stdout
