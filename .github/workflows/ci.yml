@@ -1,4 +1,5 @@
 # Runs the gate. A tag vVERSION then publishes the release archives and the image, for x86-64 and arm64.
+# Steps that do not need GitHub belong in the scripts in config/release, which the soak runs.
 name: CI
 on:
   push:
@@ -48,24 +49,21 @@ jobs:
           [ -n "$KQ_RELEASE_KEY" ] || { echo "::error::Set the secret KQ_RELEASE_KEY to the content of release.key"; exit 1; }
           (umask 077 && mkdir "$KQ_CONFIG_HOME" && echo "$KQ_RELEASE_KEY" >"$KQ_CONFIG_HOME/release.key")
           config/release/build.sh
-          install -Dt "$RUNNER_TEMP/bin" target/*-linux-gnu/release/{kq,kqd}
-          version=$("$RUNNER_TEMP/bin/kqd" --version)
-          [ "$version" = "kqd ${GITHUB_REF_NAME#v}" ] || { echo "::error::The tag does not match $version"; exit 1; }
+      - name: Build and try the image
+        run: config/release/image.sh "$GITHUB_REF_NAME" kq
       - uses: actions/upload-artifact@v4
         with:
           name: release-${{ matrix.arch }}
           path: target/dist/*.tar.gz
           if-no-files-found: error
-      - name: Build, try and push the image
+      - name: Push the image
         env:
           ARCH: ${{ matrix.arch }}
           TOKEN: ${{ github.token }}
         run: |
           image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}-$ARCH
-          docker build -f config/container/Containerfile --build-context "binaries=$RUNNER_TEMP/bin" -t "$image" .
-          docker run --detach --read-only --name kq "$image"
-          docker exec kq kq cluster health --exit-when-healthy --timeout 30s
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          docker tag kq "$image"
           docker push "$image"
 
   publish:

@@ -9,6 +9,7 @@ import subprocess
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 CONTAINERFILE = REPOSITORY / "config/container/Containerfile"
+IMAGE_SCRIPT = REPOSITORY / "config/release/image.sh"
 # What the image's scripts, Testcontainers and the tests' health checks run.
 PROGRAMS = ["bash", "curl", "flock", "hostname", "nc", "sed", "sh", "sleep", "tee", "tr", "true"]
 
@@ -58,17 +59,32 @@ def assemble(directory):
 
 
 def build(directory):
-    """Builds the Containerfile with Buildah, on a base from debootstrap and with the binaries in KQ_IMAGE_BIN."""
-    buildah = ["buildah", "--root", directory / "storage", "--runroot", directory / "run", "--storage-driver", "vfs"]
-    base = directory / "base"
-    run("debootstrap", "--variant=minbase", "bookworm", base)
-    shutil.rmtree(base / "dev")
-    container = run(*buildah, "from", "scratch").strip()
-    run(*buildah, "copy", container, base, "/")
-    run(*buildah, "commit", "--rm", container, "localhost/base")
-    run(*buildah, "build", "--isolation=chroot", "--format=docker", "--pull-never", "--build-arg=BASE=localhost/base",
-        f"--build-context=binaries={os.environ['KQ_IMAGE_BIN']}", "-f", CONTAINERFILE, "-t", "localhost/kq", REPOSITORY)
+    """Builds and tries the image with the release workflow's script, but with Buildah and on a base from debootstrap.
+
+    KQ_RELEASE_ARCHIVE names an archive other than the one from build.sh. KQ_IMAGE_BASE names a directory that keeps the
+    base for later runs.
+    """
+    base = pathlib.Path(os.environ.get("KQ_IMAGE_BASE") or directory / "base")
+    if not base.exists():
+        partial = base.with_name(f"{base.name}.partial")
+        run("debootstrap", "--variant=minbase", "bookworm", partial)
+        shutil.rmtree(partial / "dev")
+        partial.rename(base)
+    storage = directory / "storage.conf"
+    storage.write_text(f'[storage]\ndriver = "vfs"\ngraphroot = "{directory}/storage"\nrunroot = "{directory}/run"\n')
+    env = {**os.environ, "CONTAINERS_STORAGE_CONF": str(storage), "BUILDAH_ISOLATION": "chroot"}
+
+    def buildah(*arguments):
+        return run("buildah", *arguments, env=env).strip()
+    container = buildah("from", "scratch")
+    buildah("copy", container, base, "/")
+    buildah("commit", "--rm", container, "localhost/base")
+    if release := os.environ.get("KQ_RELEASE_ARCHIVE"):
+        options, version = ["--archive", release], re.search(r"kq-([^/]+)-\w+-linux\.tar\.gz$", release)
+    else:
+        options, version = [], re.search(r'(?m)^version = "(.*)"', (REPOSITORY / "Cargo.toml").read_text())
+    assert version, f"{release} is not named kq-VERSION-ARCH-linux.tar.gz"
+    run(IMAGE_SCRIPT, "--buildah", "--base", "localhost/base", *options, f"v{version[1]}", "localhost/kq", env=env)
     archive = directory / "kq.tar"
-    run(*buildah, "push", "localhost/kq", f"oci-archive:{archive}")
-    container = run(*buildah, "from", "--pull-never", "localhost/kq").strip()
-    return Image(pathlib.Path(run(*buildah, "mount", container).strip()), {}, archive)
+    buildah("push", "localhost/kq", f"oci-archive:{archive}")
+    return Image(pathlib.Path(buildah("mount", buildah("from", "--pull-never", "localhost/kq"))), {}, archive)
